@@ -1,6 +1,8 @@
 /**
- * A settled cluster on a machine whose processors are busy with other work. All nodes stay up, so every election, lost lease and member reported
- * dead is a false alarm. `node dist/bench/busy.js --voters 3 --minutes 30 --busy 80`; `--busy` is per cent of every processor.
+ * Runs a stable cluster on a machine whose CPUs are busy with other work. All nodes stay up, so every election, lost
+ * lease and member reported dead is a false alarm. `--busy` is the load on each CPU, in percent.
+ *
+ * Usage: `node dist/bench/busy.js --voters 3 --minutes 30 --busy 80`
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
@@ -13,7 +15,7 @@ import { load, print, printHead } from './lib/report.ts';
 import { wordsOf } from './lib/words.ts';
 
 const SETTLE_MS = 60_000;
-/** Time for the first elections and the first shard map. */
+/** The time allowed for the initial elections and the first shard map. */
 const QUIET_MS = 5_000;
 const FALSE_ALARMS = [
   'leaderLost',
@@ -23,7 +25,7 @@ const FALSE_ALARMS = [
   'memberSuspected',
   'stateChanged',
 ] as const;
-/** Computes for `share` of every 100 ms, and ends by itself. */
+/** A script that uses the CPU for the fraction `share` of every 100 ms, and exits after `ms`. */
 const HOG = `
 const [share, ms] = process.argv.slice(1).map(Number);
 const end = performance.now() + ms;

@@ -1,6 +1,9 @@
 /**
- * How soon the console says that the leader of five is dead, and what that means; and how soon a page of the dead node goes on with another one. Times run
- * from the signal to the frame that shows the words. `node dist/bench/console-failover.js --trials 10`.
+ * Measures how quickly the console reports the failure of the leader in a five-node cluster and its impact, and how
+ * quickly a page served by the failed node switches to another node. Times are measured from the signal to the frame
+ * that shows the message.
+ *
+ * Usage: `node dist/bench/console-failover.js --trials 10`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Browser, type Page, startChromium } from '../test/e2e/chromium.ts';
@@ -20,7 +23,7 @@ const FORM_MS = 60_000;
 const QUIET_MS = 1_000;
 
 interface Said {
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly at: number;
   readonly text: string;
 }
@@ -66,7 +69,7 @@ async function timesToGoOn(page: Page, own: Funknode): Promise<Times> {
   ];
 }
 
-/** Runs in the page: the verdict in each frame of three seconds. */
+/** Records the verdict in every frame for three seconds. Runs in the browser. */
 async function verdicts(): Promise<Said[]> {
   const { document, requestAnimationFrame } = globalThis as unknown as {
     readonly document: { querySelector(selector: string): { readonly textContent: string } | null };

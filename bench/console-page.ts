@@ -1,6 +1,8 @@
 /**
- * How the console draws a large cluster: time to the first paint, and the time between two frames while the members are scrolled and changes come ten
- * times a second. The cluster is simulated in this process. `node dist/bench/console-page.js --members 3000 --shards 10000`.
+ * Measures how fast the console renders a large cluster: the time to first paint, and the time between frames while the
+ * member list is scrolled and ten updates arrive per second. The cluster is simulated in this process.
+ *
+ * Usage: `node dist/bench/console-page.js --members 3000 --shards 10000`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { largeConsole } from '../test/e2e/large-console.ts';
@@ -15,7 +17,7 @@ const words = wordsOf({
   opens: { fallback: 10, least: 1, most: 1_000 },
 });
 const CHANGE_MS = 100;
-/** To look for a text takes time from the page, so that waits until it is painted. */
+/** Searching for text slows the page down, so the search is delayed until the page has been painted. */
 const PAINT_MS = 1_000;
 
 async function open(browser: Browser, url: string): Promise<Page> {
@@ -56,7 +58,7 @@ async function main(): Promise<void> {
   print(`# load average at the end ${load()}`);
 }
 
-/** Runs in the page. */
+/** Returns the time of the paint event. Runs in the browser. */
 function paintedAt(): number {
   const { performance: clock } = globalThis as unknown as {
     readonly performance: { getEntriesByType(type: 'paint'): readonly { readonly startTime: number }[] };
@@ -64,7 +66,7 @@ function paintedAt(): number {
   return clock.getEntriesByType('paint').at(-1)?.startTime ?? Number.NaN;
 }
 
-/** Runs in the page. The verdict is its largest text. */
+/** Returns the time at which the verdict, the largest text on the page, was painted. Runs in the browser. */
 function verdictPaintedAt(): Promise<number> {
   return new Promise((resolve) => {
     const observer = new PerformanceObserver((list) => resolve(list.getEntries().at(-1)?.startTime ?? Number.NaN));
@@ -72,7 +74,7 @@ function verdictPaintedAt(): Promise<number> {
   });
 }
 
-/** Runs in the page. Milliseconds between frames, for five seconds. */
+/** Records the time between frames, in milliseconds, for five seconds. Runs in the browser. */
 async function framesWhileScrolling(): Promise<number[]> {
   const { document, requestAnimationFrame } = globalThis as unknown as {
     readonly document: { querySelector(selector: string): { scrollTop: number; scrollHeight: number } | null };

@@ -1,8 +1,12 @@
 /**
- * What open pages of the console cost the node that serves them. A browser shows a `--view` of a voter in every second of `--rounds` pairs of
- * `--seconds`; its own processes are not counted. With several pages the cost stands out from that of the cluster.
- * `--nodes` beyond three only gossip, and one of them serves the page: it needs so little that a single page stands out.
- * `node dist/bench/console.js --pages 10 --rounds 5 --seconds 60`.
+ * Measures the overhead of open console pages on the node that serves them. Each of the `--rounds` measures a voter for
+ * `--seconds` without pages, and then while a browser shows its `--view`. The browser's own processes are not counted.
+ * Opening several pages makes the overhead distinguishable from the cluster's own load.
+ *
+ * Any `--nodes` beyond the first three only gossip, and one of them then serves the page. Its baseline load is so low
+ * that a single page is measurable.
+ *
+ * Usage: `node dist/bench/console.js --pages 10 --rounds 5 --seconds 60`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Browser, type Page, startChromium } from '../test/e2e/chromium.ts';
@@ -14,7 +18,7 @@ import { load, print, printHead, printSpread } from './lib/report.ts';
 import { wordsOf } from './lib/words.ts';
 
 const FORM_MS = 120_000;
-/** Until start-up garbage is collected. */
+/** The time allowed for garbage from startup to be collected. */
 const QUIET_MS = 20_000;
 
 const words = wordsOf({
@@ -26,7 +30,7 @@ const words = wordsOf({
 });
 
 interface Cost {
-  /** Of one core. */
+  /** The CPU usage as a percentage of one core. */
   readonly percent: number;
   readonly rssMiB: number;
 }
@@ -48,7 +52,7 @@ async function main(): Promise<void> {
     `console: ${words.pages} pages (${words.view}) on one of ${words.nodes} nodes, ${words.rounds} rounds of ${words.seconds} s with and without them`,
   );
   const nodes = startCluster(`console-${process.pid}`, { voters: 3, nonMembers: words.nodes - 3 });
-  // By their log lines: a question to the management port would load what the page may need, too.
+  // Watch the logs, because a request to the management port would load code that the page may also need.
   const formed = await whenOperational(nodes.slice(0, 3), 3, FORM_MS);
   const node = nodes.findLast(({ id, standing }) => id !== standing.leader);
   if (formed === undefined || node === undefined) throw new Error(`did not form\n${lastWords(nodes)}`);
@@ -58,7 +62,8 @@ async function main(): Promise<void> {
   for (let round = 0; round < words.rounds; round++) {
     without.push(await costOf(node));
     const pages: Page[] = [];
-    // One by one: on a busy machine a browser that opens many is too slow for the node's limit for a request.
+    // Open the pages one at a time. On a busy machine, a browser that opens many at once exceeds the node's request
+    // timeout.
     while (pages.length < words.pages) pages.push(await openPage(browser, node));
     withPage.push(await costOf(node));
     await Promise.all(pages.map((page) => page.close()));

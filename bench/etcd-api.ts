@@ -1,9 +1,13 @@
 /**
- * The API of etcd as etcd 3.4 and as funknode serve it: three nodes each with fsync on, in turns, with the same lean client, whose own cost is a few
- * microseconds for a call. `1` is one connection to the leader, `many` one for each client, over all three nodes.
- * `--only secured`: a funknode cluster without TLS, and a secured one.
- * Each first serves every kind of call for `--warm` seconds from one client, and as long from many, as V8 compiles only what has run for a while.
- * `node dist/bench/etcd-api.js --seconds 2 --rounds 3`, with `TMPDIR=/dev/shm` where others use the disk.
+ * Compares the etcd API of funknode with etcd 3.4. Two three-node clusters with fsync enabled are measured alternately
+ * with the same lightweight client, which costs a few microseconds per call. In the output, `1` means one connection to
+ * the leader, and `many` means one connection per client, spread over all three nodes. `--only secured` compares a
+ * funknode cluster without TLS with a secured one.
+ *
+ * V8 optimizes only code that has run for a while, so each cluster first serves every kind of call for `--warm` seconds
+ * from one client, and for the same time from many clients.
+ *
+ * Usage: `node dist/bench/etcd-api.js --seconds 2 --rounds 3`. Set `TMPDIR=/dev/shm` if the disk is shared.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TestAuthority } from '../test/io/tls/test-authority.ts';
@@ -23,7 +27,7 @@ import { medianOf, print, printHead } from './lib/report.ts';
 import { wordsOf } from './lib/words.ts';
 
 const WARM_MS = 500;
-/** After an error, such as a change of the leader. */
+/** The retry delay after an error, such as a leader change. */
 const AGAIN_MS = 10;
 const SHAPES: readonly (readonly [clients: number, connections: number])[] = [
   [1, 1],
@@ -57,7 +61,7 @@ interface Figures {
   readonly perSecond: number;
   readonly p50: number;
   readonly p99: number;
-  /** Microseconds of processor time of the three nodes for a call. */
+  /** The combined CPU time of the three nodes per call, in microseconds. */
   readonly nodesUs: number;
   readonly errors: number;
 }

@@ -1,6 +1,8 @@
 /**
- * Failover: kills one node of a settled cluster (or stops it, like a hung host), and measures the time until all survivors are Operational under a
- * committed map without it. `node dist/bench/failover.js --nodes 3 --victim leader --trials 10`
+ * Measures failover. Kills one node of a stable cluster (or suspends it to simulate a hung host), and measures the time
+ * until all survivors are Operational with a committed shard map that excludes it.
+ *
+ * Usage: `node dist/bench/failover.js --nodes 3 --victim leader --trials 10`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { lastWords, startCluster, startNode, whenOperational, whenSettled } from './lib/cluster.ts';
@@ -12,9 +14,12 @@ import { wordsOf } from './lib/words.ts';
 
 const SETTLE_MS = 30_000;
 const RECOVER_MS = 15_000;
-/** Random wait before a fault, so that it falls anywhere between two heartbeats, lease renewals and housekeeping runs. */
+/**
+ * The maximum random delay before a fault, which makes its timing independent of heartbeats, lease renewals and
+ * housekeeping.
+ */
 const JITTER_MS = 1_000;
-/** How long the survivors are watched after a recovery; the cluster should not change any more. */
+/** How long the survivors are observed after recovery. The cluster should remain stable during this time. */
 const WATCH_MS = 1_000;
 
 const words = wordsOf({
@@ -27,7 +32,10 @@ const words = wordsOf({
 interface Recovery {
   readonly newLeaderMs: number;
   readonly operationalMs: number;
-  /** Survivors that stopped serving for a moment, although shards that do not move should be served throughout. */
+  /**
+   * The number of survivors that briefly stopped serving. Shards that do not move should be served without
+   * interruption.
+   */
   readonly leasesLost: number;
   readonly wavered: boolean;
   readonly returnMs: number;
@@ -57,7 +65,7 @@ async function main(): Promise<void> {
   await endAll();
 }
 
-/** One fault and the restart after it; `nodes` holds the victim's new process afterwards. */
+/** Injects one fault and then restarts the victim, replacing it in `nodes` with the new process. */
 async function failOver(nodes: Funknode[], leader: string): Promise<Recovery | undefined> {
   const at = nodes.findIndex((node) => isVictim(node, leader));
   const victim = nodes[at] as Funknode;

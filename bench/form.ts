@@ -1,6 +1,8 @@
 /**
- * Formation: starts N processes at once on empty data directories, and measures the time until all are Operational under one map that
- * names them all. `node dist/bench/form.js --nodes 3 --trials 10`
+ * Measures cluster formation. Starts N processes simultaneously with empty data directories, and measures the time
+ * until all are Operational with the same shard map, which includes all of them.
+ *
+ * Usage: `node dist/bench/form.js --nodes 3 --trials 10`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { lastWords, startCluster, whenOperational, whenSettled } from './lib/cluster.ts';
@@ -10,7 +12,9 @@ import { print, printHead, printSpread } from './lib/report.ts';
 import { wordsOf } from './lib/words.ts';
 
 const FORM_MS = 30_000;
-/** How long a formed cluster is watched: its leader and map should not change. */
+/**
+ * How long the cluster is observed after it has formed. Its leader and shard map should not change during this time.
+ */
 const WATCH_MS = 2_000;
 
 const words = wordsOf({
@@ -19,14 +23,17 @@ const words = wordsOf({
 });
 
 interface Formed {
-  /** From the first spawn. */
+  /** The time from the first spawn until all nodes are Operational. */
   readonly operationalMs: number;
-  /** From the first spawn to the last node's first log line: loading the program and opening the data, before any message is sent. */
+  /**
+   * The time from the first spawn to the last node's first log line. It covers loading the program and opening the data
+   * directory, before any message is sent.
+   */
   readonly startedMs: number;
   readonly wavered: boolean;
 }
 
-/** Voters once all are promoted: an odd number, five at most by default. */
+/** Returns the number of voters after all promotions, which is odd and by default at most five. */
 function votersAmong(nodes: number): number {
   return Math.min(5, nodes % 2 === 1 ? nodes : nodes - 1);
 }

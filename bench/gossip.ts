@@ -1,6 +1,8 @@
 /**
- * Gossip compared with Serf: funknode (`non-member`: gossip only) and Serf's agent, both with LAN defaults, measured in turns in one run on one
- * loopback; the ratio is what counts. `node dist/bench/gossip.js --nodes 10 --rounds 2`
+ * Compares the gossip of funknode (as a gossip-only `non-member`) with the Serf agent. Both use the LAN defaults and
+ * are measured alternately in one run on the same loopback interface. Only the ratio between them is meaningful.
+ *
+ * Usage: `node dist/bench/gossip.js --nodes 10 --rounds 2`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GOSSIP_PORTS, Gossiper, type Side } from './lib/gossiper.ts';
@@ -13,10 +15,16 @@ import { wordsOf } from './lib/words.ts';
 const FAIL_MS = 60_000;
 const QUIET_MS = 5_000;
 const HOUR_MS = 3_600_000;
-/** Random wait between a return and the next failure, so that failures fall anywhere between two probes. */
+/**
+ * The maximum random delay between a rejoin and the next failure, which makes the timing of failures independent of
+ * probes.
+ */
 const JITTER_MS = 1_000;
 const PAUSE_MS = 3_000;
-/** By then, members that suspected the paused one have declared it failed: with ten members a suspicion lasts 4 s. */
+/**
+ * Long enough for members that suspected the paused member to declare it failed. With ten members, the suspicion
+ * timeout is 4 s.
+ */
 const AFTER_PAUSE_MS = 8_000;
 const TALK_MS = 15_000;
 const QUERY_MS = 1_500;
@@ -32,7 +40,7 @@ const words = wordsOf({
   lossSeconds: { fallback: 60, least: 0, most: 3_600 },
 });
 
-/** A Node process takes a second of processor time to start. */
+/** A Node.js process needs one second of CPU time to start. */
 const FORM_MS = Math.max(60_000, 4_000 * words.nodes);
 
 const FIGURES = {
@@ -139,7 +147,7 @@ class Round {
     await sleep(QUIET_MS + Math.random() * JITTER_MS);
   }
 
-  /** User events and queries, each sent by the next member. */
+  /** Sends user events and queries from each member in turn. */
   async #talk(): Promise<void> {
     const agents = await Promise.all(this.#members.map((member) => AgentRpc.to(member.rpcPort)));
     let onEvent: (index: number, name: string, at: number) => void = () => undefined;
@@ -194,7 +202,9 @@ class Round {
     else this.queriesIncomplete += 1;
   }
 
-  /** One member is paused; every member that is then reported failed, it or another, is a false alarm. */
+  /**
+   * Pauses one member. Any member that is then reported as failed, including the paused one, counts as a false alarm.
+   */
   async #pause(index: number): Promise<void> {
     const from = performance.now();
     const { program } = this.#members[index] as Gossiper;

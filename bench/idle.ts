@@ -1,6 +1,9 @@
 /**
- * Idle: the processor time, memory and network traffic of every node of a settled cluster without requests, by role.
- * `node dist/bench/idle.js --nodes 3 --after 180 --seconds 60`; `--nodes 10` is 5 voters and 5 non-voters. With `--peers yes` other programs idle at the same time.
+ * Measures the CPU time, memory and network traffic of each node in an idle, stable cluster, grouped by role.
+ * `--nodes 10` starts 5 voters and 5 non-voters. With `--peers yes`, idle clusters of other programs are measured at
+ * the same time.
+ *
+ * Usage: `node dist/bench/idle.js --nodes 3 --after 180 --seconds 60`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { lastWords, startCluster, whenSettled } from './lib/cluster.ts';
@@ -17,13 +20,14 @@ const FORM_MS = 30_000;
 const words = wordsOf({
   nodes: { fallback: 3, least: 1, most: 25 },
   seconds: { fallback: 30, least: 5, most: 3_600 },
-  // Until garbage of the start is collected and the first exchanges are over. V8 compiles for some minutes.
+  // The time allowed for collecting startup garbage and completing the initial exchanges. V8 keeps compiling for
+  // several minutes.
   after: { fallback: 10, least: 1, most: 3_600 },
   'gossip-only': { fallback: 0, least: 0, most: 25 },
   peers: { choices: ['no', 'yes'] },
 });
 
-/** Counters that only rise, per second. */
+/** Monotonic counters, which are reported as rates per second. */
 const RATES = [
   ['turns', 'funknode_loop_turns_total'],
   ['inputs', 'funknode_loop_inputs_total'],
@@ -65,7 +69,7 @@ async function main(): Promise<void> {
   const peerLines = await Promise.all([...peers].map(([name, programs]) => measurePeer(name, programs)));
   if (peerLines.length === 0) await sleep(words.seconds * 1_000);
   const traffic = loopbackTraffic();
-  // Processor time is read first, so that it does not include the reading of the metrics.
+  // Read the CPU time first, so that it excludes the cost of scraping the metrics.
   const uses = nodes.map((node) => ({ at: performance.now(), use: node.use() }));
   const metrics = await Promise.all(nodes.map((node) => node.metrics()));
   const after = uses.map((use, index): Sample => ({ ...use, metrics: metrics[index] as Sample['metrics'] }));
@@ -83,7 +87,7 @@ async function main(): Promise<void> {
   await endAll();
 }
 
-/** The busiest process first, which is the leader where there is one. */
+/** Lists the busiest process first, which is the leader if the program has one. */
 async function measurePeer(name: string, programs: readonly Program[]): Promise<string> {
   const before = programs.map((program) => program.use().cpuMs);
   await sleep(words.seconds * 1_000);

@@ -1,6 +1,9 @@
 /**
- * Joins: starts one more node beside a settled cluster, and measures when the others know it and when it owns shards. The newcomer is also told to join
- * an address of this program, which sees its first packet. `node dist/bench/join.js --nodes 3 --trials 10`
+ * Measures joins. Starts an additional node next to a stable cluster, and measures the time until the other nodes know
+ * it and until it owns shards. The new node is also given a join address on which the benchmark listens, to detect its
+ * first packet.
+ *
+ * Usage: `node dist/bench/join.js --nodes 3 --trials 10`
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
@@ -13,7 +16,7 @@ import { load, print, printHead, printSpread } from './lib/report.ts';
 import { wordsOf } from './lib/words.ts';
 
 const SETTLE_MS = 60_000;
-/** Random wait before a start, so that it falls anywhere between two ticks of the others. */
+/** The maximum random delay before a start, which makes its timing independent of the other nodes' ticks. */
 const JITTER_MS = 1_000;
 
 const words = wordsOf({
@@ -23,9 +26,12 @@ const words = wordsOf({
 });
 
 interface Joined {
-  /** From the start of the process: loading the program, opening the data, binding the ports. */
+  /**
+   * The time from process start to the first packet. It covers loading the program, opening the data directory and
+   * binding the ports.
+   */
   readonly firstPacketMs: number;
-  /** From its first packet. */
+  /** The time from the node's first packet until the other nodes know it. */
   readonly knownMs: number;
   readonly operationalMs: number;
 }

@@ -1,7 +1,10 @@
 /**
- * Writes and linearizable reads of the key-value store: three nodes with fsync on, compared with etcd on the same machine, in turns. `unary` is
- * one call for each request, with the same client for both; `stream` is `Exchange`, for which etcd has no counterpart. `1` is one connection to the leader,
- * `many` one for each client, over all three nodes. `node dist/bench/kv.js --seconds 2 --rounds 3`
+ * Measures writes and linearizable reads of the key-value store on three nodes with fsync enabled, alternating with
+ * etcd on the same machine. In the output, `unary` means one call per request, with the same client for both servers,
+ * and `stream` means `Exchange`, which has no etcd equivalent. `1` means one connection to the leader, and `many` means
+ * one connection per client, spread over all three nodes.
+ *
+ * Usage: `node dist/bench/kv.js --seconds 2 --rounds 3`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ExchangeClient, UnaryClient } from './lib/grpc-client.ts';
@@ -47,13 +50,13 @@ interface Figures {
   readonly p50: number;
   readonly p99: number;
   readonly errors: number;
-  /** Microseconds of processor time for an operation: leader, both followers, this generator. */
+  /** The CPU time per operation, in microseconds, of the leader, the two followers and this load generator. */
   readonly leaderUs: number;
   readonly followersUs: number;
   readonly ownUs: number;
 }
 
-/** Sends the request with this number. */
+/** Sends request number `i`. */
 type Ask = (i: number) => Promise<unknown>;
 
 function openClients({ server, way, op, clients, spread }: Cell): { readonly asks: readonly Ask[]; close(): void } {

@@ -1,9 +1,12 @@
 /**
- * Requests while the cluster changes: a fixed rate, spread over all shards, each sent directly to the shard's owner.
- * `--scene leader`: the leader is killed. Requests for shards that stay should not be delayed; those for its own shards wait for the new map. The output
- * compares this with a system that serves nothing until the new map is committed.
- * `--scene rolling`: every node is stopped in order and started again, one after the other.
- * `node dist/bench/requests.js --scene leader --nodes 5 --rate 1000 --seconds 5`
+ * Measures requests while the cluster changes. Requests are sent at a fixed rate, spread over all shards, directly to
+ * each shard's owner.
+ *
+ * - `--scene leader` kills the leader. Requests for its shards wait for the new shard map, but other requests should
+ *   not be delayed. The output compares this with a system that serves nothing until the new map is committed.
+ * - `--scene rolling` gracefully stops and restarts each node in turn.
+ *
+ * Usage: `node dist/bench/requests.js --scene leader --nodes 5 --rate 1000 --seconds 5`
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,7 +23,7 @@ const words = wordsOf({
   scene: { choices: ['leader', 'rolling'] },
   nodes: { fallback: 5, least: 3, most: 9 },
   rate: { fallback: 1_000, least: 1, most: 10_000 },
-  /** Seconds of load before and after the change. */
+  /** The duration of the load before and after the change. */
   seconds: { fallback: 5, least: 1, most: 600 },
 });
 
@@ -28,7 +31,7 @@ const SERVICE = fileURLToPath(new URL('lib/echo-service.js', import.meta.url));
 const FORMED_WITHIN_MS = 60_000;
 const DEADLINE_MS = 20_000;
 const TICK_MS = 10;
-/** Requests that are under way, or begin, within this time after the failure count as affected by it. */
+/** Requests that are in flight or start within this time after the failure count as affected by it. */
 const AFTERMATH_MS = 3_000;
 const cluster = `requests-${process.pid}`;
 
@@ -58,11 +61,11 @@ class Service extends Program {
   }
 }
 
-/** Sends requests at a steady rate, without waiting for the answers. */
+/** Sends requests at a steady rate, without waiting for responses. */
 class Load {
   readonly samples: Sample[] = [];
   readonly #reader: ClusterReader;
-  /** One for the shards of the node that will die, one for all others: retries are counted by client. */
+  /** Retries are counted per client, so the victim's shards use a separate client from all other shards. */
   readonly #clients: readonly [Sender, Sender];
   readonly #isOfVictim: (shard: number) => boolean;
   #underWay = 0;
@@ -74,7 +77,7 @@ class Load {
     this.#clients = [new Sender(reader), new Sender(reader)];
   }
 
-  /** Latencies of requests for shards that stay, and for those of the victim. */
+  /** The retry counts of the two clients. */
   get retries(): readonly [object, object] {
     return [this.#clients[0].retries, this.#clients[1].retries];
   }
@@ -84,7 +87,7 @@ class Load {
     const begunAt = performance.now();
     for (let sent = 0; !this.#isStopped; await sleep(TICK_MS)) {
       const due = ((performance.now() - begunAt) * perSecond) / 1_000;
-      // A prime step reaches every shard once before any is repeated, and never two neighbours in a row.
+      // A prime step visits every shard once before repeating any, and never visits adjacent shards consecutively.
       for (; sent < due; sent++) this.#send((sent * 7_919) % shardCount);
     }
     while (this.#underWay > 0) await sleep(TICK_MS);
@@ -156,7 +159,7 @@ async function mapOf(reader: ClusterReader, owners: readonly string[]): Promise<
   throw new Error('the reader was closed');
 }
 
-/** Waits until all of them publish the service and own shards. */
+/** Waits until all the named nodes publish the service and own shards. */
 async function settled(reader: ClusterReader, names: readonly string[]): Promise<ShardMap> {
   const map = await mapOf(reader, names);
   while (reader.endpoints(ECHO_ENDPOINT).size < names.length) await sleep(50);
@@ -219,7 +222,7 @@ async function killLeader(reader: ClusterReader, services: Map<string, Service>,
   printFailures(samples);
 }
 
-/** Shards that moved although their old owner is alive. */
+/** Counts the shards that moved although their previous owner is alive. */
 function wandered(before: ShardMap, after: ShardMap, victim: string): number {
   const owner = (map: ShardMap, shard: number): string => map.owners[map.ownerOf[shard] ?? 0]?.node ?? '';
   return Array.from({ length: before.shardCount }, (_, shard) => shard).filter(

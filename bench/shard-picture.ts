@@ -1,6 +1,7 @@
 /**
- * Draws how shards move as nodes come and go: one strip per map, one cell per shard in the colour of its owner; shards that have just moved are marked.
- * `npm run picture` writes docs/shards.svg, by the planner that nodes use.
+ * Draws how shards move as nodes join and leave. Each shard map is a row with one cell per shard in its owner's color,
+ * and shards that have just moved are marked. `npm run picture` writes docs/shards.svg, using the same planner as real
+ * nodes.
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +10,7 @@ import type { Owner } from '../src/model/shard-map.ts';
 import { type Plan, planShards } from '../src/core/sharding/sharding.ts';
 
 const SHARDS = 120;
-/** The nodes of each map in turn; one letter per node. */
+/** The nodes in each successive map, with one letter per node. */
 const STORY = ['a', 'ab', 'abc', 'abcd', 'abcde', 'abde', 'abcde', 'bcde', 'bde', 'abde'];
 const COLOURS: Readonly<Record<string, string>> = {
   a: '#4477aa',
@@ -40,7 +41,7 @@ function play(): Step[] {
   let lastWorkerId = 0;
   for (const [i, nodes] of STORY.entries()) {
     const before = STORY[i - 1] ?? '';
-    // A node that comes back is a new process with another boot number.
+    // A node that rejoins is a new process with a different boot number.
     const candidates = [...nodes].map((node) => ({ node: node as NodeId, boot: bootOf(node, i) }));
     const request = { shardCount: SHARDS, previous, pinned: new Set<number>(), candidates, promised: [], lastWorkerId };
     const plan = planShards(request);
@@ -53,7 +54,7 @@ function play(): Step[] {
   return told;
 }
 
-/** The last map in which the node joined. */
+/** Derives the boot number from the map in which the node most recently joined. */
 function bootOf(node: string, at: number): Boot {
   let since = at;
   while (since > 0 && STORY[since - 1]?.includes(node)) since -= 1;
@@ -80,7 +81,7 @@ function titleOf(before: string, nodes: string, moved: number): string {
   return `${what}: ${moved} of ${SHARDS} shards move`;
 }
 
-/** One path with a vertical stroke for each shard, which is much smaller than a rectangle for each. */
+/** Draws a single path with one vertical stroke per shard, which is much smaller than one rectangle per shard. */
 function drawCells(shards: readonly number[], y: number, height: number, color: string | undefined): string {
   const strokes = shards.map((shard) => `M${LEFT + shard * CELL + (CELL - 1) / 2} ${y}v${height}`).join('');
   return strokes === '' ? '' : `<path d="${strokes}" stroke="${color}" stroke-width="${CELL - 1}"/>`;

@@ -1,6 +1,9 @@
 /**
- * The shard map: plan, encode, decode, look up; and the shard functions: beside clusterfunk's figures for the same (its own Go benchmarks on a machine with two
- * cores, medians; ratios on another machine say little). `node dist/bench/shards.js`.
+ * Measures planning, encoding, decoding and lookups for the shard map, as well as the shard functions. The results are
+ * shown next to the medians of clusterfunk's own Go benchmarks on a two-core machine, so the ratios mean little on
+ * other machines.
+ *
+ * Usage: `node dist/bench/shards.js`
  */
 import { SeededRandom, randomBelow } from '../src/base/random.ts';
 import type { Boot, LogIndex, NodeId, Term } from '../src/model/ids.ts';
@@ -26,7 +29,7 @@ interface Row {
   readonly ratio: string;
 }
 
-/** Nanoseconds, by shard count; undefined where clusterfunk has no figure. */
+/** The results of clusterfunk in nanoseconds, by shard count. Operations that it does not benchmark are omitted. */
 const CLUSTERFUNK: Readonly<Record<number, Readonly<Record<string, number>>>> = {
   1000: { outAndIn: 30_000, encode: 112_000, decode: 237_000, lookup: 25.5 },
   10000: { outAndIn: 26_600, fromEmpty: 6_800_000, encode: 910_000, decode: 1_520_000, lookup: 12.4, bytes: 70_268 },
@@ -54,7 +57,7 @@ function measureFunctions(): Row[] {
   let sink = 0;
   const timed = (what: string, theirs: number | undefined, run: () => void): Row =>
     row(what, fastestNs(run) / texts.length, theirs, duration);
-  // A loop of its own for each: a shared one would call through a pointer, and that is what it would measure.
+  // Each function has its own loop, because a shared loop would mostly measure the cost of the indirect call.
   const rows = [
     timed('integer up to 2^32', 8.4, () => {
       for (const key of small) sink += shardOfInteger(key, 10_000);
@@ -163,7 +166,7 @@ function plan(shardCount: number, of: readonly Candidate[], previous?: Plan, loa
   return made;
 }
 
-/** Evenly filled new maps compress well; those of a cluster with many past changes do not. */
+/** Returns a map that has been through many changes. Unlike a new, evenly filled map, it does not compress well. */
 function wear(shardCount: number, all: readonly Candidate[]): Plan {
   const random = new SeededRandom(1);
   let map = plan(shardCount, all);
@@ -188,7 +191,9 @@ function isDecoded(value: object): number {
   return 1;
 }
 
-/** Time of one run in the fastest of many short samples: slower ones also measure other work on the machine. */
+/**
+ * Returns the time per run in the fastest of many short samples. Slower samples include other activity on the machine.
+ */
 function fastestNs(run: () => void): number {
   let fastest = Number.POSITIVE_INFINITY;
   let runs = 1;

@@ -1,6 +1,10 @@
 /**
- * Start: the processor time that a node needs until it is Operational, all threads, and its memory then. It does not depend on how busy the machine is as the
- * clock does; a process that does nothing is measured beside it. The same with `--secure`. `node dist/bench/start.js --trials 9`; with `BESIDE=/path/to/cmd/funknode/main.js` another build takes turns with this one.
+ * Measures the CPU time (across all threads) that a node needs to become Operational, and its memory usage at that
+ * point, with and without `--secure`. CPU time depends less on machine load than elapsed time does. An empty process is
+ * measured as a baseline.
+ *
+ * Usage: `node dist/bench/start.js --trials 9`. Set `BESIDE=/path/to/cmd/funknode/main.js` to alternate with another
+ * build.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,12 +17,15 @@ import { wordsOf } from './lib/words.ts';
 
 const OWN = fileURLToPath(new URL('../cmd/funknode/start.js', import.meta.url));
 const NOTHING = 'console.log(0); setInterval(() => undefined, 1e6)';
-/** A program saves its code cache after 3 s. */
+/** The program saves its code cache after 3 s. */
 const WARM_UP_MS = 4_000;
 
 const words = wordsOf({ trials: { fallback: 9, least: 1, most: 1_000 } });
 
-/** The resources used until the program has printed a line with `sign`. It is killed `lingerMs` later. */
+/**
+ * Returns the resources that the program has used when it prints a line containing `sign`, and kills it `lingerMs`
+ * later.
+ */
 async function useAt(sign: string, args: readonly string[], lingerMs = 0): Promise<Use> {
   let program: Program | undefined;
   const use = await new Promise<Use>((resolve, reject) => {
@@ -33,7 +40,7 @@ async function useAt(sign: string, args: readonly string[], lingerMs = 0): Promi
   return use;
 }
 
-// A secured node leaves a credential there.
+// A secured node writes a credential to this directory.
 process.env['XDG_CONFIG_HOME'] = scratch;
 
 await inOwnNetwork(async () => {
@@ -45,7 +52,7 @@ await inOwnNetwork(async () => {
   ]);
   printHead(`node startup: ${words.trials} trials, ${readFileSync('/proc/sys/kernel/osrelease', 'latin1').trim()}`);
   const uses = new Map<string, Use[]>([...programs.keys(), 'node alone'].map((name) => [name, []]));
-  // Trial -1 fills the code cache, and is not counted.
+  // Trial -1 populates the code cache and is not counted.
   for (let trial = -1; trial < words.trials; trial++) {
     for (const [name, program] of programs) {
       const data = join(scratch, `${[...programs.keys()].indexOf(name)}-${trial}`);

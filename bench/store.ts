@@ -1,6 +1,9 @@
 /**
- * The store of keys and values alone, without log and network: time for one request, memory, and the longest step in which an image is made and read.
- * `node dist/bench/store.js --keys 200000 --value 100`. Of each figure the best of several rounds: slower ones also measure other work on the machine.
+ * Measures the key-value store in isolation, without the log or the network: the time per request, the memory usage,
+ * and the longest step in writing and reading an image. Each result is the best of several rounds, because slower
+ * rounds include other activity on the machine.
+ *
+ * Usage: `node dist/bench/store.js --keys 200000 --value 100`
  */
 import { ByteWriter, EMPTY_BYTES, utf8 } from '../src/base/bytes.ts';
 import { randomBelow, SeededRandom } from '../src/base/random.ts';
@@ -21,10 +24,10 @@ const words = wordsOf({
   value: { fallback: 100, least: 0, most: 100_000 },
 });
 
-/** Without a limit: more than a cluster takes. */
+/** The store has no size limit, so it can hold more than a cluster would accept. */
 const kv = new Kv(Number.POSITIVE_INFINITY);
 const value = new Uint8Array(words.value).fill(65);
-/** Not in their order, so that neighbours are not side by side in memory. */
+/** The keys are shuffled, so that adjacent keys are not adjacent in memory. */
 const keys = Array.from({ length: words.keys }, (_, i) =>
   utf8(`/app/config/${String((i * 7_919) % words.keys).padStart(10, '0')}/setting`),
 );
@@ -44,7 +47,7 @@ function anyKey(): Uint8Array {
   return keys[randomBelow(random, keys.length)] as Uint8Array;
 }
 
-/** As the node answers another one: the keys are copied, and written as bytes. */
+/** Runs a query as if responding to another node, which includes copying and serializing the keys. */
 function answer(query: Partial<RangeQuery> & Pick<RangeQuery, 'key'>): void {
   const out = new ByteWriter();
   writeReply(out, kv.range({ rangeEnd: EMPTY_BYTES, limit: 0, keysOnly: false, countOnly: false, ...query }));
@@ -61,7 +64,7 @@ function report(name: string, calls: number, call: () => void, requestsInCall = 
   print(`${name.padEnd(44)} ${(1_000 * best).toFixed(1).padStart(10)} us`);
 }
 
-/** The longest step, of each the best round. */
+/** Reports the total time and the longest step, using each step's best time across all rounds. */
 function reportSteps(name: string, begin: () => Steps<unknown>): void {
   const steps: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {

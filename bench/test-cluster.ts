@@ -1,7 +1,9 @@
 /**
- * How long a user's test waits for `funknode/testing`, as it is shipped. Each trial is a new process, which loads the package, starts a cluster, starts
- * a second one, and causes faults in it. The CPU time is the main thread's, which depends less on the machine's load than the elapsed time.
- * `node dist/bench/test-cluster.js --trials 15 --nodes 3`
+ * Measures how long a user's test waits for the packaged `funknode/testing`. Each trial is a new process that loads the
+ * package, starts two clusters in sequence, and injects faults into the second. It also reports the main thread's CPU
+ * time, which depends less on machine load than elapsed time does.
+ *
+ * Usage: `node dist/bench/test-cluster.js --trials 15 --nodes 3`
  */
 import { execFileSync } from 'node:child_process';
 import { printHead, printSpread } from './lib/report.ts';

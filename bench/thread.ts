@@ -1,6 +1,8 @@
 /**
- * The cost of a thread of its own for an embedded node: three programs of one node each, first with `thread: 'caller'`, then with
- * `'own'`. `node dist/bench/thread.js --seconds 30 --shards 10000`. Everything stays on loopback and in memory.
+ * Measures the overhead of running an embedded node in its own thread. It runs three programs with one node each, first
+ * with `thread: 'caller'` and then with `'own'`. The nodes use only the loopback interface and in-memory storage.
+ *
+ * Usage: `node dist/bench/thread.js --seconds 30 --shards 10000`
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -33,7 +35,7 @@ interface Child {
   readonly seconds: number;
 }
 
-/** Measured in a program that does nothing else. */
+/** Takes the measurements in an otherwise idle process. */
 async function measure({ settings, seconds }: Child): Promise<Measured> {
   const begunAt = performance.now();
   const node = new FunkNode(settings);
@@ -52,13 +54,16 @@ async function measure({ settings, seconds }: Child): Promise<Measured> {
   const callsFrom = performance.now();
   for (let call = 0; call < CALLS / 10; call++) await node.gossip.coordinate(node.id);
   const callMicros = (1_000 * (performance.now() - callsFrom)) / (CALLS / 10);
-  // The others are still measured.
+  // The other processes are still measuring.
   await sleep(2_000);
   await node.stop();
   return { startMs, residentMb, cpuPercent, viewMicros, ownsNanos, callMicros };
 }
 
-/** Milliseconds per call in the fastest of several rounds: slower ones also measure other work on the machine. */
+/**
+ * Returns the milliseconds per call in the fastest of several rounds. Slower rounds include other activity on the
+ * machine.
+ */
 function each(work: (call: number) => void): number {
   const rounds = Array.from({ length: ROUNDS }, () => {
     const from = performance.now();

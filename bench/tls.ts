@@ -1,6 +1,9 @@
 /**
- * What TLS and the check of callers cost clients of etcd: a plain and a secured node of one voter each, in this process, with the same calls in turns.
- * Processor time is that of node and client together, so other work on the machine hardly counts. `node dist/bench/tls.js --rounds 10`
+ * Measures the overhead of TLS and access checks for etcd clients. It alternates the same calls between an unsecured
+ * and a secured single-voter node, both in this process. It reports the combined CPU time of node and client, so other
+ * activity on the machine has little effect.
+ *
+ * Usage: `node dist/bench/tls.js --rounds 10`
  */
 import { join } from 'node:path';
 import { FunkNode } from '../src/index.ts';
@@ -41,7 +44,10 @@ async function started(name: string): Promise<FunkNode> {
   return node;
 }
 
-/** Until all are answered, each client one after the other. Resolves with how many were refused. */
+/**
+ * Makes `calls` calls, with each client sending one at a time. Resolves with the number of failed calls once all have
+ * completed.
+ */
 function callAll(client: LeanClient, messages: readonly Buffer[], clients: number, calls: number): Promise<number> {
   return new Promise((resolve) => {
     let [sent, answered, refused] = [0, 0, 0];
@@ -69,7 +75,7 @@ for (const { name, path, messages } of OPS)
       return { client: new LeanClient(host, port, path, tls), us: [] as number[] };
     });
     let refused = 0;
-    // The first two rounds are for the compiler of V8.
+    // The first two rounds warm up the V8 compiler.
     for (let round = -2; round < words.rounds; round++)
       for (const { client, us } of sides) {
         const before = process.cpuUsage();

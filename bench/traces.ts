@@ -1,6 +1,8 @@
 /**
- * What traces cost a routed request that is served where it comes, without sockets: processor time with no tracer registered, and with one that records
- * each span. `node dist/bench/traces.js --requests 200000 --rounds 12`
+ * Measures the overhead of tracing for a routed request that is served locally, without sockets. It compares the CPU
+ * time with no tracer registered and with a tracer that records every span.
+ *
+ * Usage: `node dist/bench/traces.js --requests 200000 --rounds 12`
  */
 import { HttpRouting, ShardRouter } from '../src/routing.ts';
 import { FakeCluster } from '../test/servers/routing/fake-cluster.ts';

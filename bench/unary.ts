@@ -1,6 +1,9 @@
 /**
- * Unary calls a second of our gRPC server (`src/io/grpc`) beside one on `node:http2`, in turns: requests of 280 bytes, replies of 30, no work between. `1` is one connection,
- * `many` one for each client. `node dist/bench/unary.js --seconds 1 --rounds 3`
+ * Compares the unary calls per second of funknode's gRPC server (`src/servers/grpc`) with a server built on
+ * `node:http2`, measured alternately. Requests have 280 bytes, responses have 30 bytes, and the handler does no work.
+ * In the output, `1` means one connection, and `many` means one connection per client.
+ *
+ * Usage: `node dist/bench/unary.js --seconds 1 --rounds 3`
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -36,7 +39,7 @@ interface Figures {
   readonly perSecond: number;
   readonly p50: number;
   readonly p99: number;
-  /** Microseconds of processor time of the server for a call. */
+  /** The server's CPU time per call, in microseconds. */
   readonly serverUs: number;
   readonly errors: number;
 }

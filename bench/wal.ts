@@ -1,6 +1,8 @@
 /**
- * The write-ahead log: durable batches per second and their latency, 256-byte entries, one and many in flight; and how long it takes to
- * start. `node dist/bench/wal.js [folder]`; the folder should be on the disk in question.
+ * Measures the write-ahead log: the rate and latency of durable batches of 256-byte entries, with one or many in
+ * flight, and the startup time.
+ *
+ * Usage: `node dist/bench/wal.js [folder]`, where the directory is on the disk that you want to measure.
  */
 import { readFileSync } from 'node:fs';
 import type { LogIndex, Term } from '../src/model/ids.ts';

@@ -1,7 +1,11 @@
 /**
- * Events to a thousand watches, on ten connections: all of one key, or each of a key of its own. One node of funknode beside one of etcd, in turns, with fsync
- * on. `burst`: 16 clients write as fast as they can, and all events must arrive. `single`: one write at a time, until the last watch has it.
- * `node dist/bench/watch.js --rounds 3`
+ * Measures event delivery to 1,000 watches on ten connections. The watches either share one key or each have their own.
+ * One funknode node and one etcd node are measured alternately, with fsync enabled.
+ *
+ * - `burst`: 16 clients write as fast as possible, and all events must arrive.
+ * - `single`: each write waits until the last watch has received the previous one.
+ *
+ * Usage: `node dist/bench/watch.js --rounds 3`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { join } from 'node:path';
@@ -20,7 +24,7 @@ const CONNECTIONS = 10;
 const WRITERS = 16;
 const VALUE: Buffer = Buffer.alloc(100, 'v');
 const SETTLE_MS = 60_000;
-/** Writes of a burst, by the number of keys. */
+/** The number of writes in a burst, by number of keys. */
 const BURST: ReadonlyMap<number, number> = new Map([
   [1, 500],
   [WATCHES, 10_000],
@@ -37,7 +41,7 @@ interface Server {
 
 interface Figures {
   readonly eventsPerSecond: number;
-  /** Microseconds of processor time of the server for an event of the burst. */
+  /** The server's CPU time per event in the burst, in microseconds. */
   readonly serverUs: number;
   readonly p50: number;
   readonly p99: number;
@@ -87,7 +91,10 @@ class Fan {
     while (this.#clients.some(({ answered }) => answered < WATCHES / CONNECTIONS)) await sleep(10);
   }
 
-  /** Writes so often, with so many writes on their way, until every event has come; the time that took. */
+  /**
+   * Performs `count` writes with `writers` in flight at a time. Resolves with the time it took for all events to
+   * arrive.
+   */
   write(count: number, writers: number): Promise<number> {
     const from = performance.now();
     this.#missing += (count * WATCHES) / this.#keys.length;
@@ -97,7 +104,7 @@ class Fan {
       left -= 1;
       this.#next = (this.#next + 1) % this.#puts.length;
       this.#writer.call(this.#puts[this.#next] as Buffer, (isOk) => {
-        // The events of the last write may come before its answer.
+        // The events of the last write may arrive before its response.
         if (!isOk && !this.#isClosed) throw new Error('a write failed');
         put();
       });
@@ -119,7 +126,7 @@ async function measure(server: Server, keyCount: number, round: number): Promise
   const fan = new Fan(server, keyCount, round);
   await fan.open();
   const count = BURST.get(keyCount) as number;
-  // V8 has compiled what it will by then.
+  // The first burst warms up the V8 compiler.
   await fan.write(count, WRITERS);
   const cpu = server.program.use().cpuMs;
   const tookMs = await fan.write(count, WRITERS);

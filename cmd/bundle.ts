@@ -1,9 +1,12 @@
-/** Runs a program from the files of `dist/bundle`, with the code that V8 compiled in an earlier run. */
+/** Runs a program from `dist/bundle`, reusing the code that V8 compiled in an earlier run. */
 import { createRequire } from 'node:module';
 import type { Script } from 'node:vm';
 import { CodeCache } from './code-cache.ts';
 
-/** The programs load these packages from the file with the given name when they first need one: all text that is loaded stays in memory. */
+/**
+ * Maps bundle parts to the packages they contain. Each part is loaded only on first use, because all loaded source text
+ * stays in memory.
+ */
 export const PACKAGE_PARTS: Readonly<Record<string, readonly string[]>> = {
   common: ['pino', 'multicast-dns'],
   grpc: ['@grpc/grpc-js', '@grpc/proto-loader', '@grpc/reflection', 'protobufjs/light.js'],
@@ -12,7 +15,7 @@ export const PACKAGE_PARTS: Readonly<Record<string, readonly string[]>> = {
   yaml: ['yaml'],
 };
 
-/** `dist/` when compiled. */
+/** The `dist/` directory of the compiled package. */
 const BASE: URL = new URL('../', import.meta.url);
 
 const requireInstalled: NodeJS.Require = createRequire(import.meta.url);
@@ -22,25 +25,31 @@ const { dirname } = requireInstalled('node:path') as typeof import('node:path');
 const { fileURLToPath } = requireInstalled('node:url') as typeof import('node:url');
 const vm = requireInstalled('node:vm') as typeof import('node:vm');
 
-/** Holds the largest part or its cache. A buffer of tens of megabytes would cost a full garbage collection during the start. */
+/**
+ * Large enough for the largest part or its cache. A buffer of tens of megabytes would trigger a full garbage collection
+ * during startup.
+ */
 const SCRATCH_BYTES_MIN: number = 3 * 1024 * 1024;
 const WRAPPER_START = '(function (exports, require, module, __dirname) {';
 const WRAPPER_END = '\n})';
 
-/** What a file of `dist/bundle` exports: a function that loads each of its modules. */
+/** The exports of a file in `dist/bundle`: one loader function for each of its modules. */
 type Part = Record<string, () => unknown>;
 
 type PartCode = (exports: Part, require: (path: string) => unknown, module: object, directory: string) => void;
 
-/** With these flags, code that was loaded before may patch packages, as tracing does, or wants positions in the sources. */
+/** Flags that preload code, which may patch packages (for tracing, for example), or that require source positions. */
 const MODULE_FLAGS = /(?:^|\s)(?:--enable-source-maps|--import|--require|-r|--loader|--experimental-loader)\b/;
 
-/** Returns false if nothing was started, because a checkout should run its modules instead. */
+/**
+ * Starts the bundled program. Returns false without starting it if this is a checkout that should run the unbundled
+ * modules instead.
+ */
 export function startBundle(name: string): boolean {
   const { execArgv, env } = process;
   const isObserved =
     MODULE_FLAGS.test([...execArgv, env['NODE_OPTIONS'] ?? ''].join(' ')) || env['NODE_V8_COVERAGE'] !== undefined;
-  // Only a checkout has these two files, and the modules.
+  // These two files and the unbundled modules exist only in a checkout.
   const compiledAt = modifiedAt('.tsbuildinfo');
   if (compiledAt !== undefined && (isObserved || (modifiedAt('.bundled') ?? 0) < compiledAt)) return false;
   const runtime = requireInstalled('../bundle/runtime.cjs') as typeof import('../src/io/runtime.ts');
@@ -79,7 +88,10 @@ function partLoader(packageParts: typeof PACKAGE_PARTS): (name: string) => Part 
   return load;
 }
 
-/** Files that load together are read into one buffer, which is valid until the next call of the returned function. */
+/**
+ * Returns an allocator that reuses one buffer for files that are loaded together. The buffer's content is valid until
+ * the allocator is called again.
+ */
 function scratchAllocator(): (bytes: number) => Buffer {
   let scratch: WeakRef<Buffer> | undefined;
   return (bytes) => {
@@ -93,10 +105,10 @@ function scratchAllocator(): (bytes: number) => Buffer {
 
 function compile(file: string, scratchBuffer: (bytes: number) => Buffer): Script {
   const memory = scratchBuffer(WRAPPER_START.length + statSync(file).size + WRAPPER_END.length);
-  // The file is wrapped in `memory`, because joining strings would copy it.
+  // Add the module wrapper inside `memory`, because concatenating strings would copy the source.
   const end = readInto(memory, memory.write(WRAPPER_START), file);
   const text = memory.toString('latin1', 0, end + memory.write(WRAPPER_END, end));
-  // The first line has the digest of the rest.
+  // The first line contains the digest of the rest of the file.
   const cache = new CodeCache(file, text.slice(0, text.indexOf('\n')));
   const cachedData = cache.load(scratchBuffer);
   const script = new vm.Script(text, { filename: file, ...(cachedData && { cachedData }) });
@@ -104,14 +116,17 @@ function compile(file: string, scratchBuffer: (bytes: number) => Buffer): Script
   return script;
 }
 
-/** Tells apart runs that need different code, such as `status` and `--help`, without parsing the arguments. A wrong guess only costs time. */
+/**
+ * Distinguishes runs that need different code, such as `status` and `--help`, without parsing the arguments. A wrong
+ * guess only slows down startup.
+ */
 function commandName(args: readonly string[]): string {
   const isWord = (arg: string, at: number): boolean =>
     /^[a-z][a-z-]*$/.test(arg) && !/^-(?!-json$)[^=]*$/.test(args[at - 1] ?? '');
   return args.find((arg) => /^(?:--help|--help-all|-h|--version)$/.test(arg)) ?? args.find(isWord) ?? '';
 }
 
-/** Returns the offset at which the file's content ends. */
+/** Reads the file into `memory` and returns the offset at which its content ends. */
 function readInto(memory: Buffer, offset: number, path: string): number {
   const fd = openSync(path, 'r');
   try {

@@ -1,8 +1,9 @@
 /**
- * Keeps the code that V8 compiled from a bundle for the user's next start.
+ * Caches the code that V8 compiled from a bundle, to speed up the user's next run.
  *
- * V8 runs a code cache almost unchecked: it accepts one from another release of Node.js or another architecture, or a damaged one, and then crashes. So a
- * cache is loaded only if this binary wrote it for this bundle with these flags, its checksum is correct, and no other user could have written it.
+ * V8 barely validates a code cache. It accepts one that is corrupt, or that comes from another Node.js release or
+ * architecture, and then crashes. A cache is therefore loaded only if this binary wrote it for this bundle with these
+ * flags, its checksum is correct, and no other user could have written it.
  */
 import type { Stats } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -22,17 +23,23 @@ interface Header {
   readonly commands: readonly string[];
 }
 
-/** Returns a buffer of at least that size. */
+/** Returns a buffer of at least the given size. */
 type Allocate = (bytes: number) => Buffer;
 
-/** A program that keeps running saves its cache after this time: it has started by then, and V8 has not yet discarded the code that only a start needs. */
+/**
+ * A long-running program saves its cache after this delay. By then it has finished starting, and V8 has not yet
+ * discarded the startup code.
+ */
 const SAVE_AFTER_MS = 3_000;
 const COMMANDS_MAX = 64;
-/** Each installation and each Node.js binary has up to nine files; the oldest are deleted. */
+/**
+ * Each combination of installation and Node.js binary uses up to nine files. Beyond this limit, the oldest files are
+ * deleted.
+ */
 const FILES_MAX = 48;
 const FILE_BYTES_MAX = 32 * 1024 * 1024;
 const FILE_NAME = /^[a-z-]+-[0-9a-f]+\.cache(?:\.\d+)?$/;
-/** Undefined on Windows, where the access list of the user's profile keeps other users out. */
+/** The effective user ID. It is undefined on Windows, where the ACL of the user's profile keeps other users out. */
 const USER: number | undefined = process.geteuid?.();
 
 export class CodeCache {
@@ -44,7 +51,7 @@ export class CodeCache {
   constructor(bundle: string, digest: string) {
     const { execPath, platform, arch, execArgv, env, version, versions } = process;
     const setup = JSON.stringify([bundle, execPath, platform, arch, execArgv, env['NODE_OPTIONS']]);
-    // An upgrade in place changes the key and keeps the name, so that the new cache replaces the old one.
+    // An in-place upgrade changes the key but not the file name, so the new cache replaces the old one.
     this.#fileName = `${path.basename(bundle, '.cjs')}-${crc32(Buffer.from(setup)).toString(16)}.cache`;
     this.#key = [setup, version, versions.v8, describeFile(execPath), describeFile(bundle), digest].join(' ');
   }
@@ -67,13 +74,16 @@ export class CodeCache {
     return undefined;
   }
 
-  /** V8 compiles functions when they are first called, so the cache is saved after `command` has run, unless it already holds that command's code. */
+  /**
+   * V8 compiles functions when they are first called, so the cache is saved after `command` has run, unless it already
+   * holds that command's code.
+   */
   saveLater(script: Script, command: string): void {
     const isLoaded = script.cachedDataRejected === false;
     const known = isLoaded ? this.#commands : [];
     if (known.includes(command) || known.length >= COMMANDS_MAX) return;
     const onExit = (exitCode: number): void => {
-      // A command that failed may have run little of its code, so its next success saves again.
+      // A failed command may have run little of its code, so the cache is saved again the next time it succeeds.
       if (exitCode === 0) this.#save(script, [...known, command]);
       else if (!isLoaded) this.#save(script, known);
     };
@@ -96,13 +106,16 @@ export class CodeCache {
         deleteOldest(directory);
         return;
       } catch {
-        // The directory is read-only, full or another user's. The program works without a cache.
+        // The directory is read-only, full or owned by another user. The program works without a cache.
       }
     }
   }
 }
 
-/** In order of preference. The temporary directory is for users without a writable home, as in containers. */
+/**
+ * Returns the cache directories in order of preference. The temporary directory is a fallback for users without a
+ * writable home directory, as in containers.
+ */
 function cacheDirectories(): string[] {
   const { XDG_CACHE_HOME, HOME, LOCALAPPDATA, TMPDIR, NODE_DISABLE_COMPILE_CACHE } = process.env;
   if (NODE_DISABLE_COMPILE_CACHE !== undefined) return [];
@@ -113,13 +126,13 @@ function cacheDirectories(): string[] {
   return [...(own === undefined ? [] : [own]), ...below(TMPDIR ?? '/tmp', `funknode-code-${USER}`)];
 }
 
-/** Changes whenever the file is written or replaced. */
+/** Returns a fingerprint that changes whenever the file is modified or replaced. */
 function describeFile(file: string): string {
   try {
     const { size, ino, mtimeMs, ctimeMs } = fs.statSync(file);
     return `${size} ${ino} ${mtimeMs} ${ctimeMs}`;
   } catch {
-    // The file was deleted after this process started, so nothing can be known to match it.
+    // The file was deleted after this process started, so return a value that matches no cache.
     return `unknown ${process.pid} ${Date.now()}`;
   }
 }
@@ -154,13 +167,15 @@ function createPrivateDirectory(directory: string): void {
   while (!fs.existsSync(existing) && existing !== path.dirname(existing)) existing = path.dirname(existing);
   const { uid, mode } = fs.statSync(existing);
   const isShared = (mode & 0o1000) !== 0;
-  // With `sudo`, HOME may be another user's, who could not use a `.cache` that belongs to root.
+  // Under `sudo`, HOME may belong to another user, who could not use a `.cache` directory owned by root.
   if (USER !== undefined && uid !== USER && !isShared) throw new Error(`${existing} belongs to another user`);
   fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
   assertPrivateDirectory(directory);
 }
 
-/** Readers see the old file or the new one. There is no fsync: the checksum detects what a power failure leaves. */
+/**
+ * Replaces a file atomically. It does not call fsync, because the checksum detects corruption after a power failure.
+ */
 function replaceFile(file: string, content: () => readonly (string | Buffer)[]): void {
   const draft = `${file}.${process.pid}`;
   fs.rmSync(draft, { force: true });
@@ -189,7 +204,7 @@ function deleteOldest(directory: string): void {
 
 function crc32(bytes: Buffer): number {
   if (typeof zlib.crc32 === 'function') return zlib.crc32(bytes);
-  // Before Node.js 20.15, only the trailer of gzip provides it.
+  // Before Node.js 20.15, CRC-32 is available only from the gzip trailer.
   const gzip = zlib.gzipSync(bytes, { level: 0, chunkSize: bytes.length + 65_536 });
   return gzip.readUInt32LE(gzip.length - 8);
 }

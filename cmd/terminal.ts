@@ -1,4 +1,7 @@
-/** Output of both programs. Every line is escaped here, so text from other machines cannot control the terminal or forge a line. */
+/**
+ * Output functions for both programs. Every line is escaped here, so text from other machines cannot control the
+ * terminal or forge a line.
+ */
 import { abbreviated, printable, printableJson } from '../src/model/text/printed-text.ts';
 
 /** Prints one line of a result to stdout. */

@@ -1,6 +1,6 @@
 /**
- * Watches a node over gRPC: its state, the members and all changes, until the node stops or Ctrl-C. After a build: `node dist/examples/client.js
- * [host:port]`; default: port 7948 of this machine.
+ * Watches a node over gRPC and prints its state, the members and all changes, until the node stops or you press Ctrl-C.
+ * After building, run `node dist/examples/client.js [host:port]`. The default is port 7948 on this machine.
  */
 import { connectManagement, FunkError, UnreachableError, type WatchChange } from '../src/client.ts';
 
@@ -55,7 +55,7 @@ async function watch(address: string): Promise<number> {
   } catch (error) {
     if (aborter.signal.aborted) return 0;
     if (!(error instanceof FunkError)) throw error;
-    // Errors have a stable code; the message is for people.
+    // Errors have a stable code. The message is meant for humans.
     process.stderr.write(`${error.code}: ${error.message}\n`);
     return error instanceof UnreachableError ? 3 : 1;
   }

@@ -1,7 +1,7 @@
 /**
- * A client of a cluster: two nodes in this process run a small web service, and a client outside of the cluster finds it, follows changes, and
- * sends requests to the owner of a key, also after one node has stopped. After a build: `node dist/examples/clients.js`. It uses loopback and
- * memory only, and ends by itself.
+ * A cluster client. Two nodes in this process run a small web service. A client outside the cluster discovers it,
+ * follows changes, and sends each request to the owner of its key, even after one node has stopped. After building, run
+ * `node dist/examples/clients.js`. The example uses only loopback and memory, and exits when it is done.
  */
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -9,7 +9,7 @@ import { openClusterReader, shardFetch, shardOfString } from '../src/client.ts';
 import { FunkNode, formatEndpoint, type NodeOptions } from '../src/index.ts';
 
 const KEYS = ['apple', 'banana', 'cherry', 'date', 'elder', 'fig'];
-/** Time limit; usually it takes five seconds. */
+/** The overall timeout. The example usually takes five seconds. */
 const patience = AbortSignal.timeout(120_000);
 
 const common: NodeOptions = { clusterName: `clients-${process.pid}`, interface: '127.0.0.1', inMemory: true };
@@ -18,7 +18,7 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** The key in `/<key>`, decoded as the client hashed it; undefined if the URL is malformed. */
+/** Returns the key in `/<key>`, decoded to the form that the client hashed, or undefined if the URL is malformed. */
 function keyOf(url: string): string | undefined {
   try {
     return decodeURIComponent(new URL(url, 'http://any').pathname.split('/')[1] ?? '');
@@ -27,7 +27,7 @@ function keyOf(url: string): string | undefined {
   }
 }
 
-/** The service: returns the owner of a key, and refuses keys of other nodes. */
+/** Starts the service, which responds with the owner of a key and rejects keys that other nodes own. */
 async function serve(node: FunkNode): Promise<Server> {
   const server = createServer((request, response) => {
     const key = keyOf(request.url ?? '/');
@@ -41,7 +41,8 @@ async function serve(node: FunkNode): Promise<Server> {
       response.end(`${key} is served by ${node.id}`);
       return;
     }
-    // A redirect that clients of the cluster understand: this node is not the owner, and has done nothing.
+    // Send a redirect that cluster clients understand. It means that this node is not the owner and has not processed
+    // the request.
     const owner = node.shards.ownerOf(shard);
     const isMoved = owner !== undefined && owner !== node.id;
     response.writeHead(isMoved ? 421 : 503, {
@@ -63,7 +64,7 @@ const gossip = a.view().endpoints.get('ep.serf');
 const management = a.view().endpoints.get('ep.clusterfunk.management');
 if (gossip === undefined || management === undefined) throw new Error('a started node must have this endpoint');
 
-// The client: it knows one address, and learns the others.
+// The client starts with one address and discovers the others.
 await using reader = openClusterReader(formatEndpoint(management));
 const first = await reader.waitForEndpoint('web', { signal: patience });
 say(`client: ${first.node} serves ep.web`);

@@ -1,12 +1,13 @@
 /**
- * Two nodes in one process: they form a cluster, share the shards, publish an endpoint, and one hands over its shards when it stops. After a build:
- * `node dist/examples/embed.js`. It uses loopback and memory only, and ends by itself.
+ * Two nodes in one process form a cluster, share the shards and publish an endpoint. One of them then stops and hands
+ * over its shards. After building, run `node dist/examples/embed.js`. The example uses only loopback and memory, and
+ * exits when it is done.
  */
 import { filter, firstValueFrom, map, takeUntil, timer } from 'rxjs';
 import { FunkNode, formatEndpoint, type NodeOptions, type ShardMap } from '../src/index.ts';
 
 const SHARD = 4711;
-/** Time limit of each step. */
+/** The timeout for each step. */
 const PATIENCE_MS = 20_000;
 
 const common: NodeOptions = {
@@ -19,17 +20,17 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** `a 5000, b 5000` */
+/** Formats the number of shards per owner, as in `a 5000, b 5000`. */
 function loads({ owners, ownerOf }: ShardMap): string {
   const counts = new Uint32Array(owners.length);
   for (const index of ownerOf) counts[index] = (counts[index] ?? 0) + 1;
   return owners.map((owner, index) => `${owner.node} ${counts[index]}`).join(', ');
 }
 
-/** Starts a node and resolves when it is Operational in a map of `nodes` owners. */
+/** Starts a node, and resolves when it is Operational and the shard map has `nodes` owners. */
 async function started(node: FunkNode, nodes: number): Promise<void> {
   await node.start();
-  // An exception in a subscriber would end the process (rxjs): catch errors inside.
+  // With RxJS, an exception in a subscriber terminates the process, so catch errors inside the subscriber.
   node.streams.states.subscribe((state) => say(`${node.id}: ${state}`));
   node.streams.shardMaps.subscribe((shards) => say(`${node.id}: map ${shards.version}, ${loads(shards)}`));
   const settled = node.streams.states.pipe(
@@ -39,7 +40,10 @@ async function started(node: FunkNode, nodes: number): Promise<void> {
   await firstValueFrom(settled.pipe(takeUntil(timer(PATIENCE_MS))));
 }
 
-/** Handles one task. The epoch is the fencing token: a store can refuse writes of an owner that was paused meanwhile. */
+/**
+ * Handles one task. The epoch is the fencing token, which lets a store reject writes from an owner that was paused in
+ * the meantime.
+ */
 function handle(node: FunkNode, shard: number): void {
   const ownership = node.owns(shard);
   if (ownership !== undefined) say(`${node.id}: serves shard ${shard}, token ${ownership.epoch}`);
@@ -48,7 +52,8 @@ function handle(node: FunkNode, shard: number): void {
 
 const a = new FunkNode(
   { ...common, nodeId: 'a', bootstrap: true },
-  // Called when shards must be released; `owns` already returns undefined for them. Finish tasks under way, then resolve.
+  // Called when shards must be released. `owns` already returns undefined for them. Finish in-flight tasks, then
+  // resolve.
   { onRelease: async (shards) => say(`a: releasing ${shards.length} shards`) },
 );
 await started(a, 1);
@@ -68,7 +73,7 @@ await a.setEndpoint('shop', { host: '127.0.0.1', port: 8080 });
 await published;
 for (const [node, endpoint] of b.endpoints('shop')) say(`b: ep.shop of ${node} is ${formatEndpoint(endpoint)}`);
 
-// An orderly stop first moves shards and leadership to b.
+// A graceful stop first moves the shards and leadership to b.
 await a.stop();
 say(`a: ${a.state}`);
 handle(b, SHARD);

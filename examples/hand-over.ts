@@ -1,15 +1,16 @@
 /**
- * State that moves with its shard: two nodes keep a counter per shard in memory. When a shard moves, its old owner finishes requests under way and
- * hands the counter over, and the new owner loads it before it serves. After a build: `node dist/examples/hand-over.js`. It ends by itself.
+ * State that moves with its shard. Two nodes keep a counter per shard in memory. When a shard moves, its old owner
+ * finishes in-flight requests and hands over the counter, and the new owner loads it before it starts serving. After
+ * building, run `node dist/examples/hand-over.js`. The example exits when it is done.
  *
- * The hand-over is only an optimization: a node that crashes hands nothing over. State that must not be lost is also written to a store, with the
- * fencing token; `store` stands for that here.
+ * The handover is only an optimization, because a node that crashes hands over nothing. State that must not be lost
+ * must also be written to a store, together with the fencing token. Here, `store` plays that role.
  */
 import { filter, firstValueFrom, takeUntil, timer } from 'rxjs';
 import { FunkNode, type FunkNodeHooks, formatEndpoint, type NodeOptions } from '../src/index.ts';
 
 const SHARDS = 8;
-/** Time limit of each step. */
+/** The timeout for each step. */
 const PATIENCE_MS = 20_000;
 
 interface Counter {
@@ -17,7 +18,7 @@ interface Counter {
   value: number;
 }
 
-/** A database that refuses writes with an older fencing token than it has seen. */
+/** Stands in for a database that rejects writes whose fencing token is lower than one it has already seen. */
 const store = new Map<number, Counter>();
 
 function save(shard: number, counter: Counter): boolean {
@@ -37,7 +38,7 @@ class Service {
     this.node = new FunkNode({ ...options, nodeId: name }, this.#hooks());
   }
 
-  /** Counts if this node owns the shard now. */
+  /** Increments the shard's counter if this node currently owns the shard. */
   count(shard: number): number | undefined {
     const counter = this.#counters.get(shard);
     if (this.node.owns(shard) === undefined || counter === undefined) return undefined;
@@ -75,7 +76,7 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Counts every shard once, on its owner. */
+/** Increments every shard's counter once, on its owner. */
 function countAll(services: readonly Service[]): string {
   const values = Array.from({ length: SHARDS }, (_, shard) => {
     for (const service of services) {
@@ -114,7 +115,7 @@ await firstValueFrom(hasHalf.pipe(takeUntil(timer(PATIENCE_MS))));
 await allServed([a, b]);
 say(`counted: ${countAll([a, b])}`);
 
-// An orderly stop first hands over all shards.
+// A graceful stop first hands over all shards.
 await a.node.stop();
 await allServed([b]);
 say(`counted: ${countAll([b])}`);

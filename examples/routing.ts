@@ -1,6 +1,7 @@
 /**
- * A counter for each name, kept by the owner of the name's shard and reachable through any node: two nodes with an HTTP server each, in one
- * process. After a build: `node dist/examples/routing.js`. It uses loopback and memory only, and ends by itself.
+ * A counter for each name, stored on the owner of the name's shard and reachable through any node. Two nodes run in one
+ * process, each with an HTTP server. After building, run `node dist/examples/routing.js`. The example uses only
+ * loopback and memory, and exits when it is done.
  */
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -9,7 +10,7 @@ import { filter, firstValueFrom, takeUntil, timer } from 'rxjs';
 import { FunkNode, formatEndpoint, type NodeOptions } from '../src/index.ts';
 import { HttpRouting, ShardRouter, shardOfString } from '../src/routing.ts';
 
-/** Time limit of each step. */
+/** The timeout for each step. */
 const PATIENCE_MS = 20_000;
 const NAMES = ['ada', 'grace', 'edsger', 'barbara'];
 
@@ -19,7 +20,10 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** The name in `/<name>`, decoded: `ann@x.com` and `ann%40x.com` must have one owner. The router answers 400 if this throws. */
+/**
+ * Returns the decoded name in `/<name>`, so that `ann@x.com` and `ann%40x.com` have the same owner. If this throws, the
+ * router responds with 400.
+ */
 function nameOf(url: string): string {
   return decodeURIComponent(new URL(url, 'http://any').pathname.split('/')[1] ?? '');
 }
@@ -34,7 +38,7 @@ class CounterNode {
   readonly #counts: Map<string, number> = new Map();
 
   constructor(options: NodeOptions) {
-    // Finish requests under way before a shard moves; new ones wait and go to the next owner.
+    // Finish in-flight requests before a shard moves. New requests wait and are then sent to the next owner.
     this.node = new FunkNode(
       { ...common, ...options },
       { onRelease: async (shards) => this.#router?.whenIdle(shards) },
@@ -51,7 +55,7 @@ class CounterNode {
         const name = nameOf(url);
         const count = (this.#counts.get(name) ?? 0) + 1;
         this.#counts.set(name, count);
-        // Writes to a store should include the fencing token, to exclude an owner that was paused meanwhile.
+        // Writes to a store should include the fencing token, to fence off an owner that was paused in the meantime.
         response.end(`${this.node.id} has seen ${name} ${count} times, token ${ownership?.epoch}`);
       },
     );

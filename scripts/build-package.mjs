@@ -1,6 +1,7 @@
 /**
- * Writes what the package ships: the code in `dist/bundle`, and in `dist/lib` the entry points and their types. Each entry `./NAME` in the `exports` of
- * package.json is built from `src/NAME.ts`. The code and the types are CommonJS, and the ES modules re-export them, so a process has one copy of each class.
+ * Builds the published package: the code in `dist/bundle`, and the entry points and their types in `dist/lib`. Each
+ * `./NAME` entry in the `exports` of package.json is built from `src/NAME.ts`. The code and types are CommonJS, and the
+ * ES modules re-export them, so a process has only one copy of each class.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
@@ -22,7 +23,7 @@ if (!hasRequire) globalThis.require = Reflect.get(modules, 'createRequire')(proc
 `,
 };
 
-/** Resolves with false when esbuild is not installed, and then nothing is written. */
+/** Builds the package. Resolves with false, without writing anything, if esbuild is not installed. */
 export async function buildPackage(root) {
   const esbuild = await import('esbuild').catch(() => undefined);
   if (esbuild === undefined) return false;
@@ -38,7 +39,7 @@ export async function buildPackage(root) {
   const lib = Object.assign({}, ESM_BUNDLE_SUPPORT, types, ...entries.map(entryFiles));
   writeDirectory(join(root, 'dist/lib'), lib);
   writeDirectory(join(root, 'dist/bundle'), files);
-  // Its time tells `cmd/bundle.ts` whether the compiler has run since.
+  // `cmd/bundle.ts` uses this file's modification time to detect whether the compiler has run since.
   writeFileSync(join(root, 'dist/.bundled'), '');
   return true;
 }
@@ -53,7 +54,7 @@ function entryFiles({ name, part, exports }) {
   };
 }
 
-/** Makes `files` the whole content of the directory. A process that starts meanwhile never reads half a file. */
+/** Replaces the directory's contents with `files`. A process that starts in the meantime never reads a partial file. */
 function writeDirectory(directory, files) {
   const paths = new Set();
   for (const [name, text] of Object.entries(files)) {

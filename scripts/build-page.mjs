@@ -1,9 +1,14 @@
-/** Packs the console's page for browsers: one script, one style sheet, each compressed. Called by `build.mjs`. */
+/**
+ * Bundles the console page for browsers into one script and one style sheet, both compressed. It is called by
+ * `build.mjs`.
+ */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 
-/** False without the packages for development that were added for it: the node then serves its plain page. */
+/**
+ * Resolves with false if the required development packages are missing, in which case the node serves its plain page.
+ */
 export async function buildPage(root) {
   const esbuild = await import('esbuild').catch(() => undefined);
   if (esbuild === undefined) {

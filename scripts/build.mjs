@@ -1,6 +1,10 @@
 /**
- * Compiles the project: `npm run build`, and before every script that runs what is built. Two at a time would write the same files: the second waits, and then
- * finds nothing left to do. `npx funkctl` in a checkout runs this each time, so it looks at the times of the files before it starts the compiler. With `--if-possible` (`prepare`, which npm runs in a checkout and for a git URL) a checkout without TypeScript is left unbuilt.
+ * Compiles the project, for `npm run build` and before every script that runs built code. Concurrent builds would write
+ * the same files, so the second one waits and then finds nothing to do. `npx funkctl` in a checkout runs this script
+ * every time, so it checks modification times before it starts the compiler.
+ *
+ * With `--if-possible`, a checkout without TypeScript is left unbuilt. The `prepare` script, which npm runs in a
+ * checkout and for a git URL, passes this flag.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
@@ -12,7 +16,7 @@ import { buildPage } from './build-page.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
-/** Its time is that at which the last successful build began. */
+/** A file whose modification time is the start of the last successful build. */
 const marker = join(dist, '.built');
 const SOURCES = [
   'src',
@@ -26,7 +30,10 @@ const SOURCES = [
   'package-lock.json',
 ];
 
-/** Nothing was written, added or deleted since the last build: a folder has the time of its last added or deleted entry. */
+/**
+ * Returns whether no source was changed, added or deleted since the last build. Adding or deleting an entry updates its
+ * directory's modification time.
+ */
 function isBuilt() {
   const builtMs = statSync(marker, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   const isOlder = (path) => statSync(path).mtimeMs < builtMs;
@@ -41,7 +48,7 @@ function findCompiler() {
   try {
     return join(dirname(createRequire(import.meta.url).resolve('typescript/package.json')), 'bin', 'tsc');
   } catch {
-    return undefined; // no development packages here
+    return undefined; // The development packages are not installed.
   }
 }
 
@@ -50,13 +57,13 @@ function compile(tsc, project) {
   const command = [tsc, '-p', project];
   mkdirSync(dist, { recursive: true });
   const locked = spawnSync('flock', [join(dist, '.lock'), process.execPath, ...command], options);
-  // Without the program `flock` nobody waits, which harms only those who build at the same moment.
+  // Without `flock`, builds run unlocked, which is a problem only if they run concurrently.
   const { status, error } = locked.error?.code === 'ENOENT' ? spawnSync(process.execPath, command, options) : locked;
   if (error !== undefined) console.error(`failed to start the compiler: ${error.message}`);
   return status ?? 1;
 }
 
-/** What was compiled from sources that are gone: a test that was renamed would run under both names. */
+/** Removes output whose source no longer exists. Otherwise, a renamed test would run under both names. */
 function removeOrphans() {
   for (const name of readdirSync(dist, { recursive: true })) {
     const source = /^(.*)(?:\.d\.ts|\.js)(?:\.map)?$/.exec(name)?.[1];

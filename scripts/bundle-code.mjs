@@ -1,6 +1,7 @@
 /**
- * Bundles the compiled modules into the CommonJS files of `dist/bundle`, which the library and the programs share. Each file, a part, exports a table of
- * functions that load its modules on first use, and each module of `src/` that the library uses is in one part only. docs/decisions.md has the reasons.
+ * Bundles the compiled modules into the CommonJS files in `dist/bundle`, which the library and the programs share. Each
+ * file, called a part, exports a table of functions that load its modules on first use. Each `src/` module that the
+ * library uses is in exactly one part. docs/decisions.md explains why.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -8,7 +9,10 @@ import { join, relative, resolve, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { brotliCompressSync, constants } from 'node:zlib';
 
-/** Entry points that need no node. They have a part of their own, so that an application's bundle of them is small. */
+/**
+ * The entry points that do not need a node. They have their own part, so that an application's bundle of them stays
+ * small.
+ */
 const CLIENT_ENTRIES = ['src/client.js', 'src/recipes.js', 'src/routing.js'];
 const NODE_WORKER = 'src/node/node-worker.js';
 const WAL_WORKER = 'src/io/storage/wal-worker.js';
@@ -19,7 +23,7 @@ const OPTIONS = {
   platform: 'node',
   format: 'cjs',
   target: 'node20.9',
-  // Jest runs `import()` only with a flag.
+  // Jest supports `import()` only with a flag.
   supported: { 'dynamic-import': false },
   minifyWhitespace: true,
   minifySyntax: true,
@@ -28,12 +32,15 @@ const OPTIONS = {
   logLevel: 'warning',
 };
 
-/** The library and the node keep their function names, for stack traces. Copies and other people's packages do not. */
+/**
+ * Minifies identifiers in duplicated modules and third-party packages. The library and the node keep their function
+ * names for stack traces.
+ */
 const SHORT_NAMES = { minifyIdentifiers: true };
 
 /**
- * Modules are named by their paths below `dist/`; `entries` are the library's. Returns the text of each file by its name, and for each entry its part and
- * the names that it exports.
+ * Bundles the code. Modules are named by their paths relative to `dist/`, and `entries` lists the library's entry
+ * points. Returns the text of each file by name, and the part and exported names of each entry point.
  */
 export async function bundleCode(esbuild, root, entries) {
   const dist = join(root, 'dist');
@@ -63,7 +70,7 @@ export async function bundleCode(esbuild, root, entries) {
       from: ['client', 'node'],
       external: external(...Object.keys(PACKAGE_PARTS)),
     }),
-    // It has its own copy of the few modules that it needs, and so starts without the library.
+    // funkctl has its own copy of the few modules that it needs, so it starts without loading the library.
     funkctl: bundle(moduleTable(['cmd/funkctl/main.js']), { external: external('grpc'), ...SHORT_NAMES }),
     runtime: alone('src/io/runtime.js', { target: 'node12' }),
     'node-worker': `require('./node.cjs')['${NODE_WORKER}']();\n`,
@@ -88,7 +95,7 @@ function nameOf(dist, path) {
   return relative(dist, path).replaceAll(sep, '/');
 }
 
-/** `shared` lists the modules that are used from outside their part. */
+/** Assigns each module to a part. `shared` lists the modules that are used from outside their part. */
 async function assignParts(esbuild, dist, entries) {
   const roots = [...entries, NODE_WORKER];
   const contents = moduleTable([...roots, 'cmd/funknode/main.js']);
@@ -128,7 +135,10 @@ function reexport(name, part, exports) {
   return `export const { ${exports.join(', ')} } = require('./${part}.cjs')['${name}']();`;
 }
 
-/** These modules look for files of the checkout. In an application's bundle there are none, so the package has their contents in its code. */
+/**
+ * Returns replacements for the modules that read files from the checkout. An application's bundle does not have those
+ * files, so the package embeds their contents.
+ */
 function replacementModules(root) {
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const folder = join(root, 'dist/src/servers/console/page');
@@ -173,7 +183,8 @@ function adapt(name, compiled, publicNames) {
   if (text.includes('import.meta') && !LOCATES_FILES.includes(name))
     throw new Error(`${name} uses import.meta, which has no meaning in a bundle`);
   if (/^cmd\/\w+\/main\.js$/.test(name)) return withoutTopLevelAwait(text);
-  // Bundlers rename classes. Errors are named after theirs and cross threads by that name, and users see the names of public classes.
+  // Preserve class names, which bundlers change. Errors are named after their class and cross threads by that name, and
+  // users see the names of public classes.
   return text.replace(/^(?:export )?class (\w+)(?: extends [\w.]+)? \{/gm, (head, own) =>
     own.endsWith('Error') || publicNames.has(own)
       ? `${head} static { Object.defineProperty(this, 'name', { value: '${own}' }); }`
@@ -181,14 +192,17 @@ function adapt(name, compiled, publicNames) {
   );
 }
 
-/** A program ends in a statement that awaits its main function, which CommonJS does not allow. */
+/** Wraps a program's final top-level await of its main function, which CommonJS does not allow. */
 function withoutTopLevelAwait(code) {
   const at = /^(?:process\.exitCode = )?await main\(/m.exec(code)?.index;
   if (at === undefined) throw new Error('a program must end with `await main(...)`');
   return `${code.slice(0, at)}void (async () => {\n${code.slice(at)}\n})();\n`;
 }
 
-/** A module that exports the script of a worker thread as a string, which no bundler changes. The script decompresses `code` and runs it. */
+/**
+ * Returns a module that exports a worker thread's script as a string, which bundlers leave unchanged. The script
+ * decompresses `code` and runs it.
+ */
 function packedWorker(name, code) {
   const params = { [constants.BROTLI_PARAM_QUALITY]: 9, [constants.BROTLI_PARAM_LGWIN]: 22 };
   const packed = brotliCompressSync(`(function (require, module) {${code}\n})`, { params }).toString('base64');
@@ -198,13 +212,13 @@ function packedWorker(name, code) {
   return `${comment}\nmodule.exports = ${JSON.stringify(script)};\n`;
 }
 
-/** The node's thread starts the thread of the disk log. */
+/** Embeds the packed WAL worker, because the node thread starts the disk log thread. */
 function withPackedWalWorker(code, packedWalWorker) {
   const own = `(path) => path === './wal-worker-packed.cjs' ? wal.exports : require(path)`;
   return `const wal = {}; ((module) => {${packedWalWorker}})(wal); ((require) => {${code}\n})(${own});`;
 }
 
-/** `cmd/bundle.ts` reads the digest in the first line. */
+/** Prepends a digest, which `cmd/bundle.ts` reads from the first line. */
 function withDigest(name, code) {
   if (/[^\x00-\x7f]/.test(code)) throw new Error(`${name}.cjs: V8 would store two bytes per character`);
   return `// ${createHash('sha256').update(code).digest('hex')}\n'use strict';${code}`;

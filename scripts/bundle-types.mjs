@@ -1,6 +1,7 @@
 /**
- * Copies the declarations that the entry points lead to, as CommonJS. Whole files would bring along the types of the protocol cores, which double the
- * size. This reads the compiler's output, in which each statement begins in the first column; the install tests type-check the result.
+ * Copies the declarations that are reachable from the entry points, as CommonJS. Copying whole files would include the
+ * types of the protocol cores and double the size. The script relies on each statement in the compiler's output
+ * starting in the first column. The install tests type-check the result.
  */
 import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
@@ -10,7 +11,10 @@ const LIST = /^(import|export)( type)? \{([^}]*)\}(?: from (['"])(.*)\4)?;/;
 const NAMED =
   /^(?:import (?:type )?(?:\* as )?|(?:export )?(?:declare )?(?:abstract )?(?:class|interface|type|function|const) )([\w$]+)/;
 
-/** Modules are named by their paths below `dist`, without an extension. Returns the text of each `.d.cts` file by its path. */
+/**
+ * Returns the text of each `.d.cts` file by its path. Modules are named by their paths relative to `dist`, without an
+ * extension.
+ */
 export function bundleTypes(dist, entries) {
   const modules = new Map();
   const read = (module) => {
@@ -39,7 +43,7 @@ function indentWithTabs(text) {
   return text.replace(/^(?: {4})+/gm, (spaces) => '\t'.repeat(spaces.length / 4));
 }
 
-/** A list of imports or exports becomes one statement for each name. */
+/** Reads a module's statements, splitting each import or export list into one statement per name. */
 function readStatements(dist, module) {
   const file = readFileSync(join(dist, `${module}.d.ts`), 'utf8').replace(/^(?:\/\/# .*|export \{\};)/gm, '');
   return file.split(BETWEEN_STATEMENTS).flatMap((text) => {

@@ -1,4 +1,7 @@
-/** Writes the protobuf definitions as modules: reading the files of `proto/` takes ten times as long, and an application's bundle does not have them. */
+/**
+ * Writes the protobuf definitions as modules, because reading the files in `proto/` takes ten times as long, and an
+ * application's bundle does not include them.
+ */
 import { readdirSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
@@ -6,7 +9,7 @@ import { loadSync } from '@grpc/proto-loader';
 import { protoPath } from 'grpc-health-check';
 import protobuf from 'protobufjs';
 
-/** What the management port serves. Reflection lists the services in this order. */
+/** The files that define the management port's services. Reflection lists the services in this order. */
 const MANAGEMENT_FILES = [
   'clusterfunk/management.proto',
   'clusterfunk/cluster.proto',
@@ -43,7 +46,7 @@ export function writeDefinitions(protoFolder, outDir) {
   );
 }
 
-/** They have the field names of the files. */
+/** Returns the file descriptors, with field names exactly as written in the files. */
 function fileDescriptors(protoFolder) {
   const loaded = {
     ...loadSync(MANAGEMENT_FILES, { keepCase: true, includeDirs: [protoFolder] }),

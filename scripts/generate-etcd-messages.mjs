@@ -1,6 +1,7 @@
 /**
- * Writes what the server for clients of etcd needs of the contracts in `proto/etcd`: a type for each message, and tables of their fields and methods.
- * Unlike the types of the other contracts they hold IDs of 64 bits, those marked `JS_STRING`, as texts.
+ * Generates the code that the etcd server needs from the contracts in `proto/etcd`: a type for each message, and tables
+ * of fields and methods. Unlike the types of the other contracts, these represent 64-bit IDs (the fields marked
+ * `JS_STRING`) as strings.
  */
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +16,10 @@ export function writeEtcdMessages(protoFolder, file) {
     files.map((name) => `etcd/${name}`),
     { includeDirs: [protoFolder], keepCase: true, defaults: true },
   );
-  /** `empty`: as it is read from no bytes. Only fields of a group, of which at most one is there, are missing in it. */
+  /**
+   * The messages by name. `empty` is the message decoded from zero bytes, in which only the fields of oneof groups are
+   * missing.
+   */
   const messages = new Map();
   const enums = new Map();
   const methods = [];
@@ -26,7 +30,7 @@ export function writeEtcdMessages(protoFolder, file) {
   }
   for (const [name, { enumType }] of messages) for (const one of enumType) enums.set(`${name}.${one.name}`, one);
 
-  /** The name of a type as it is meant where it stands: in the message itself, or in its package. */
+  /** Resolves a type name in its scope, trying the enclosing message first and then its package. */
   const resolved = (within, typeName) => {
     const places = [`${within}.${typeName}`, `${within.slice(0, within.indexOf('.'))}.${typeName}`, typeName];
     const found = places.find((place) => messages.has(place) || enums.has(place));

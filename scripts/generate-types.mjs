@@ -1,6 +1,6 @@
 /**
- * Writes the TypeScript types of every contract in `proto/` into a folder, `src/gen` unless another is named.
- * Run by `npm run gen`; a test runs it into a scratch folder and compares.
+ * Generates the TypeScript types for every contract in `proto/`, into `src/gen` or a given directory. `npm run gen`
+ * runs it, and a test runs it in a temporary directory and compares the output.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -27,7 +27,8 @@ const files = protoFiles(join(root, 'proto'))
   .sort();
 rmSync(outDir, { recursive: true, force: true });
 mkdirSync(outDir, { recursive: true });
-// The options are those of run-time loading (src/api/management/service-definition.ts): what is typed is what arrives.
+// These options match those used at run time (src/servers/management/service-definition.ts), so that the types describe
+// the actual messages.
 const done = spawnSync(
   process.execPath,
   [
@@ -45,7 +46,7 @@ const done = spawnSync(
 );
 process.exitCode = done.status ?? 1;
 
-// The generator notes where each contract lay; only its place in the repository is worth keeping.
+// The generator records the absolute path of each contract. Keep only the path within the repository.
 for (const entry of readdirSync(outDir, { recursive: true, withFileTypes: true })) {
   if (!entry.isFile()) continue;
   const path = join(entry.parentPath ?? entry.path, entry.name);

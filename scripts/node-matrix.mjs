@@ -1,8 +1,12 @@
 /**
- * Runs the built tests on other versions of Node.js: `npm run test:matrix`, or `npm run test:matrix -- 24 /opt/node26/bin/node wire raft`.
- * A number is a major version, fetched as the npm package `node` into a temporary folder; a path is a node that is there already;
- * any other word is a part of the paths of the tests to run. Without versions: 22, 24 and 26. Ends with 1 when any run failed. All
- * versions, the one that runs this among them, must also tell the same histories: the simulator's seeds end with equal trace hashes.
+ * Runs the built tests on other versions of Node.js: `npm run test:matrix`, or `npm run test:matrix -- 24
+ * /opt/node26/bin/node wire raft`.
+ *
+ * A number is a major version, which is installed from the npm package `node` into a temporary directory. A path is an
+ * existing Node.js binary. Any other argument filters the tests by path. The default versions are 22, 24 and 26.
+ *
+ * The script exits with 1 if any run fails. All versions, including the one that runs the script, must also produce the
+ * same trace hashes for the simulator's seeds.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -18,7 +22,10 @@ const wanted = words.filter((word) => isVersion(word) || isPath(word));
 const parts = words.filter((word) => !isVersion(word) && !isPath(word));
 const scratch = mkdtempSync(join(tmpdir(), 'funknode-matrix-'));
 
-/** The binary of a major version. Its package brings it as an optional package for this machine's architecture. */
+/**
+ * Installs a major version and returns its binary, which the package provides as an optional dependency for this
+ * machine's architecture.
+ */
 function fetched(version) {
   const folder = join(scratch, version);
   const install = ['install', '--no-save', '--no-audit', '--no-fund', '--loglevel=error', '--prefix', folder];
@@ -32,7 +39,7 @@ function fetched(version) {
   return binary;
 }
 
-/** Programs that the tests start find the same version first. */
+/** Runs the tests with this binary first in `PATH`, so that the programs they start use the same version. */
 function run(binary) {
   const version = spawnSync(binary, ['--version'], { encoding: 'utf8' }).stdout.trim();
   const env = { FUNKNODE_TESTS: 'all', ...process.env, PATH: `${dirname(binary)}${delimiter}${process.env.PATH}` };
@@ -47,7 +54,7 @@ function run(binary) {
   return isGood;
 }
 
-/** Seeds and trace hashes of simulated clusters, as this version computes them (I-32). */
+/** Returns the seeds and trace hashes of simulated clusters, as computed by this version (I-32). */
 function hashes(binary) {
   const args = [join(root, 'dist/test/sim/main.js'), '--hashes', '--seeds', '12', '--from', '1'];
   const { stdout } = spawnSync(binary, args, { cwd: root, encoding: 'utf8' });

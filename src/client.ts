@@ -1,4 +1,7 @@
-/** `funknode/client`: reading a cluster, calling services on the owners of shards, and managing nodes, from programs that are no node. */
+/**
+ * `funknode/client`: lets programs that are not nodes read a cluster's state, call services on shard owners, and manage
+ * nodes.
+ */
 export { InvalidArgumentError } from './base/arguments.ts';
 export { FunkError } from './base/errors.ts';
 export {

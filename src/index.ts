@@ -1,4 +1,4 @@
-/** funknode as a library: a node in this process. The tools for talking to a node elsewhere are in `funknode/client`. */
+/** The library entry point, which runs a node in this process. To connect to a remote node, use `funknode/client`. */
 export { InvalidArgumentError } from './base/arguments.ts';
 export { FunkError } from './base/errors.ts';
 export type { ClusterReader } from './client/cluster-reader.ts';

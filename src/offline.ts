@@ -1,4 +1,7 @@
-/** For the data directory of a node that does not run: what it holds, whether it is whole, and the ways out when it or a quorum is lost. */
+/**
+ * Offline tools for a stopped node's data directory. They inspect its contents, verify its integrity, and recover from
+ * the loss of data or of the quorum.
+ */
 export { InvalidArgumentError } from './base/arguments.ts';
 export { adminCredential } from './io/offline/admin-credential.ts';
 export { newRootPassword } from './io/offline/root-password.ts';

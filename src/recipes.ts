@@ -1,4 +1,7 @@
-/** `import { coordination } from 'funknode/recipes'`: locks, leaders, schedules and more, on a cluster of funknodes or on any etcd v3. */
+/**
+ * Locks, leader election, schedules and other coordination recipes for a funknode cluster or any etcd v3. To use them,
+ * write `import { coordination } from 'funknode/recipes'`.
+ */
 export { InvalidArgumentError } from './base/arguments.ts';
 export { FunkError } from './base/errors.ts';
 export { TimedOutError, UnreachableError } from './client/client-errors.ts';

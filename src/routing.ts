@@ -1,4 +1,7 @@
-/** `import { ShardRouter, GrpcRouting } from 'funknode/routing'`: requests to the owners of their shards, from any node. */
+/**
+ * Routes requests from any node to the owners of their shards. To use it, write `import { ShardRouter, GrpcRouting }
+ * from 'funknode/routing'`.
+ */
 export { InvalidArgumentError } from './base/arguments.ts';
 export { FunkError } from './base/errors.ts';
 export type { Endpoint } from './model/endpoint.ts';

@@ -1,4 +1,7 @@
-/** `import { startCluster } from 'funknode/testing'`: a cluster inside the process of a test, without sockets or files. */
+/**
+ * The entry point of `funknode/testing`. Its `startCluster` function runs a cluster inside the test process, without
+ * sockets or files.
+ */
 export { InvalidArgumentError } from './base/arguments.ts';
 export { ConfigError } from './config/config-error.ts';
 export { NotReadyError } from './node/library/node-ready.ts';

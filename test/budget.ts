@@ -1,15 +1,16 @@
 /**
- * How much a test may take: `quick` in `npm test`, `full` in `npm run test:proofs` and `npm run test:real`, which guard every change, `long` in
- * `npm run test:long`. A test file asks for its numbers of seeds, rounds or milliseconds here: `budget({ quick: 10, full: 100, long: 10_000 })`.
+ * Defines the test budgets: `quick` for `npm test`, `full` for `npm run test:proofs` and `npm run test:real`, which
+ * gate every change, and `long` for `npm run test:long`. Test files use this module to choose their number of seeds,
+ * rounds or milliseconds, as in `budget({ quick: 10, full: 100, long: 10_000 })`.
  */
 
-/** What `FUNKNODE_TESTS` may say, and the budget of each. `all` is what `.ci/run` runs: each file once. */
+/** The valid values of `FUNKNODE_TESTS`, and the budget for each. `.ci/run` uses `all`, which runs every file once. */
 const SELECTIONS = { quick: 'quick', proofs: 'full', real: 'full', all: 'full', long: 'long' } as const;
 export type Selection = keyof typeof SELECTIONS;
 
 export const SELECTION: Selection = selectionOf(process.env['FUNKNODE_TESTS'] ?? 'quick');
 
-/** Where no number is given for `quick` or `long`, that of `full` is taken. */
+/** Returns the value for the current budget. `quick` and `long` default to the value of `full`. */
 export function budget<T>(numbers: { readonly quick?: T; readonly full: T; readonly long?: T }): T {
   return numbers[SELECTIONS[SELECTION]] ?? numbers.full;
 }

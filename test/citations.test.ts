@@ -1,4 +1,7 @@
-/** What code and tests cite of the documents exists: sections by number, rules by their id. So a document can be shortened without a loose end. */
+/**
+ * Checks that every section number and rule ID cited in code and tests exists in the documentation, so that editing a
+ * document cannot leave dangling references.
+ */
 import assert from 'node:assert/strict';
 import { basename, posix } from 'node:path';
 import { describe, it } from 'node:test';
@@ -11,13 +14,15 @@ const sources: readonly SourceFile[] = paths
   .filter((path) => /^(?:src|cmd|test|examples|bench)\/.*\.ts$/.test(path) && !path.startsWith('src/gen/'))
   .map(readTracked);
 
-/** `raft.md 9.2`, `raft.md §9.2` or `ownership.md section 10`, and the numbers that follow: `raft.md 9.2, 10.4`. */
+/**
+ * Matches `raft.md 9.2`, `raft.md §9.2` and `ownership.md section 10`, as well as lists such as `raft.md 9.2, 10.4`.
+ */
 const SECTIONS = /\b([a-z][a-z-]*\.md),? (?:sections? |§)?(\d+(?:\.\d+)*(?:(?:,| and) \d+\.\d+)*)/g;
-/** Rules, promises, known mistakes and scenarios: O-16, SO-1, P-7, E-20. */
+/** Matches the IDs of rules, guarantees, known mistakes and scenarios, such as O-16, SO-1, P-7 and E-20. */
 const RULES = /(?<![\w-])(?:SO|SH|PL|O|I|P|E|H|R)-\d+(?![\w-])/g;
 
 describe('citations', () => {
-  it('names only sections that the document has', () => {
+  it('refer only to sections that exist', () => {
     const headings = new Map<string, Set<string>>();
     for (const { path, text } of documents) {
       const name = basename(path);
@@ -34,7 +39,7 @@ describe('citations', () => {
     assert.deepEqual(missing, []);
   });
 
-  it('links only to files and headings that are there', () => {
+  it('link only to files and headings that exist', () => {
     const anchors = new Map(
       documents.map(({ path, text }) => [
         path,
@@ -55,7 +60,7 @@ describe('citations', () => {
     assert.deepEqual(broken, []);
   });
 
-  it('names only rules that a document states', () => {
+  it('refer only to rules that a document defines', () => {
     const known = new Set(documents.flatMap(({ text }) => rulesIn(text)));
     const missing = sources.flatMap(({ path, text }) =>
       [...text.matchAll(RULES)]
@@ -71,7 +76,7 @@ function foldersOf(path: string): string[] {
   return parts.slice(1).map((_, at) => parts.slice(0, at + 1).join('/'));
 }
 
-/** As GitHub makes an anchor of a heading. */
+/** Converts a heading to an anchor in the same way as GitHub. */
 function anchorOf(heading: string): string {
   const text = heading.replaceAll('`', '').replace(/\[([^\]]*)\]\([^)]*\)/g, '$1');
   return text
@@ -81,7 +86,10 @@ function anchorOf(heading: string): string {
     .replaceAll(' ', '-');
 }
 
-/** Numbers of headings, and of the items of a numbered list below one: the fourth of section 15 is 15.4. */
+/**
+ * Returns the numbers of all headings and of the numbered list items under them. For example, the fourth item in
+ * section 15 is 15.4.
+ */
 function headingsOf(text: string): Set<string> {
   const found = new Set<string>();
   let section: string | undefined;
@@ -94,7 +102,7 @@ function headingsOf(text: string): Set<string> {
   return found;
 }
 
-/** Each rule by its id, and those between the two ends of a range: O-18 to O-22. */
+/** Returns the rule IDs in the text, expanding ranges such as O-18 to O-22. */
 function rulesIn(text: string): string[] {
   const ranges = [...text.matchAll(/\b(SO|SH|PL|O|I|P|E|H|R)-(\d+) to \1-(\d+)/g)].flatMap(([, kind, first, last]) =>
     Array.from({ length: Number(last) - Number(first) + 1 }, (_, at) => `${kind}-${Number(first) + at}`),

@@ -1,4 +1,6 @@
-/** Every example of the manual is either run by `test/examples/matrix.test.ts` or excluded with a reason. */
+/**
+ * Checks that every example in the manual is either run by `test/examples/matrix.test.ts` or excluded with a reason.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { CELLS, CI_CELLS, cellOfCommit } from './examples/cells.ts';
@@ -13,7 +15,7 @@ const selectors = [...SESSIONS.flatMap(({ steps }) => steps), ...EXCLUDED_BLOCKS
 
 const unindented = (text: string): string => text.replace(/^ +/gmu, '');
 
-/** Says for each block that nothing runs what to do about it. */
+/** Returns a message with instructions for each block that no test runs. */
 function findUnaccounted(all: readonly Block[]): string[] {
   const named = new Set(selectors.flatMap((selector) => findBlocks(all, selector)));
   return all.flatMap((block) => {
@@ -29,7 +31,7 @@ function findUnaccounted(all: readonly Block[]): string[] {
   });
 }
 
-describe('the examples of the manual', () => {
+describe('the examples in the manual', () => {
   it('are all run or excluded', () => {
     assert.deepEqual(findUnaccounted(blocks), []);
     assert.ok(programs.length >= 15, `${programs.length} programs`);
@@ -45,7 +47,7 @@ describe('the examples of the manual', () => {
     );
   });
 
-  it('have no step or exclusion for a block that is gone', () => {
+  it('have no step or exclusion for a block that does not exist', () => {
     const stale = selectors.filter((selector) => findBlocks(blocks, selector).length === 0);
     assert.deepEqual(
       stale.map(({ page, block }) => `${page}: ${block}`),

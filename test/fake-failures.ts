@@ -1,7 +1,10 @@
-/** Failure reporters for tests of servers. */
+/** Failure reporters for server tests. */
 import type { ReportFailure } from '../src/model/contained-failures.ts';
 
-/** For tests that expect no internal error: a report becomes an uncaught exception, which fails the test file. */
+/**
+ * A reporter for tests that expect no internal error. It turns a report into an uncaught exception, which fails the
+ * test file.
+ */
 export const failTest: ReportFailure = (error, operation) => {
   setImmediate(() => {
     throw new Error(`${operation} reported an internal error`, { cause: error });
@@ -13,7 +16,7 @@ export interface RecordedFailures {
   readonly reported: { readonly error: unknown; readonly operation: string }[];
 }
 
-/** For tests that inject an internal error. */
+/** Returns a reporter that records failures, for tests that inject an internal error. */
 export function recordFailures(): RecordedFailures {
   const reported: RecordedFailures['reported'] = [];
   return { report: (error, operation) => void reported.push({ error, operation }), reported };

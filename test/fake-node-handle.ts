@@ -1,4 +1,7 @@
-/** A node without a cluster: a NodeHandle whose view, numbers and answers a test sets. Nothing here waits or listens. */
+/**
+ * A fake `NodeHandle` with no cluster behind it. Tests set its view, statistics and responses. It never waits and opens
+ * no sockets.
+ */
 import { callListenerSoon } from '../src/api/guarded-calls.ts';
 import { Kv } from '../src/core/kv/kv.ts';
 import { parseEndpoint, type Endpoint } from '../src/model/endpoint.ts';
@@ -45,7 +48,7 @@ type Answers = {
   ) => RequestAnswer<Name> | Promise<RequestAnswer<Name>>;
 };
 
-/** Answers that take the place of those that the fake gives by itself. */
+/** Responses that override the fake's defaults. */
 export type FakeAnswers = Partial<Answers> & {
   confirmShardMap?: (node: NodeId, version: number) => { success: boolean; currentIndex: number };
 };
@@ -54,7 +57,7 @@ export class FakeNodeHandle extends NodeHandle {
   readonly calls: FakeCall[] = [];
   readonly reports: RoutingReport[] = [];
   readonly answers: FakeAnswers;
-  /** What `now()` says; a test moves it. */
+  /** The value that `now()` returns. Tests advance it manually. */
   monotonicMs = 60_000;
   #view: NodeView;
   #stats: NodeStats;
@@ -70,17 +73,19 @@ export class FakeNodeHandle extends NodeHandle {
     this.answers = answers;
   }
 
-  /** How many listen; 0 after everything that subscribed has closed. */
+  /** The number of listeners, which is 0 once every subscriber has closed. */
   get listenerCount(): number {
     return this.#listeners.size;
   }
 
-  /** A new view with these fields changed. Tells nobody; see {@link emit}. */
+  /**
+   * Replaces the view with a copy that has the given fields changed. It does not notify listeners (see {@link emit}).
+   */
   change(patch: Partial<NodeView>): void {
     this.#view = { ...this.#view, ...patch };
   }
 
-  /** Enters `state` and tells of it, as a node does. */
+  /** Enters `state` and emits the corresponding event, as a real node does. */
   enter(state: NodeState): void {
     const from = this.#view.state;
     this.change({ state, stateSince: this.monotonicMs });
@@ -192,7 +197,7 @@ export class FakeNodeHandle extends NodeHandle {
       this.#requireLeader();
       this.change({ pauses: (this.#view.pauses ?? []).filter((pause) => pause.holder !== holder) });
     },
-    /** By a store of its own, as a cluster of this node alone would. */
+    /** Serves requests from a private store, as a single-node cluster would. */
     kv: ({ request }) => {
       this.#lastIndex += 1;
       const replies =
@@ -264,17 +269,21 @@ export interface FakeMember {
   readonly name: string;
   readonly raft?: MemberView['raft'];
   readonly status?: MemberView['status'];
-  /** Published as `ep.clusterfunk.management`. */
+  /** The endpoint that is published as `ep.clusterfunk.management`. */
   readonly management?: Endpoint;
   readonly tags?: Readonly<Record<string, string>>;
 }
 
-/** A member as a funknode publishes itself; `raft` defaults to Voter, and only then there is an `ep.raft`. */
+/**
+ * Returns a member with the tags that a funknode publishes. `raft` defaults to Voter, and a member with an empty `raft`
+ * has no `ep.raft` tag.
+ */
 export function fakeMember(member: FakeMember, position = 1): MemberView {
   const raft = member.raft ?? 'Voter';
   const tags = new Map<string, string>([
     [TAG_SERVICE_NAME, 'demo'],
-    // A node that opens its management for its own machine alone is asked by nobody else.
+    // Use the management host, because other nodes do not call a node whose management endpoint is reachable only from
+    // its own machine.
     [TAG_EP_SERF, `${member.management?.host ?? `10.0.0.${position}`}:7946`],
     ...(raft === '' ? [] : [[TAG_EP_RAFT, `10.0.0.${position}:7947`] as const, [TAG_ROLE, 'voter'] as const]),
     ...(member.management === undefined
@@ -296,7 +305,7 @@ export function fakeMember(member: FakeMember, position = 1): MemberView {
   };
 }
 
-/** Shards dealt in turn to `owners`; every epoch is `committedAt`. */
+/** Returns a map that assigns shards to `owners` round-robin. Every epoch equals `committedAt`. */
 export function fakeShardMap(owners: readonly string[], shardCount = 100, version = 40): ShardMap {
   const names = [...owners].sort();
   return {
@@ -315,14 +324,17 @@ export function fakeBoot(node: string): Boot {
 
 export interface FakeViewOptions {
   readonly id: string;
-  /** Absent: nobody leads. */
+  /** The leader's ID. If it is omitted, there is no leader. */
   readonly leader?: string;
   readonly members?: readonly FakeMember[];
   readonly state?: NodeState;
   readonly shardCount?: number;
 }
 
-/** An Operational node of cluster `demo`; it leads when `leader` names it. Its members default to itself, n2 and n3. */
+/**
+ * Returns the view of an Operational node in the cluster `demo`. The node is the leader if `leader` names it. The
+ * members default to n1, n2 and n3.
+ */
 export function fakeView(options: FakeViewOptions): NodeView {
   const given = options.members ?? ['n1', 'n2', 'n3'].map((name) => ({ name }));
   const members = given

@@ -1,7 +1,7 @@
-/** The numbers of a node that has done nothing. */
+/** The statistics of a node that has done nothing. */
 import type { NodeStats } from '../src/model/node-stats.ts';
 
-/** Every number of every room at zero. */
+/** Returns statistics in which every value of every component is zero. */
 export function zeroStats(): NodeStats {
   return {
     swim: {

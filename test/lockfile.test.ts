@@ -1,4 +1,6 @@
-/** The lock file is complete on every platform, and the same wherever it is installed from. */
+/**
+ * Checks that the lock file is complete for every platform, and independent of the registry that it is installed from.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,7 +24,7 @@ const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as
 const locked: readonly (readonly [string, LockedPackage])[] = Object.entries(lock.packages);
 
 describe('package-lock.json', () => {
-  it('names every optional platform package, for npm drops silently what the lock lacks', () => {
+  it('lists every optional platform package, because npm silently skips any that the lock file omits', () => {
     const missing = locked.flatMap(([path, entry]) =>
       Object.keys(entry.optionalDependencies ?? {})
         .filter(
@@ -33,7 +35,7 @@ describe('package-lock.json', () => {
     assert.deepEqual(missing, []);
   });
 
-  it('holds no addresses, and a checksum for every package', () => {
+  it('contains no URLs, and has a checksum for every package', () => {
     assert.deepEqual(
       locked.filter(([, entry]) => entry.resolved !== undefined).map(([path]) => path),
       [],
@@ -44,7 +46,7 @@ describe('package-lock.json', () => {
     );
   });
 
-  it('has decided about every package that wants to run a script when it is installed', () => {
+  it('has an allowScripts entry for every package with an install script', () => {
     const undecided = locked
       .filter(([, entry]) => entry.hasInstallScript === true)
       .map(([path]) => path.slice(path.lastIndexOf('node_modules/') + 'node_modules/'.length))
@@ -53,7 +55,10 @@ describe('package-lock.json', () => {
   });
 });
 
-/** `node_modules/a/node_modules/b` → its own folder, that of `a`, and the root: where npm looks, nearest first. */
+/**
+ * Returns the directories in which npm looks for a dependency, nearest first. For `node_modules/a/node_modules/b`,
+ * these are its own directory, `a`'s directory and the root.
+ */
 function foldersAbove(path: string): string[] {
   const folders = [''];
   for (let at = path.indexOf('node_modules/'); at !== -1; at = path.indexOf('node_modules/', at + 1)) {

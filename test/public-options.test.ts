@@ -1,4 +1,4 @@
-/** Every option of the public API has JSDoc in the shipped declarations, which is what an editor shows. */
+/** Checks that every option in the public API has JSDoc in the shipped declarations, which is what editors show. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -33,7 +33,7 @@ describe('the options of the public API', () => {
     assert.deepEqual([...names].sort(), ['appCheckPatience', 'lastsMs', 'patienceMs']);
   });
 
-  it('each have a comment that says more than the default', () => {
+  it('each have a comment that says more than the default value', () => {
     assert.deepEqual(
       find(
         ({ comment }) =>
@@ -65,7 +65,7 @@ describe('the options of the public API', () => {
     );
   });
 
-  it("include every option of a node, with the option table's numeric and boolean defaults", () => {
+  it('include every node option, with the numeric and boolean defaults from the option table', () => {
     const comments = new Map(
       options.filter(({ owner }) => owner === 'NodeOptions').map(({ name, comment }) => [name, comment]),
     );

@@ -1,7 +1,10 @@
 /**
- * Runs built test files, a few processes at a time: a line for each file as it ends, then the slowest, then the failures whole, and last the summary in the form of
- * Node's own runner. `--tests=` or `FUNKNODE_TESTS` says which files and with which budget (`test/budget.ts`). With parts of paths as arguments it runs these files only, and prints
- * their tests one by one. A failed file fails the run, unless `test/flaky.txt` lists it and it passes a single retry.
+ * Runs the compiled test files, a few processes at a time. It prints a line for each file as it finishes, followed by
+ * the slowest files, the full failures, and a summary in the format of the Node.js test runner.
+ *
+ * `--tests=` or `FUNKNODE_TESTS` selects the files and their budget (`test/budget.ts`). If path fragments are given as
+ * arguments, it runs only the matching files and prints each test. A failed file fails the run, unless it is listed in
+ * `test/flaky.txt` and passes a single retry.
  */
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -18,24 +21,39 @@ import { ROOT } from './tools/source-tree.ts';
 import { isSelected, type TestFile, testFiles } from './tools/test-files.ts';
 
 const filters: readonly string[] = PATH_ARGUMENTS.map((part) => part.replaceAll('\\', '/').replace(/\.js$/, '.ts'));
-/** With tests of real processes, which mostly wait, runs one proof at a time, which gives way to them (`test/tools/test-process.ts`). */
+/**
+ * Whether proofs run alongside the real-process tests, which mostly wait. If so, only one proof runs at a time, at a
+ * lower priority (`test/tools/test-process.ts`).
+ */
 const IS_MIXED: boolean = SELECTION === 'all' || SELECTION === 'long';
 const CONCURRENCY: number = IS_MIXED ? 4 : 3;
-/** Runs beside all others, in processes that give way. */
+/** Matches the file that runs alongside all others, in low-priority processes. */
 const BESIDE = /^test\/sim\/many-seeds/;
-/** A file that hangs fails. Most take a minute or two; many seeds, which give way to all others, as long as the whole run. */
+/**
+ * The timeout after which a hung file fails. Most files take a minute or two, but the many-seeds file runs at a low
+ * priority and takes as long as the whole run.
+ */
 const FILE_TIMEOUT_MS: number = (SELECTION === 'long' ? 180 : 24) * 60_000;
-/** A failed test may leave processes that keep its file from ending. The file is aborted when it reports nothing more for this long. */
+/**
+ * A failed test may leave processes behind that keep its file from exiting. The file is aborted after it has reported
+ * nothing for this long.
+ */
 const SILENCE_AFTER_FAILURE_MS = 120_000;
-/** Processor time of a file in `npm test`, which is to end within two minutes on two cores: more is told, and three times as much fails. */
+/**
+ * The CPU time budget for a file in `npm test`, which should finish within two minutes on two cores. Exceeding the
+ * budget is reported, and using three times as much fails the run.
+ */
 const QUICK_FILE_SECONDS = 10;
 const QUICK_FILE_SECONDS_MAX = 3 * QUICK_FILE_SECONDS;
 const SLOWEST = 10;
-/** Files that take long start first, so that short ones fill the time at the end: proofs, real ones, and then these of `npm test`. */
+/**
+ * Slow files start first, so that short ones fill the remaining time. The order is proofs, real-process tests, and then
+ * the `npm test` files that `SLOW` matches.
+ */
 const ORDER: readonly TestFile['part'][] = ['proofs', 'real', 'quick'];
 const SLOW = /^test\/(?:sim\/fixed-seeds|core\/cluster\/identity\/|io\/transport\/etcd-link)/;
 
-/** What Node's runner tells, as far as it is read here. */
+/** The fields of Node.js test runner events that this script uses. */
 interface RunnerEvent {
   readonly type: string;
   readonly data: { readonly message?: string; readonly skip?: string | boolean };
@@ -81,7 +99,7 @@ async function runFile(file: TestFile): Promise<FileResult> {
   return result;
 }
 
-/** The lowest starts first. */
+/** Returns a file's rank. Files with a lower rank start first. */
 function rankOf({ part, name }: TestFile): number {
   return 2 * ORDER.indexOf(part) - (SLOW.test(name) ? 1 : 0);
 }
@@ -94,7 +112,7 @@ function isTooSlow({ file, processorSeconds }: FileResult): boolean {
   return SELECTION === 'quick' && file.part === 'quick' && processorSeconds > QUICK_FILE_SECONDS;
 }
 
-/** `17 pass, 1 skipped (serf is not installed)` */
+/** Formats a summary such as `17 pass, 1 skipped (serf is not installed)`. */
 function summaryOf({ counts, events }: FileResult): string {
   const counted = (['pass', 'fail', 'cancelled', 'todo'] as const).filter((what) => counts[what] > 0);
   const reasons = new Set(events.map(({ data }) => data.skip).filter((skip) => typeof skip === 'string'));
@@ -103,7 +121,10 @@ function summaryOf({ counts, events }: FileResult): string {
   return [...counted.map((what) => `${counts[what]} ${what}`), ...skipped].join(', ') + why;
 }
 
-/** What the runner's own reporter makes of the events: every test, and then the failures once more with all that is known. */
+/**
+ * Formats events with the test runner's own reporter, which lists every test and then repeats the failures in full
+ * detail.
+ */
 async function report(events: readonly RunnerEvent[]): Promise<{ readonly tests: string; readonly failures: string }> {
   const reporter = new spec();
   const texts = { tests: '', failures: '' };
@@ -111,7 +132,7 @@ async function report(events: readonly RunnerEvent[]): Promise<{ readonly tests:
   reporter.on('data', (piece: Buffer | string) => {
     texts[part] += piece.toString();
   });
-  // At a summary the reporter of later versions of Node.js prints the failures, and forgets them.
+  // In later versions of Node.js, a summary event makes the reporter print the failures and then discard them.
   for (const event of events) if (event.type !== 'test:summary') reporter.write(event);
   await new Promise(setImmediate);
   part = 'failures';
@@ -142,7 +163,7 @@ const results: FileResult[] = [];
 const beside: readonly TestFile[] = files.filter(({ name }) => BESIDE.test(name));
 const queue: TestFile[] = files.filter(({ name }) => !BESIDE.test(name));
 
-/** The first of the queue. Where files are mixed, only the first place takes proofs, until nothing else is left. */
+/** Takes the next file from the queue. In a mixed run, only the first slot takes proofs until nothing else is left. */
 function takeNext(place: number): TestFile | undefined {
   const at = IS_MIXED && place > 0 ? queue.findIndex(({ part }) => part !== 'proofs') : 0;
   return queue.splice(Math.max(0, at), 1)[0];
@@ -152,10 +173,10 @@ async function runNext(place: number): Promise<void> {
   for (let file = takeNext(place); file !== undefined; file = takeNext(place)) results.push(await runFile(file));
 }
 
-// Each run of a file listens to the process.
+// Each file's run adds listeners to the process.
 process.setMaxListeners(0);
 process.env['NODE_OPTIONS'] = `${process.env['NODE_OPTIONS'] ?? ''} ${PRELOAD}`;
-// Credentials and data of whoever runs the tests change no test, and no test changes them.
+// Isolate the tests from the credentials and data of the user who runs them, in both directions.
 const home: string = mkdtempSync(join(tmpdir(), 'funknode-tests-'));
 process.once('exit', () => rmSync(home, { recursive: true, force: true }));
 process.env['XDG_CONFIG_HOME'] = join(home, 'config');

@@ -1,4 +1,6 @@
-/** The programs as a user starts them: three nodes become one cluster, one is killed, and the others own its shards. */
+/**
+ * Runs the programs as a user would. Three nodes form a cluster, one is killed, and the others take over its shards.
+ */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { freshClusterName, Scratch, settled } from './e2e/node-process.ts';

@@ -1,4 +1,7 @@
-/** The rules of the house that a compiler does not know. Each finding says `path:line` and what to do instead. */
+/**
+ * Checks the project conventions that the compiler cannot enforce. Each finding gives `path:line` and what to do
+ * instead.
+ */
 import assert from 'node:assert/strict';
 import { basename } from 'node:path';
 import { after, describe, it } from 'node:test';
@@ -6,7 +9,10 @@ import { codeOnly, importsOf, lineAt } from './tools/source-text.ts';
 import { packageOf, readTracked, resolveRelative, type SourceFile, trackedPaths } from './tools/source-tree.ts';
 import { testFiles } from './tools/test-files.ts';
 
-/** Folders of `src/`, and the others that each may import from. The public entries, files directly in `src/`, may use everything. */
+/**
+ * Maps each directory in `src/` to the directories that it may import from. The public entry points, which are the
+ * files directly in `src/`, may import anything.
+ */
 const MAY_IMPORT: Readonly<Record<string, string>> = {
   base: '',
   gen: '',
@@ -37,10 +43,13 @@ const MAY_IMPORT: Readonly<Record<string, string>> = {
   node: '*',
   testing: '*',
 };
-/** Of a core, other folders import these files only, and the one that is named after it. */
+/** The only files of a core that other directories may import, besides the file named after the core. */
 const CORE_ENTRIES = ['messages', 'config', 'errors'];
 
-/** The public API, and what the programs need beside it: settings to parse, the browse and the credentials of `funkctl`, our vocabulary. */
+/**
+ * The public API, plus the modules that the programs also need: settings parsing, discovery and credentials for
+ * `funkctl`, and the shared model types.
+ */
 const PUBLIC = [
   'src/index.ts',
   'src/client.ts',
@@ -61,7 +70,7 @@ const PUBLIC = [
   'src/io/user-file.ts',
 ];
 
-/** The only folders that may import each package. Tests may import all of them. */
+/** The only directories that may import each package. Tests may import any package. */
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   '@grpc/grpc-js': ['src/io', 'src/api', 'src/servers', 'src/client', 'src/recipes', 'src/gen', 'examples', 'bench'],
   '@grpc/proto-loader': ['src/servers/management', 'src/gen', 'examples'],
@@ -82,10 +91,10 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   'cli-progress': ['examples'],
 };
 
-/** Loaded with the first call to or from another program. */
+/** The packages that are loaded lazily, on the first call to or from another program. */
 const LATE_PACKAGES = ['@grpc/grpc-js', '@grpc/proto-loader', 'protobufjs', 'prom-client'];
 
-/** Names by which a pure folder would reach the clock, the network or the process. */
+/** Patterns for code through which a pure directory could access the clock, the network or the process. */
 const IMPURE: readonly (readonly [RegExp, string])[] = [
   [/(?<![\w$.])(?:async|await)\b(?!\s*:)/g, 'async code'],
   [/(?<![\w$.])Promise\b/g, 'a promise'],
@@ -102,6 +111,7 @@ const MACHINE_WORDS: readonly RegExp[] = [
   /https?:\/\/[^\s"'/]*\bregistry\b/g,
   /\bregistry\.[a-z0-9.-]+\.[a-z]{2,}\b/g,
 ];
+const COLUMNS_MAX = 120;
 const LINES_AIM = 500;
 const FUNCTION_LINES_AIM = 60;
 const TABLE_FILES = [/^src\/gen\//, /\.table\.ts$/];
@@ -114,14 +124,17 @@ const sources: readonly SourceFile[] = paths
 const inSrc: readonly SourceFile[] = sources.filter((file) => file.path.startsWith('src/'));
 const codeOf: ReadonlyMap<string, string> = new Map(sources.map((file) => [file.path, codeOnly(file.text)]));
 
-/** The folder of a file in `src/`, as the table above names it; undefined for a public entry. */
+/** Returns the directory of a file in `src/` as named in `MAY_IMPORT`, or undefined for a public entry point. */
 function folderOf(path: string): string | undefined {
   const [, top, below, rest] = path.split('/');
   if (below === undefined) return undefined;
   return (top === 'core' || top === 'servers') && rest !== undefined ? `${top}/${below}` : top;
 }
 
-/** No clock, socket, promise or chance: what is told the time and answers with values. */
+/**
+ * Returns whether a directory must be pure. Pure code uses no clock, socket, promise or randomness, and instead
+ * receives the time and returns values.
+ */
 function isPure(folder: string | undefined): boolean {
   return folder !== undefined && (folder.startsWith('core/') || ['base', 'model', 'wire'].includes(folder));
 }
@@ -145,7 +158,7 @@ function none(findings: readonly string[], advice: string): void {
   assert.deepEqual(findings, [], `${advice}\n  ${findings.join('\n  ')}`);
 }
 
-/** Why a file in `src/` may not import `to`; undefined when it may. */
+/** Returns the reason why a file in `src/` may not import `to`, or undefined if it may. */
 function refusal(path: string, to: string): string | undefined {
   if (!to.startsWith('src/')) return 'src/ imports nothing outside src/';
   const [mine, other] = [folderOf(path), folderOf(to)];
@@ -158,8 +171,8 @@ function refusal(path: string, to: string): string | undefined {
   return isEntry ? undefined : `of a core, import ${core}.ts, ${CORE_ENTRIES.join('.ts, ')}.ts`;
 }
 
-describe('tidy: folders', () => {
-  it('gives every folder a line in the table', () => {
+describe('tidy: directories', () => {
+  it('lists every directory in the import table', () => {
     none(
       inSrc
         .filter(({ path }) => !['', ...Object.keys(MAY_IMPORT)].includes(folderOf(path) ?? ''))
@@ -176,7 +189,7 @@ describe('tidy: folders', () => {
     );
   });
 
-  it('imports only what the table allows', () => {
+  it('allows only the imports in the table', () => {
     const findings = inSrc.flatMap((file) =>
       relativeImports(file).flatMap(({ line, to }) => {
         const why = refusal(file.path, to);
@@ -186,7 +199,7 @@ describe('tidy: folders', () => {
     none(findings, 'imports against the table of folders');
   });
 
-  it('lets programs and examples use the public API only, and benches the entries of cores', () => {
+  it('limits programs and examples to the public API, and also allows benchmarks to import core entry points', () => {
     const findings = sources.flatMap((file) =>
       relativeImports(file).flatMap(({ line, to }) => {
         const outside = /^(cmd|examples|bench)\//.exec(file.path)?.[1];
@@ -199,7 +212,7 @@ describe('tidy: folders', () => {
     none(findings, 'import src/index.ts, src/client.ts or src/config/node-config.ts instead');
   });
 
-  it('keeps cores pure: no promise, timer, clock, chance or process', () => {
+  it('keeps cores pure, with no promises, timers, clocks, randomness or process access', () => {
     const findings = inSrc
       .filter((file) => isPure(folderOf(file.path)))
       .flatMap((file) => {
@@ -225,7 +238,7 @@ describe('tidy: folders', () => {
     none(findings, 'they depend on nothing; wire/ may call node:crypto and node:zlib');
   });
 
-  it('imports each package in its own folder only', () => {
+  it('allows each package only in its designated directories', () => {
     const findings = sources
       .filter((file) => !file.path.startsWith('test/'))
       .flatMap((file) =>
@@ -252,7 +265,7 @@ describe('tidy: folders', () => {
     none(findings, 'they cost a third of the start and 20 MiB: load what needs them by import() where it is called');
   });
 
-  it('draws no chance and reads no wall clock outside io/', () => {
+  it('uses no randomness or wall clock outside io/', () => {
     const findings = inSrc
       .filter((file) => folderOf(file.path) !== 'io')
       .flatMap((file) => matches(file, codeOf.get(file.path) as string, /\bMath\s*\.\s*random\b|\bDate\s*\.\s*now\b/g));
@@ -261,7 +274,7 @@ describe('tidy: folders', () => {
 });
 
 describe('tidy: tests', () => {
-  it('starts no process in `npm test`, but for the smoke test', () => {
+  it('starts no processes in `npm test`, except in the smoke test', () => {
     const starts =
       /from '(?:node:child_process|.*\/(?:funkctl-program|hosted-program|node-process)\.ts)'|\bpeerOrSkip\(|\bskipWithout\(/;
     const findings = testFiles()
@@ -281,7 +294,7 @@ describe('tidy: sources', () => {
     );
   });
 
-  it('imports with .ts, exports by name and keeps no state in modules', () => {
+  it('imports with .ts extensions, uses named exports, and keeps no module-level state', () => {
     const findings = sources.flatMap((file) => {
       const code = codeOf.get(file.path) as string;
       const withoutEnding = importsOf(file.text)
@@ -297,7 +310,7 @@ describe('tidy: sources', () => {
     none(findings, 'relative imports end in .ts; named exports; no module-level let');
   });
 
-  it('silences neither the compiler nor an error', () => {
+  it('does not suppress compiler errors or swallow exceptions', () => {
     const findings = sources.flatMap((file) => {
       const ignores = file.path.startsWith('src/gen/') ? [] : matches(file, file.text, /@ts-(?:ignore|nocheck)\b/g);
       const unreasoned = matches(file, file.text, /\/\/ @ts-expect-error\s*$/gm);
@@ -309,7 +322,7 @@ describe('tidy: sources', () => {
     );
   });
 
-  it('uses no any', () => {
+  it('does not use the any type', () => {
     const findings = sources
       .filter((file) => !file.path.startsWith('src/gen/'))
       .flatMap((file) =>
@@ -318,7 +331,7 @@ describe('tidy: sources', () => {
     none(findings, 'unknown at the edges, a type inside');
   });
 
-  it('gives files names that decide', () => {
+  it('gives files specific, kebab-case names', () => {
     const findings = sources
       .filter((file) => !file.path.startsWith('src/gen/'))
       .filter((file) => {
@@ -327,6 +340,17 @@ describe('tidy: sources', () => {
       })
       .map((file) => file.path);
     none(findings, 'kebab-case, named after what is inside');
+  });
+
+  it(`wraps comments at ${COLUMNS_MAX} columns, which the formatter does not do`, () => {
+    const tooLong = new RegExp(
+      `^(?= *(?://|/?\\*))(?!.*(?:https?://|biome-ignore|oxlint-disable)).{${COLUMNS_MAX + 1},}$`,
+      'gm',
+    );
+    const findings = sources
+      .filter(({ path }) => !path.startsWith('src/gen/'))
+      .flatMap((file) => matches(file, file.text, tooLong));
+    none(findings, 'wrap these comments');
   });
 
   // A warning only: files are split by topic, not by length.
@@ -338,7 +362,7 @@ describe('tidy: sources', () => {
     for (const finding of inSrc.flatMap(longFunctions)) console.log(`warning: long function at ${finding}`);
   });
 
-  it('names no machine, no registry and nobody’s folder in any tracked file', () => {
+  it('has no machine-specific hosts, registries or directories in any tracked file', () => {
     const findings = paths
       .filter((path) =>
         /\.(?:ts|mjs|js|json|md|proto|ya?ml|sh|txt|html|css)$|(?:^|\/)(?:\.npmrc|\.gitignore|run|LICENSE)$/.test(path),
@@ -348,7 +372,7 @@ describe('tidy: sources', () => {
     none(findings, 'a path or host of one machine is of no use on another');
   });
 
-  it('cites documents that a reader can open', (t) => {
+  it('cites only documents that exist', (t) => {
     const known = new Set(paths.filter((path) => path.endsWith('.md')).map((path) => basename(path)));
     const cited = sources.flatMap((file) => matches(file, file.text, /\b[a-z][a-z-]*\.md\b/g));
     for (const finding of cited.filter((one) => !known.has(one.slice(one.lastIndexOf(' ') + 1)))) {
@@ -356,7 +380,7 @@ describe('tidy: sources', () => {
     }
   });
 
-  it('keeps the top level to what it was agreed to be', () => {
+  it('has only the expected entries in the repository root', () => {
     const agreed = [
       'package.json',
       'package-lock.json',
@@ -393,7 +417,7 @@ describe('tidy: sources', () => {
   });
 });
 
-/** Empty handlers of errors with no comment inside that says why nothing is to be done. */
+/** Finds empty error handlers that lack a comment explaining why the error is ignored. */
 function emptyCatches(file: SourceFile): string[] {
   const code = codeOf.get(file.path) as string;
   const empty = /\bcatch\s*(?:\([^)]*\)\s*)?\{\s*\}|\.catch\(\s*\(\w*\)\s*=>\s*\{\s*\}\s*\)/g;
@@ -402,7 +426,9 @@ function emptyCatches(file: SourceFile): string[] {
     .map((match) => `${file.path}:${lineAt(file.text, match.index)}: ${match[0]}`);
 }
 
-/** Named functions and methods, measured from their first line to the brace that closes them at the same indent. */
+/**
+ * Finds long named functions and methods, measured from their first line to the closing brace at the same indentation.
+ */
 function longFunctions(file: SourceFile): string[] {
   const lines = (codeOf.get(file.path) as string).split('\n');
   return lines.flatMap((line, at) => {

@@ -1,17 +1,20 @@
-/** Golden bytes from real peers, kept in test/vectors. */
+/** Helpers for the golden bytes captured from real peers, which are stored in test/vectors. */
 import { readFileSync } from 'node:fs';
 import type { TestContext } from 'node:test';
 import { utf8 } from '../src/base/bytes.ts';
 import { type GossipGuard, NO_GUARD } from '../src/wire/memberlist/guard.ts';
 
-/** The parsed content of a file in test/vectors/gossip. The caller states its shape. */
+/** Returns the parsed contents of a file in test/vectors/gossip. The caller specifies its type. */
 export function vectors<T>(file: string): T {
-  // Built tests run from dist/test; the vectors stay where they are.
+  // Built tests run from dist/test, but the vectors stay in the source tree.
   const path = new URL(`../../test/vectors/gossip/${file}`, import.meta.url);
   return JSON.parse(readFileSync(path, 'utf8')) as T;
 }
 
-/** One row of the table in the output of the tests: how many of a file were read, and how many of them we write byte for byte. */
+/**
+ * Prints one row of the summary table in the test output, showing how many of a file's vectors were decoded and how
+ * many were encoded byte for byte.
+ */
 export function tellVectors(t: TestContext, file: string, row: string): void {
   t.diagnostic(`${file.padEnd(24)} ${row}`);
 }
@@ -34,7 +37,7 @@ const SCENARIO_KEYS: Readonly<Record<string, readonly string[]>> = {
   new_labelenc: [KEY_16],
 };
 
-/** What the nodes of a captured scenario were told of keys and labels. */
+/** Returns the keys and label that the nodes in a captured scenario were configured with. */
 export function scenarioGuard(scenario: string): GossipGuard {
   const keys = (SCENARIO_KEYS[scenario] ?? []).map(fromHex);
   const label = scenario.startsWith('new_label') ? utf8('cluster-a') : NO_GUARD.label;

@@ -1,6 +1,7 @@
 /**
- * A client for the RPC of Serf's agent, which both programs serve: one connection per member, so that commands and events need no further
- * processes. It supports only what the benches need of the RPC and of msgpack.
+ * A client for the Serf agent RPC protocol, which both programs serve. It keeps one connection per member, so that
+ * commands and events need no additional processes. It implements only the parts of the protocol and of msgpack that
+ * the benchmarks need.
  */
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,7 +14,7 @@ interface Waiting {
   readonly reject: (error: Error) => void;
 }
 
-/** A member that has just been started may not listen yet. */
+/** A member that has just started may not be listening yet. */
 const CONNECT_MS = 15_000;
 const AGAIN_MS = 100;
 
@@ -36,7 +37,7 @@ export class AgentRpc {
       for (const { reject } of this.#waiting.values()) reject(new Error('the agent closed the connection'));
       this.#waiting.clear();
     });
-    // `close` follows and reports the failure.
+    // The `close` event follows and reports the failure.
     socket.on('error', () => undefined);
   }
 
@@ -58,7 +59,7 @@ export class AgentRpc {
     }
   }
 
-  /** Sends a command whose answer has no body; `onRecord` receives the records that follow it. */
+  /** Sends a command whose response has no body. `onRecord` receives the records that follow the response. */
   call(command: string, body: Fields | undefined, onRecord?: (record: Fields, at: number) => void): Promise<void> {
     const sequence = this.#sequence;
     this.#sequence += 1;
@@ -122,11 +123,11 @@ function encodeNumber(value: number): Buffer {
   return value < 0x80 ? Buffer.of(value) : bytes;
 }
 
-/** Byte strings are returned as text: the benches receive no other kind. */
+/** Decodes byte strings as text, because the benchmarks never receive binary data. */
 class Decoder {
   readonly #bytes: Buffer;
   at = 0;
-  /** The value is incomplete. */
+  /** Whether the input ended before the value was complete. */
   isShort = false;
 
   constructor(bytes: Buffer) {

@@ -1,4 +1,7 @@
-/** The least that heartbeats cost in Node.js: a `leader` writes 80 bytes to each `follower` as often as Raft does, which writes them back. */
+/**
+ * Measures the minimum cost of heartbeats in Node.js. A `leader` writes 80 bytes to each `follower` at Raft's heartbeat
+ * rate, and the followers echo them.
+ */
 import { connect, createServer, type Socket } from 'node:net';
 import { DEFAULT_RAFT_CONFIG } from '../../src/core/raft/config.ts';
 

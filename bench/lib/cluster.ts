@@ -1,4 +1,7 @@
-/** A cluster of real processes that find each other by zeroconf on the loopback, and functions that wait for its states. */
+/**
+ * Starts a cluster of real processes that discover each other through zeroconf on the loopback interface, and waits for
+ * it to reach a given state.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Funknode, whenAll } from './funknode.ts';
 
@@ -15,7 +18,7 @@ const ROLES = [
 ] as const;
 const ASK_AGAIN_MS = 50;
 
-/** Starts all nodes at once, in the order of their ids. */
+/** Starts all nodes without waiting for them, in ID order. */
 export function startCluster(cluster: string, kinds: Kinds): Funknode[] {
   const roles = ROLES.flatMap(([kind, role]) => new Array<string>(kinds[kind] ?? 0).fill(role));
   return roles.map((role, index) => startNode(cluster, `n${index + 1}`, role));
@@ -26,8 +29,8 @@ export function startNode(cluster: string, id: string, role: string): Funknode {
 }
 
 /**
- * The instant at which the last of `nodes` became Operational under one committed map with so many owners; undefined when that did
- * not happen within `ms`.
+ * Resolves with the time at which the last of `nodes` became Operational with the same committed shard map, which must
+ * have `owners` owners. Resolves with undefined if this does not happen within `ms`.
  */
 export function whenOperational(nodes: readonly Funknode[], owners: number, ms: number): Promise<number | undefined> {
   const version = (): number => Math.max(...nodes.map((node) => node.standing.mapVersion));
@@ -39,7 +42,10 @@ export function whenOperational(nodes: readonly Funknode[], owners: number, ms: 
   );
 }
 
-/** Asks every node until all say the same: Operational, one cluster, one leader, one map that names `owners`, so many voters. */
+/**
+ * Polls the nodes until all are Operational and agree on the cluster, the leader, a shard map with the given `owners`,
+ * and the given number of voters.
+ */
 export async function whenSettled(
   nodes: readonly Funknode[],
   { owners, voters, ms }: { readonly owners: readonly Funknode[]; readonly voters: number; readonly ms: number },
@@ -62,7 +68,7 @@ export async function whenSettled(
   return undefined;
 }
 
-/** The last known state and errors of every node, for a failure message. */
+/** Formats the last known state and the errors of every node for a failure message. */
 export function lastWords(nodes: readonly Funknode[]): string {
   return nodes
     .map((node) => {

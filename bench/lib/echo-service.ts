@@ -1,4 +1,7 @@
-/** A node with a gRPC service whose every request belongs to a shard: the answer names the node that served it and the epoch. One process of `requests.ts`. */
+/**
+ * A node process for `requests.ts`. It runs a sharded gRPC service whose responses contain the name of the serving node
+ * and the epoch.
+ */
 import { once } from 'node:events';
 import { parseArgs } from 'node:util';
 import {
@@ -60,7 +63,7 @@ const management = node.view().endpoints.get('ep.clusterfunk.management');
 process.stdout.write(`${JSON.stringify({ event: 'ready', management: `127.0.0.1:${management?.port}` })}\n`);
 
 await once(process, 'SIGTERM');
-// The shards are handed over first, while requests are still accepted; then the servers stop.
+// Hand over the shards while requests are still being accepted, and then stop the servers.
 await node.stop();
 routing.close();
 router.close();

@@ -1,4 +1,7 @@
-/** The contract between `requests.ts` and its services: a shard's number in, the node and the epoch out, as texts (grpc-js takes a message 0 for none). */
+/**
+ * The protocol between `requests.ts` and its services. A request contains a shard number, and a response contains the
+ * node and the epoch. Both are strings, because grpc-js treats the message 0 as missing.
+ */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 
 export const ECHO_ENDPOINT = 'echo';

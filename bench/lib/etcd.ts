@@ -1,4 +1,4 @@
-/** Three `etcd` processes as one cluster, as Debian ships it. */
+/** A cluster of three `etcd` processes, using the Debian build. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -25,7 +25,7 @@ export class Etcd {
     return `127.0.0.${at + 1}:2379`;
   }
 
-  /** Its number, once there is one. */
+  /** Waits until there is a leader, and returns its index. */
   async leader(): Promise<number> {
     const endpoints = this.programs.map((_, at) => this.address(at)).join();
     for (let tries = 0; tries < 100; tries++) {
@@ -50,7 +50,7 @@ function ask(endpoints: string): readonly EndpointStatus[] {
     });
     return JSON.parse(text.toString()) as EndpointStatus[];
   } catch {
-    return []; // Not all of them answer yet.
+    return []; // Some members are not responding yet.
   }
 }
 

@@ -1,4 +1,7 @@
-/** `funknode` processes, observed through their log lines and the time of each. Unlike requests, this costs the nodes nothing. */
+/**
+ * Runs `funknode` processes and observes them through their timestamped log lines. Unlike polling, this puts no load on
+ * the nodes.
+ */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type ClusterCredentials, connectManagement, type ConnectOptions, type NodeStatus } from '../../src/client.ts';
@@ -17,7 +20,7 @@ export interface FunknodeOptions {
   readonly id: string;
   readonly cluster: string;
   readonly args: readonly string[];
-  /** For a secured cluster. */
+  /** The credentials to use if the cluster is secured. */
   readonly credentials?: ClusterCredentials | undefined;
 }
 
@@ -52,7 +55,10 @@ export class Funknode extends Program {
   readonly #connect: ConnectOptions;
   readonly #watch: Watch;
 
-  /** The data is kept in the scratch folder under the node's id, so a process that is started again with this id is the same node. */
+  /**
+   * The data is stored in the scratch directory under the node ID, so a process that is restarted with the same ID is
+   * the same node.
+   */
   constructor({ id, cluster, args, credentials }: FunknodeOptions) {
     const watch: Watch = { lines: [], standing: NOWHERE, errors: [], onLine: new Set() };
     const identity = ['--node-id', id, '--cluster-name', cluster, '--data-dir', dataOf(cluster, id)];
@@ -68,12 +74,12 @@ export class Funknode extends Program {
     return this.#watch.standing;
   }
 
-  /** Lines that are not log lines: a crash, for instance. */
+  /** Output that is not part of the log, such as a crash report. */
   get errors(): readonly string[] {
     return this.#watch.errors;
   }
 
-  /** Calls `listener` after every line; returns a function that removes it. */
+  /** Calls `listener` after every line, and returns a function that removes the listener. */
   watch(listener: () => void): () => void {
     this.#watch.onLine.add(listener);
     void this.ended.then(listener);
@@ -89,7 +95,7 @@ export class Funknode extends Program {
     return (started?.fields['endpoints'] as Record<string, string> | undefined)?.[name] ?? '';
   }
 
-  /** The state that the node reports on request, and how many shards each owner has; rejects when it does not answer. */
+  /** Requests the node's status and each owner's shard count. Rejects if the node does not respond. */
   async ask(): Promise<{ readonly status: NodeStatus; readonly shares: Readonly<Record<string, number>> }> {
     using client = await connectManagement(this.endpoint('ep.clusterfunk.management'), this.#connect);
     const { status } = await client.status();
@@ -98,7 +104,7 @@ export class Funknode extends Program {
     return { status, shares: Object.fromEntries(shares) };
   }
 
-  /** The numbers of `/metrics`, by series name; those of one name and several labels are added up. */
+  /** Returns the values from `/metrics` by metric name. Series that differ only in their labels are summed. */
   async metrics(): Promise<ReadonlyMap<string, number>> {
     const answer = await fetch(`http://${this.endpoint('ep.http')}/metrics`, { signal: AbortSignal.timeout(CALL_MS) });
     const sums = new Map<string, number>();
@@ -146,7 +152,10 @@ function after(standing: Standing, { at, event, fields }: Line): Standing {
   }
 }
 
-/** Resolves with the time of the line after which `holds` was first true; undefined when that does not happen within `ms`. */
+/**
+ * Resolves with the time of the log line after which `holds` first became true, or with undefined if this does not
+ * happen within `ms`.
+ */
 export function whenAll(
   nodes: readonly Funknode[],
   holds: (node: Funknode) => boolean,

@@ -1,4 +1,7 @@
-/** One interface to two programs with the same gossip protocol: funknode as `non-member`, which does nothing but gossip, and HashiCorp's Serf agent. */
+/**
+ * A common interface to two programs that speak the same gossip protocol: funknode as a gossip-only `non-member`, and
+ * HashiCorp's Serf agent.
+ */
 import { Funknode } from './funknode.ts';
 import { Program } from './program.ts';
 
@@ -9,7 +12,7 @@ export const GOSSIP_PORTS: { readonly first: number; readonly last: number } = {
 const FIRST_PORT: number = GOSSIP_PORTS.first;
 const RPC_OFFSET = 1_000;
 
-/** A change of one member that another member saw. */
+/** A member's status change, as observed by another member. */
 export interface Sight {
   readonly kind: 'joined' | 'failed' | 'left';
   readonly who: string;
@@ -23,7 +26,7 @@ export class Gossiper {
   readonly #present: Set<string> = new Set();
   readonly #onSight: () => void;
 
-  /** `number` gives its name and its port; it joins through `number` 1 unless it is that. */
+  /** `number` determines the member's name and port. All other members join through member 1. */
   constructor(side: Side, number: number, cluster: string, onSight: () => void) {
     this.name = `n${number}`;
     this.#onSight = onSight;
@@ -32,17 +35,20 @@ export class Gossiper {
     this.program = side === 'serf' ? this.#serf(at, join) : this.#funknode(at, cluster, join);
   }
 
-  /** How many members it considers alive, itself included. */
+  /** The number of members that this member considers alive, including itself. */
   get alive(): number {
     return this.#present.size;
   }
 
-  /** Port of its Serf agent RPC. */
+  /** The port of the member's Serf agent RPC. */
   get rpcPort(): number {
     return FIRST_PORT + RPC_OFFSET + Number(this.name.slice(1));
   }
 
-  /** When it first saw that after `from`; undefined when it has not yet. */
+  /**
+   * Returns the time at which this member first observed the change after `from`, or undefined if it has not observed
+   * it yet.
+   */
   saw(kind: Sight['kind'], who: string, from: number): number | undefined {
     return this.#sights.find((sight) => sight.kind === kind && sight.who === who && sight.at >= from)?.at;
   }
@@ -51,7 +57,7 @@ export class Gossiper {
     return this.#sights.at(-1)?.at ?? Number.NaN;
   }
 
-  /** How many members it has declared failed since then. */
+  /** Returns the number of failures that this member has reported since `from`. */
   failures(from: number): number {
     return this.#sights.filter((sight) => sight.kind === 'failed' && sight.at >= from).length;
   }

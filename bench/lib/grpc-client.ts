@@ -1,11 +1,14 @@
-/** A minimal gRPC client for load generation, the same for every server: unary calls over node:http2, and one stream of exchanges. */
+/**
+ * A minimal gRPC client that generates the same load for every server. It supports unary calls over node:http2 and a
+ * single `Exchange` stream.
+ */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
 import { ProtobufReader, ProtobufWriter } from './protobuf.ts';
 
 const HEADERS = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' } as const;
 const PREFIX_BYTES = 5;
 
-/** One connection; calls may finish in any order. */
+/** A single connection, on which calls may complete in any order. */
 export class UnaryClient {
   readonly #session: ClientHttp2Session;
 
@@ -42,7 +45,7 @@ export class UnaryClient {
   }
 }
 
-/** `funk.v1.Kv/Exchange`: requests made in one turn of the event loop are sent in one message. */
+/** A client for `funk.v1.Kv/Exchange`. Requests from the same event loop turn are batched into one message. */
 export class ExchangeClient {
   readonly #session: ClientHttp2Session;
   readonly #stream: ClientHttp2Stream;
@@ -59,7 +62,7 @@ export class ExchangeClient {
     this.#stream.on('data', (piece: Buffer) => this.#onData(piece));
   }
 
-  /** `field`: of the request in `KvAsk`. */
+  /** `field` is the request's field number in `KvAsk`. */
   ask(field: number, message: Uint8Array): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#lastId += 1;

@@ -1,4 +1,4 @@
-/** Clusters of three of other programs, with their default settings, to idle beside ours. */
+/** Starts three-node clusters of other programs with their default settings, as a baseline for funknode's idle cost. */
 import { execFileSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -9,10 +9,10 @@ import { Program } from './program.ts';
 
 const BARE = fileURLToPath(new URL('./bare-heartbeats.js', import.meta.url));
 const START_MS = 30_000;
-/** clusterfunk wants an address that is not of loopback, on an interface with multicast. */
+/** clusterfunk requires a non-loopback address on an interface that supports multicast. */
 const PUBLIC_HOST = '10.99.0.1';
 
-/** By name. clusterfunk takes part where `CLUSTERFUNK` names its demo server. */
+/** Returns the clusters by program name. clusterfunk is included if `CLUSTERFUNK` points to its demo server. */
 export async function startIdlePeers(): Promise<ReadonlyMap<string, readonly Program[]>> {
   if (!isOwnNetwork) throw new Error('other programs run only in a private network namespace, which requires root');
   const etcd = new Etcd();
@@ -53,7 +53,7 @@ async function startClusterfunk(server: string): Promise<readonly Program[]> {
   return programs;
 }
 
-/** When it has printed `sign`. */
+/** Starts a program, and resolves once it has printed `sign`. */
 async function started(words: readonly string[], sign: string): Promise<Program> {
   let hasPrinted = false;
   const program = new Program(words, (line) => {

@@ -1,4 +1,4 @@
-/** Three funknodes and three members of etcd with the same requests for both. */
+/** Starts three-node funknode and etcd clusters, and defines requests that both accept. */
 import type { ConnectionOptions } from 'node:tls';
 import { rootTls, secureData } from '../../test/io/tls/secured-data.ts';
 import type { TestAuthority } from '../../test/io/tls/test-authority.ts';
@@ -16,17 +16,17 @@ export interface KvServer {
   readonly name: 'funknode' | 'secured' | 'etcd';
   readonly programs: readonly Program[];
   readonly leader: number;
-  /** For clients of etcd. */
+  /** Returns a node's address for etcd clients. */
   address(at: number): string;
-  /** For clients of funknode; that of etcd is the same. */
+  /** Returns a node's address for funknode clients. For etcd, this is the same as `address`. */
   managementAddress(at: number): string;
-  /** Of a secured cluster: for connections as its user `root`. */
+  /** The TLS options for connecting as the user `root`, if the cluster is secured. */
   readonly secured?: ConnectionOptions;
 }
 
 const value = Buffer.alloc(VALUE_BYTES, 0x61);
 
-/** As etcd and funknode both have them. */
+/** etcd and funknode use the same encoding for these messages. */
 export const putMessages: readonly Buffer[] = Array.from({ length: KEYS }, (_, i) =>
   new ProtobufWriter().bytes(1, keyOf(i)).bytes(2, value).finish(),
 );
@@ -38,7 +38,7 @@ function keyOf(i: number): Buffer {
   return Buffer.from(`key/${String(i).padStart(6, '0')}`);
 }
 
-/** With `ours`, a secured cluster beside another. */
+/** If `ours` is given, starts a secured cluster that can run alongside an unsecured one. */
 export async function startFunknodes(ours?: TestAuthority): Promise<KvServer> {
   const cluster = `kv-${process.pid}${ours ? '-secured' : ''}`;
   const root = ours?.user('root').material;

@@ -1,6 +1,7 @@
 /**
- * A load of unary gRPC calls that costs a few microseconds for each: HTTP/2 by hand, which reads no more of a reply than how it ends. It shows what a server
- * can do; a client of a program costs ten times as much.
+ * A load generator for unary gRPC calls that costs only a few microseconds per call. It implements HTTP/2 directly, and
+ * reads only as much of a response as it needs to tell success from failure. It shows a server's maximum throughput. A
+ * typical application client costs ten times as much.
  */
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecured, type ConnectionOptions } from 'node:tls';
@@ -16,7 +17,10 @@ const END_STREAM = 1;
 const END_HEADERS = 4;
 const MOST = 0x7fff_0000;
 
-/** The fields that a call has beside `:method POST` and `:scheme http`, in the order in which they enter the server's table. */
+/**
+ * Encodes the header fields of a call. Those other than `:method POST` and `:scheme http` appear in the order in which
+ * they are added to the server's dynamic table.
+ */
 export const firstBlock = (path: string): Buffer =>
   Buffer.concat([
     ...[Buffer.from([0x83, 0x86]), kept(0x44, path), kept(0x41, 'localhost'), kept(0x5f, 'application/grpc')],
@@ -27,15 +31,15 @@ const LATER_BLOCK: Buffer = Buffer.from([0x83, 0x86, 0xc1, 0xc0, 0xbf, 0xbe]);
 export class LeanClient {
   readonly #socket: Socket;
   readonly #first: Buffer;
-  /** By stream: what to do when its reply has ended, well or not. */
+  /** The callbacks to run when a response completes or fails, by stream ID. */
   readonly #waiting: Map<number, (isOk: boolean) => void> = new Map();
-  /** Streams that had a message: an error comes without one. */
+  /** The streams that have received a message. Error responses contain no message. */
   readonly #answered: Set<number> = new Set();
   #nextId = 1;
   #unread: Buffer = Buffer.alloc(0);
   #out: Buffer[] = [];
 
-  /** All calls go to one path. `secured`: by TLS. */
+  /** All calls use the same path. `secured` enables TLS. */
   constructor(host: string, port: number, path: string, secured?: ConnectionOptions) {
     this.#first = firstBlock(path);
     this.#socket = secured ? connectSecured({ ...secured, host, port }) : connect({ host, port });
@@ -48,7 +52,7 @@ export class LeanClient {
     this.#socket.write(OPENING);
   }
 
-  /** Calls of one turn of the event loop leave in one write. */
+  /** Calls from the same event loop turn are sent in a single write. */
   call(message: Uint8Array, done: (isOk: boolean) => void): void {
     const id = this.#nextId;
     this.#nextId += 2;
@@ -112,7 +116,7 @@ export function frame(type: number, flags: number, id: number, ...payload: reado
   return bytes;
 }
 
-/** A field whose name is in the static table, to be kept in the dynamic one. */
+/** Encodes a header field whose name is in the static table, and marks it for insertion into the dynamic table. */
 function kept(name: number, value: string): Buffer {
   return Buffer.concat([Buffer.from([name]), text(value)]);
 }
@@ -121,7 +125,7 @@ function text(value: string): Buffer {
   return Buffer.concat([Buffer.from([value.length]), Buffer.from(value)]);
 }
 
-/** What a connection begins with: the client takes as much as the protocol allows. */
+/** The first bytes sent on a connection. They set the client's receive windows to the protocol maximum. */
 export const OPENING: Buffer = opening();
 
 function opening(): Buffer {

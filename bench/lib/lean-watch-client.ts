@@ -1,6 +1,6 @@
 /**
- * One connection with one stream of etcd's Watch service, which counts the events that it is told and reads nothing else of them: HTTP/2 by hand, as in
- * `lean-client.ts`.
+ * A client for etcd's Watch service that uses one connection with one stream, and counts events without decoding them.
+ * Like `lean-client.ts`, it implements HTTP/2 directly.
  */
 import { connect, type Socket } from 'node:net';
 import { DATA, firstBlock, frame, FRAME_HEADER_BYTES, HEADERS, OPENING, PING } from './lean-client.ts';
@@ -18,7 +18,7 @@ export class LeanWatchClient {
   readonly #onEvents: (count: number) => void;
   #frames: Buffer = Buffer.alloc(0);
   #messages: Buffer = Buffer.alloc(0);
-  /** Replies without events, of which each watch has one when it is created. */
+  /** The number of responses without events. Each watch receives one when it is created. */
   answered = 0;
 
   constructor(host: string, port: number, onEvents: (count: number) => void) {

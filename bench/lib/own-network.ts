@@ -1,6 +1,7 @@
 /**
- * A network namespace for the bench: no packet leaves the machine, packets of other programs are not counted, and mDNS does not find clusters of
- * other benches or tests. Only root can create one; otherwise the bench runs on the machine's loopback.
+ * Runs a benchmark in its own network namespace, so that no packet leaves the machine, other programs' packets are not
+ * counted, and mDNS does not discover the clusters of other benchmarks or tests. Creating a namespace requires root.
+ * Without it, the benchmark uses the host's loopback interface.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -11,7 +12,10 @@ const SCRIPT = 'ip link set lo up && exec "$0" "$@"';
 
 export const isOwnNetwork: boolean = process.env[INSIDE] === '1';
 
-/** Runs `bench` in a network namespace of its own: this process starts itself again inside, and exits with the same code. */
+/**
+ * Runs `bench` in its own network namespace. The process re-executes itself inside the namespace, and exits with the
+ * child's exit code.
+ */
 export async function inOwnNetwork(bench: () => Promise<void>): Promise<void> {
   if (isOwnNetwork || process.getuid?.() !== 0) {
     if (!isOwnNetwork) print("not root: using the machine's loopback interface, which may carry other traffic");
@@ -32,7 +36,7 @@ export interface Traffic {
   readonly packets: number;
 }
 
-/** All that was sent over the loopback so far, link headers (14 bytes a packet) included. */
+/** Returns the total traffic on the loopback interface so far, including link-layer headers (14 bytes per packet). */
 export function loopbackTraffic(): Traffic {
   const line = readFileSync('/proc/net/dev', 'latin1')
     .split('\n')
@@ -42,8 +46,9 @@ export function loopbackTraffic(): Traffic {
 }
 
 /**
- * Drops `percent` of all UDP and TCP packets from and to these ports on our loopback; 0 ends the loss. Only in a network namespace of our own. Packets
- * are dropped on input: a drop on output would be reported to the sender, unlike real loss.
+ * Drops `percent` of all UDP and TCP packets to and from the given loopback ports. Pass 0 to stop dropping packets.
+ * This works only in the benchmark's own network namespace. Packets are dropped on input because, unlike real packet
+ * loss, a drop on output would be reported to the sender.
  */
 export function loseShare(percent: number, ports: { readonly first: number; readonly last: number }): void {
   if (!isOwnNetwork) throw new Error('packet loss requires a private network namespace');

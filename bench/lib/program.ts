@@ -1,4 +1,7 @@
-/** Processes that a bench starts: their output lines with the time of each, their use of processor and memory, and how they are ended. */
+/**
+ * Manages the processes that a benchmark starts. It timestamps their output, measures their CPU and memory usage, and
+ * terminates them.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,12 +9,12 @@ import { join } from 'node:path';
 
 const running: Set<Program> = new Set();
 
-/** A temporary folder, deleted when the bench ends. */
+/** A temporary directory that is deleted when the benchmark exits. */
 export const scratch: string = mkdtempSync(join(tmpdir(), 'funknode-bench-'));
-// A node that secures its cluster writes a credential for the user who starts it.
+// A node that secures its cluster writes a credential to the user's configuration directory.
 process.env['XDG_CONFIG_HOME'] = scratch;
 
-// Ends all started processes, however the bench ends.
+// Kill all child processes, regardless of how the benchmark exits.
 process.on('exit', () => {
   for (const program of running) program.signal('SIGKILL');
   rmSync(scratch, { recursive: true, force: true });
@@ -25,15 +28,15 @@ export async function endAll(): Promise<void> {
 }
 
 export interface Use {
-  /** Processor time so far, all threads, in milliseconds. */
+  /** The CPU time used so far by all threads, in milliseconds. */
   readonly cpuMs: number;
   readonly rssMiB: number;
-  /** Proportional set size: a page shared by n processes counts 1/n. */
+  /** The proportional set size, in which a page shared by n processes counts as 1/n. */
   readonly pssMiB: number;
 }
 
 export class Program {
-  /** `performance.now()` right before the process was started. */
+  /** The value of `performance.now()` just before the process was started. */
   readonly startedAt: number;
   readonly pid: number;
   readonly ended: Promise<void>;
@@ -82,7 +85,7 @@ export class Program {
   }
 }
 
-/** From the scheduler's counter in nanoseconds; the ticks of `stat` are too coarse for programs that are mostly idle. */
+/** Reads the scheduler's nanosecond counter, because the ticks in `stat` are too coarse for mostly idle programs. */
 function cpuMsOf(folder: string): number {
   const threads = readdirSync(`${folder}/task`);
   const nanoseconds = threads.map((thread) =>

@@ -1,4 +1,4 @@
-/** The part of protobuf that the load generators need. */
+/** The subset of protobuf that the load generators need. */
 
 export class ProtobufWriter {
   readonly #pieces: Uint8Array[] = [];
@@ -23,7 +23,7 @@ export interface ProtobufField {
   readonly value: number | Buffer;
 }
 
-/** Varints and length-delimited fields. */
+/** Reads varints and length-delimited fields. */
 export class ProtobufReader implements Iterable<ProtobufField> {
   readonly #bytes: Buffer;
   #at = 0;

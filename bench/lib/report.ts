@@ -1,4 +1,6 @@
-/** The output of a bench: the machine and its load first, then one line per figure, with its spread. */
+/**
+ * Prints benchmark results: first the machine and its load, and then one line per measurement with its distribution.
+ */
 import { readFileSync } from 'node:fs';
 import { availableParallelism, cpus } from 'node:os';
 
@@ -6,7 +8,7 @@ export function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Averages over 1, 5 and 15 minutes. */
+/** Returns the 1-, 5- and 15-minute load averages. */
 export function load(): string {
   return readFileSync('/proc/loadavg', 'latin1').split(' ').slice(0, 3).join(' ');
 }
@@ -40,7 +42,7 @@ export function medianOf(sorted: readonly number[]): number {
   return (upper + lower) / 2;
 }
 
-/** `name   n 10  min 1.0  median 2.0  p90 3.0  max 3.1 unit` */
+/** Prints a line such as `name   n 10  min 1.0  median 2.0  p90 3.0  max 3.1 unit`. */
 export function printSpread(name: string, values: readonly number[], unit: string, digits = 0): void {
   const { count, least, median, p90, most } = spreadOf(values);
   const shown = [least, median, p90, most].map((value) => (count === 0 ? '-' : value.toFixed(digits)).padStart(7));

@@ -1,4 +1,7 @@
-/** One process of `unary.ts`: answers each unary call with 30 bytes, by the server that its argument names. Prints its port. */
+/**
+ * A server process for `unary.ts`. It prints its port and responds to every unary call with 30 bytes. The argument
+ * selects the server implementation.
+ */
 import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo, Server } from 'node:net';
 import { TestServer } from '../../test/io/grpc/test-server.ts';
@@ -11,7 +14,10 @@ async function own(): Promise<string> {
   return server.address;
 }
 
-/** The fastest way that was found with `node:http2`: objects and listeners are shared, the reply is one buffer. */
+/**
+ * The fastest known implementation on `node:http2`. It shares objects and listeners between calls, and sends the
+ * response as a single buffer.
+ */
 async function nodeHttp2(): Promise<string> {
   const framed = Buffer.concat([Buffer.from([0, 0, 0, 0, REPLY.length]), REPLY]);
   const head = Object.freeze({ ':status': 200, 'content-type': 'application/grpc' });
@@ -33,7 +39,7 @@ async function nodeHttp2(): Promise<string> {
 }
 
 function ignore(): void {
-  // The request is the same each time.
+  // All requests are identical.
 }
 
 async function listen(server: Server): Promise<string> {

@@ -1,4 +1,7 @@
-/** The command-line options of a bench: numbers within bounds, and choices. A wrong option ends the bench before anything starts. */
+/**
+ * Parses a benchmark's command-line options, which are bounded numbers or choices. An invalid option terminates the
+ * benchmark before it starts anything.
+ */
 import { parseArgs } from 'node:util';
 
 export interface NumberWord {

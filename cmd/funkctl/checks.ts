@@ -1,10 +1,10 @@
-/** What `funkctl check` finds in a cluster, as a pure function of what its nodes have answered. */
+/** Computes the findings of `funkctl check` as a pure function of the nodes' responses. */
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
 import { formatDuration, formatExactDuration } from '../../src/model/text/durations.ts';
 import type { MemberStatus } from '../../src/model/member.ts';
 import * as rules from '../../src/model/verdict.ts';
 
-/** In the order of the exit codes of monitoring plug-ins. */
+/** The result of a check. The values are listed in the order of the exit codes of monitoring plugins. */
 export type Grade = 'ok' | 'warning' | 'critical' | 'unknown';
 export const GRADES: readonly Grade[] = ['ok', 'warning', 'critical', 'unknown'];
 
@@ -23,16 +23,16 @@ export interface Thresholds {
 
 export interface NodeReading {
   readonly status: NodeStatus;
-  /** By how much its clock is ahead of the one here; less exact by half of `roundTripMs`. */
+  /** How far the node's clock is ahead of the local clock, with an uncertainty of half of `roundTripMs`. */
   readonly aheadMs: number;
   readonly roundTripMs: number;
 }
 
 export interface ClusterReading {
   readonly members: readonly ClusterMember[];
-  /** By node id; nodes that did not answer are missing. */
+  /** The readings by node ID. Nodes that did not respond are omitted. */
   readonly nodes: ReadonlyMap<string, NodeReading>;
-  /** Of the active map; empty before the first. */
+  /** The owners in the active shard map. Empty until the first map exists. */
   readonly owners: readonly { readonly nodeId: string; readonly boot: number; readonly shardCount: number }[];
 }
 
@@ -40,7 +40,7 @@ export interface Finding {
   readonly name: string;
   readonly grade: Grade;
   readonly text: string;
-  /** Undefined for a state that is no number. Times in milliseconds. */
+  /** The measured value, or undefined if the finding is not numeric. Durations are in milliseconds. */
   readonly value?: number;
 }
 
@@ -86,7 +86,7 @@ function joinSentences(sentences: readonly (string | rules.Finding)[]): string {
     .replace(/\.$/, '');
 }
 
-/** The worst of them; what is unknown is no reason to hide what is critical. */
+/** Returns the worst grade. `unknown` ranks below `warning` and `critical`, so that it cannot hide them. */
 export function worstOf(findings: readonly Finding[]): Grade {
   const order: readonly Grade[] = ['ok', 'unknown', 'warning', 'critical'];
   return findings.reduce<Grade>(
@@ -103,7 +103,10 @@ function below(value: number, { warning, critical }: Limits): Grade {
   return value < critical ? 'critical' : value < warning ? 'warning' : 'ok';
 }
 
-/** The leader knows best who votes; without one the node that misses most. */
+/**
+ * Uses the leader's view of the voters. Without a leader, it uses the view of the node that reports the most voters
+ * down.
+ */
 function votersOf(nodes: readonly NodeReading[], members: readonly rules.FactsOfMember[], limits: Limits): Finding {
   const all = nodes.map(({ status }) => status).filter(({ voterCount }) => voterCount > 0);
   const [first] = all.toSorted(
@@ -171,7 +174,7 @@ function clocksOf(nodes: readonly NodeReading[], limits: Limits): Finding {
   const [slow, fast] = [ahead[0], ahead.at(-1)];
   if (slow === undefined || fast === undefined || slow === fast)
     return { name: 'clocks', grade: 'ok', text: 'there is no other node to compare with', value: 0 };
-  // What the way of the answers may have added is no difference.
+  // Subtract the part of the difference that network latency could account for.
   const apart = Math.max(0, Math.round(fast.aheadMs - slow.aheadMs - (fast.roundTripMs + slow.roundTripMs) / 2));
   const text =
     apart === 0

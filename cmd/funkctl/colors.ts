@@ -1,4 +1,4 @@
-/** Colours on a terminal; never with `NO_COLOR` or `TERM=dumb`, always with `FORCE_COLOR`. */
+/** Enables colored output on a terminal. `NO_COLOR` and `TERM=dumb` disable it, and `FORCE_COLOR` forces it. */
 import pc from 'picocolors';
 
 type Colors = ReturnType<typeof pc.createColors>;

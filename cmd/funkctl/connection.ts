@@ -1,6 +1,6 @@
 /**
- * Connects to a node: that of `--endpoint`, else one on this machine at the default port, else where the user has logged in, else the first that mDNS finds
- * and that answers.
+ * Connects to a node. It uses `--endpoint` if given. Otherwise it tries, in order, a node on this machine at the
+ * default port, the nodes of the cluster that the user logged in to, and the first responsive node that mDNS finds.
  */
 import { lookup } from 'node:dns/promises';
 import {
@@ -21,16 +21,21 @@ import type { GlobalOptions } from './options.ts';
 import { printable } from './output.ts';
 import { connectAt, NoCredentialError } from './secured-connection.ts';
 
-/** Without `--cluster-name`. */
+/** The cluster name that is used without `--cluster-name`. */
 export const DEFAULT_CLUSTER_NAME = 'clusterfunk';
-/** A busy node on this machine answers within this time. Where nobody listens, the refusal comes at once. */
+/**
+ * Even a busy node on this machine responds within this time. If nothing is listening, the connection is refused
+ * immediately.
+ */
 const LOCAL_MS = 5_000;
-/** Duration of an mDNS search, the same as in clusterfunk. */
+/** The duration of an mDNS search, which is the same as in clusterfunk. */
 const LOOK_MS = 1_000;
-/** Nodes found by mDNS that are tried at a time. */
+/** The maximum number of nodes found by mDNS to try concurrently. */
 const CANDIDATES_MAX = 8;
 
-/** It was removed from its cluster, and knows nothing new: another one is asked, unless it is named. */
+/**
+ * The node was removed from its cluster, so its state is stale. Such a node is skipped unless `--endpoint` selects it.
+ */
 class RemovedNodeError extends Error {}
 
 /** Runs `work` with a connection, and closes it afterwards. */
@@ -41,7 +46,7 @@ export async function withNode<T>(options: GlobalOptions, work: (client: Managem
     await rememberNodes(client);
     return result;
   } catch (error) {
-    // The other gRPC ports of a node accept connections, but have none of these calls.
+    // A node's other gRPC ports accept connections, but do not implement these calls.
     if (isUnknownCall(error)) throw (await otherPort(client.address, error)) ?? error;
     throw (await withoutLeader(client, error)) ?? error;
   } finally {
@@ -49,7 +54,10 @@ export async function withNode<T>(options: GlobalOptions, work: (client: Managem
   }
 }
 
-/** Calls that need a leader fail with several errors; the status of the node says why there is none. */
+/**
+ * Returns an error that explains, from the node's status, why there is no leader. Calls that need a leader can fail
+ * with several different errors.
+ */
 async function withoutLeader(client: ManagementClient, error: unknown): Promise<ExitError | undefined> {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   if (code !== 'FUNK_TIMED_OUT' && code !== 'FUNK_NO_LEADER') return undefined;
@@ -74,7 +82,7 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
   if (logged !== undefined) return logged;
   if (local instanceof NoCredentialError) throw local;
   if (!options.zeroconf) throw noNode(local);
-  // The first node found will usually do. If it does not answer, search for the full time.
+  // The first node found is usually sufficient. If it does not respond, search for the full duration.
   for (const until of ['first', 'timeout'] as const) {
     const { look } = await import('./mdns.ts');
     const clusterName = options.clusterName ?? DEFAULT_CLUSTER_NAME;
@@ -92,8 +100,10 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
 }
 
 /**
- * The node on this machine at the default port: on loopback, or at an address that a node chooses by itself. All are asked at once, and the first of them
- * that has a node is taken, so that each command reaches the same one. A text says what was tried; an error, that a node is there which needs a credential.
+ * Connects to the node on this machine at the default port, on loopback or at an address that a node would choose
+ * automatically. It tries all addresses concurrently but picks the first one in the list that has a node, so that every
+ * command reaches the same node. On failure, it returns a string that describes what was tried, or an error if it found
+ * a node that requires a credential.
  */
 async function onThisMachine(options: GlobalOptions): Promise<ManagementClient | NoCredentialError | string> {
   const endpoints = ownAddresses(options.interface).map((host) => ({ host, port: MANAGEMENT_PORT }));
@@ -111,12 +121,15 @@ async function onThisMachine(options: GlobalOptions): Promise<ManagementClient |
   return others.length > 0 ? others.join(', ') : `no node responds at ${endpoints.map(formatEndpoint).join(' or ')}`;
 }
 
-/** A node answers, and is not of the cluster that is meant. */
+/** Returns true if a node responded but is not a member of the requested cluster. */
 function isOutside(reason: unknown): reason is Error {
   return reason instanceof WrongClusterError || reason instanceof RemovedNodeError;
 }
 
-/** Loopback, and the addresses of this machine that a node uses; with `--interface` only that one. */
+/**
+ * Returns the loopback address and the local addresses that a node might use. With `--interface`, only that interface's
+ * address is added.
+ */
 export function ownAddresses(option: string | undefined): readonly string[] {
   const host = thisHost();
   const chosen = option === undefined ? candidates(host) : [chooseInterface(option, host)];
@@ -124,11 +137,14 @@ export function ownAddresses(option: string | undefined): readonly string[] {
   return [...new Set(['127.0.0.1', ...addresses])];
 }
 
-/** The node of `--endpoint`. With `--cluster-name`, it must be of that cluster, so that no command reaches another one. */
+/**
+ * Connects to the node given by `--endpoint`. With `--cluster-name`, the node must belong to that cluster, so that no
+ * command is sent to the wrong cluster.
+ */
 async function named(endpoint: string, options: GlobalOptions): Promise<ManagementClient> {
   const { clusterName, timeoutMs } = options;
   const client = await connectAt(endpoint, options, { timeoutMs }).catch(async (error: unknown) => {
-    // Nobody can log in at another port.
+    // Check for a wrong port first, because logging in works only on the management port.
     if (error instanceof NoCredentialError) throw (await otherPort(endpoint, error)) ?? error;
     if (!(error instanceof UnreachableError)) throw error;
     throw (await noHost(endpoint, error)) ?? (await otherPort(endpoint, error)) ?? error;
@@ -145,7 +161,7 @@ async function named(endpoint: string, options: GlobalOptions): Promise<Manageme
   }
 }
 
-/** For the mistake of giving a node id as the address; undefined when the host name resolves. */
+/** Detects the mistake of passing a node ID as the address. Returns undefined if the host name resolves. */
 async function noHost(endpoint: string, cause: unknown): Promise<ExitError | undefined> {
   const host = parseEndpoint(endpoint, MANAGEMENT_PORT)?.host ?? '';
   const isThere = await lookup(host).then(
@@ -157,7 +173,7 @@ async function noHost(endpoint: string, cause: unknown): Promise<ExitError | und
   return new ExitError(EXIT_UNREACHABLE, what, { cause });
 }
 
-/** For the mistake of giving another port of a node; undefined when it is none of them. */
+/** Detects the mistake of passing one of a node's other ports. Returns undefined if the port is not one of them. */
 async function otherPort(endpoint: string, cause: unknown): Promise<ExitError | undefined> {
   const at = parseEndpoint(endpoint, MANAGEMENT_PORT);
   const kind = at && (await portKindAt(at));
@@ -166,7 +182,9 @@ async function otherPort(endpoint: string, cause: unknown): Promise<ExitError | 
   return new ExitError(EXIT_UNREACHABLE, `${endpoint} is ${PORT_NAMES[kind]}: ${advice}`, { cause });
 }
 
-/** Where the user has logged in: at the cluster of this name, or at the only one. */
+/**
+ * Returns the endpoints stored with the user's credential for the named cluster, or with the user's only credential.
+ */
 function endpointsOfLogin(clusterName: string | undefined): readonly string[] {
   const { credentials } = readCredentials();
   if (clusterName === undefined && credentials.length === 1) return credentials[0]?.endpoints ?? [];
@@ -189,7 +207,7 @@ async function firstAnswering(
     const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [];
     const refusal = errors.find((one) => one instanceof NoCredentialError);
     if (refusal !== undefined) throw refusal;
-    return undefined; // None answers.
+    return undefined; // No candidate responded.
   } finally {
     aborter.abort(new Error('another node responded first'));
   }
@@ -200,7 +218,10 @@ interface CallLimits {
   readonly signal?: AbortSignal;
 }
 
-/** Also asks for the status: another program, or a node of another cluster, may listen there. */
+/**
+ * Connects and requests the status, because another program or a node of another cluster may be listening at the
+ * address.
+ */
 async function answering(
   address: string | Endpoint,
   options: GlobalOptions,
@@ -223,7 +244,7 @@ async function answering(
   }
 }
 
-/** The node says it; to who may not ask for the status, the credential does. */
+/** Returns the cluster name from the node's status, or from the credential if the user may not read the status. */
 async function clusterOf(
   client: ManagementClient,
   limits?: CallLimits,

@@ -1,17 +1,19 @@
-/** Exit codes. Scripts rely on them. */
+/** The exit codes of `funkctl`, which scripts rely on. */
 export const EXIT_DONE = 0;
-/** The request was refused or failed. */
+/** The request was rejected or failed. */
 export const EXIT_REFUSED = 1;
 export const EXIT_USAGE = 2;
 /** No node of the cluster could be reached. */
 export const EXIT_UNREACHABLE = 3;
-/** No answer in time: a change may have taken effect or not. */
+/** The request timed out, so a change may or may not have taken effect. */
 export const EXIT_TIMED_OUT = 4;
 
-/** Of `funkctl check`, which has the exit codes of monitoring plug-ins: 0 well, 1 warning, 2 critical, 3 unknown. */
+/**
+ * Used by `funkctl check`, which follows the convention of monitoring plugins: 0 OK, 1 warning, 2 critical, 3 unknown.
+ */
 export const EXIT_UNKNOWN = 3;
 
-/** Ends the program with this exit code and message. */
+/** An error that makes the program exit with the given code and message. */
 export class ExitError extends Error {
   readonly exitCode: number;
   constructor(exitCode: number, message: string, options?: ErrorOptions) {
@@ -28,7 +30,7 @@ const BY_CODE: Readonly<Record<string, number>> = {
   FUNK_INVALID_REQUEST: EXIT_USAGE,
 };
 
-/** By the `code` of an error, so that this file does not load the classes. */
+/** Maps an error to an exit code by its `code` property, so that this file does not have to load the error classes. */
 export function exitCodeOf(error: unknown): number {
   if (error instanceof ExitError) return error.exitCode;
   const code = typeof error === 'object' && error !== null && 'code' in error ? String(error.code) : '';

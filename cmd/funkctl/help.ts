@@ -72,7 +72,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 const OVERVIEW_OPTIONS: readonly string[] = ['--endpoint', '--cluster-name', '--timeout', '--json'];
 const FOOTER = 'Run "funkctl <command> --help" for details and all options, or "funkctl --help-all" for everything.\n';
 
-/** What users of etcdctl, serf and consul are likely to type, and the command that does it here. */
+/** Maps commands that users of etcdctl, serf and consul are likely to type to their equivalents here. */
 const EQUIVALENTS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     'funkctl kv put': ['put', 'set'],

@@ -1,15 +1,21 @@
-/** Keeps in a credential where the nodes of its cluster are: one of them may be down or removed when it is used next. */
+/**
+ * Stores the addresses of a cluster's nodes with its credential, because any one node may be down or removed when the
+ * credential is next used.
+ */
 import { statSync } from 'node:fs';
 import type { ManagementClient } from '../../src/client.ts';
 import { type StoredCredential, writeCredential } from '../../src/io/tls/credential-file.ts';
 
-/** With so many, they are looked up once a day. */
+/** Once this many addresses are known, they are refreshed only once a day. */
 const ENOUGH = 3;
 const KEPT_MAX = 8;
 const DAY_MS = 24 * 3_600_000;
 const LOOK_MS = 1_000;
 
-/** Never rejects: whoever may not list the members goes on with what is known. */
+/**
+ * Updates the stored addresses, and never rejects. A user who may not list the members keeps the addresses that are
+ * already known.
+ */
 export async function rememberNodes(client: ManagementClient): Promise<void> {
   const credential = client.credentials;
   if (credential === undefined || !isStored(credential)) return;
@@ -18,7 +24,7 @@ export async function rememberNodes(client: ManagementClient): Promise<void> {
     if (endpoints.length >= ENOUGH && Date.now() - statSync(path).mtimeMs < DAY_MS) return;
     const { members } = await client.members({ status: 'alive' }, { timeoutMs: LOOK_MS });
     const found = members.map(({ managementAddress }) => managementAddress).filter((address) => address !== '');
-    // The one that the user has named goes first.
+    // Known addresses stay in front, so the one that the user specified is tried first.
     const all = [...new Set([...endpoints.filter((one) => found.includes(one)), ...found])].slice(0, KEPT_MAX);
     if (all.length > 0 && all.join() !== endpoints.join()) writeCredential({ ...credential, endpoints: all }, path);
   } catch {

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The program `funkctl`: its commands and options. The code of a command is loaded when it runs. */
+/** The `funkctl` program and its commands and options. Each command's code is loaded only when it runs. */
 import type { ShardSettingsChange } from '../../src/client.ts';
 import { errorMessage } from '../../src/model/text/error-text.ts';
 import type { PlanFlags, ResizeFlags, SetFlags, UnsetFlags } from './commands/shard-changes.ts';
@@ -16,9 +16,9 @@ import { printJson, printLine, printProblem } from '../terminal.ts';
 
 /** A drain waits until the node has released its shards. */
 const DRAIN_TIMEOUT_MS = 120_000;
-/** All members answer by gossip, which takes longer in a large cluster. */
+/** All members respond over gossip, which takes longer in a large cluster. */
 const KEYS_TIMEOUT_MS = 60_000;
-/** The state may have many megabytes. */
+/** The state can be many megabytes in size. */
 const BACKUP_TIMEOUT_MS = 120_000;
 
 const LIST_NODES = 'list the nodes with their Raft and Serf state, as the leader sees them';
@@ -222,7 +222,7 @@ async function configure(command: Command, changeOf: () => Promise<ShardSettings
   await configureShards(await changeOf(), globals(command));
 }
 
-/** Settings that `set` changes and `plan` tries out. */
+/** Adds the options for the settings that `set` changes and `plan` previews. */
 function withSettings(command: Command, prefix: string): Command {
   return command
     .option(`--${prefix}replicas <n>`, 'number of standbys per shard, in different zones if possible')
@@ -429,13 +429,13 @@ interface QueryFlags {
 }
 
 async function main(): Promise<void> {
-  // The reader of a pipe may end first (`funkctl watch | head`).
+  // The reader of a pipe may exit first (`funkctl watch | head`).
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') process.exit(EXIT_DONE);
     throw error;
   });
   process.exitCode = await run();
-  // A connection attempt that is still open would keep the process running.
+  // Exit explicitly, because a pending connection attempt would keep the process running.
   process.stdout.write('', () => process.exit());
 }
 
@@ -450,7 +450,7 @@ async function run(): Promise<number> {
       return EXIT_USAGE;
     }
     const text = errorMessage(error);
-    // A command that has said all sets only the exit code.
+    // A command that has already printed its result throws an empty message, only to set the exit code.
     if (text !== '') printProblem(`funkctl: ${text}`);
     return exitCodeOf(error);
   }

@@ -1,4 +1,4 @@
-/** Searches by mDNS, on the interface of `--interface`, else on all of them. */
+/** Searches with mDNS on the interface given by `--interface`, or on all interfaces by default. */
 import { errorMessage } from '../../src/model/text/error-text.ts';
 import { browse } from '../../src/servers/discovery/browse.ts';
 import type { FoundService } from '../../src/servers/discovery/service-table.ts';
@@ -8,19 +8,19 @@ import type { GlobalOptions } from './options.ts';
 
 export interface Look {
   readonly forMs: number;
-  /** Management endpoints of one cluster, or all services. */
+  /** What to search for: the management endpoints of one cluster, or all services. */
   readonly wanted: { readonly clusterName: string } | 'everything';
-  /** `first`: end the search when something is found. */
+  /** When to stop searching. `first` stops at the first result. */
   readonly until: 'first' | 'timeout';
 }
 
-/** Sorted by instance. Rejects only when mDNS works on none of the interfaces. */
+/** Returns the services found, sorted by instance name. Rejects only if mDNS fails on every interface. */
 export async function look(options: GlobalOptions, { forMs, wanted, until }: Look): Promise<readonly FoundService[]> {
   const enough = new AbortController();
   const looks = interfacesFor(options).map((on) =>
     browse({
       interface: on,
-      // Unlike a node, this program has no address of its own to be reached at: it can use nodes on any link.
+      // Unlike a node, this program does not need to be reachable at one address, so it can use nodes on any link.
       reach: options.interface === undefined ? 'every interface' : 'own interface',
       forMs,
       random: { next: () => Math.random() },

@@ -1,4 +1,4 @@
-/** Declares the commands for the operation of a running cluster. */
+/** Declares the commands for operating a running cluster. */
 import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import type { Limits } from './checks.ts';
 import { EXIT_UNKNOWN } from './exit-codes.ts';
@@ -65,7 +65,7 @@ interface CheckFlags {
   readonly certificate: Limits;
 }
 
-/** From where on it is a warning, and critical. */
+/** Creates an option that takes a warning threshold and a critical threshold. */
 function limitsOption(flags: string, description: string, fallback: string, parse: (text: string) => number): Option {
   const read = (text: string): Limits => {
     const [warning = '', critical = warning, ...rest] = text.split(':');
@@ -99,7 +99,7 @@ function addCheckVerb(funkctl: Command): void {
     'check',
     'check the health of the whole cluster, for monitoring. Exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). In the performance data, "voters" is the number of voters that can still fail, and "shards", "nodes", "disk" and "applications" count problems',
   );
-  // Monitoring takes 2 for a critical state: wrong options are "unknown".
+  // Monitoring systems interpret exit code 2 as critical, so usage errors exit with the code for "unknown".
   check.exitOverride((error) => {
     throw new CommanderError(error.exitCode === 0 ? 0 : EXIT_UNKNOWN, error.code, error.message);
   });

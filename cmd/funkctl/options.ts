@@ -1,4 +1,4 @@
-/** Options of all commands, and parsers for values of options. */
+/** The options that all commands share, and parsers for option values. */
 import { InvalidArgumentError } from 'commander';
 import { TIMER_MS_MAX } from '../../src/base/timer-limit.ts';
 import type { ManagementRight } from '../../src/model/access.ts';
@@ -7,16 +7,16 @@ import { EXIT_USAGE, ExitError } from './exit-codes.ts';
 
 export interface GlobalOptions {
   readonly endpoint?: string;
-  /** Undefined unless it was given. */
+  /** The value of `--cluster-name`, or undefined if it was not given. */
   readonly clusterName?: string;
   readonly interface?: string;
   /** Whether mDNS may be used. */
   readonly zeroconf: boolean;
   readonly timeoutMs: number;
   readonly json: boolean;
-  /** For a cluster whose certificates are signed by an authority of the user's own. */
+  /** The TLS files for a cluster whose certificates are signed by the user's own CA. */
   readonly files?: TlsFiles;
-  /** Of `--user`. */
+  /** The user name and password from `--user`. */
   readonly login?: { readonly user: string; readonly password: string };
 }
 
@@ -46,7 +46,7 @@ export function parseSwitch(text: string): boolean {
   throw new InvalidArgumentError('Expected true or false.');
 }
 
-/** `--zeroconf` may stand alone: what follows is its value only if it is a truth value. */
+/** Normalizes `--zeroconf`, whose value is optional. The next argument counts as its value only if it is a boolean. */
 export function withPlainSwitches(args: readonly string[]): string[] {
   return args.map((arg, at) => {
     const name = /^(-z|--zeroconf|--zero-conf)(?:=(.*))?$/.exec(arg);

@@ -6,7 +6,7 @@ import { colors } from './colors.ts';
 export { printJson, printLine, printNotice } from '../terminal.ts';
 export { printable };
 
-/** The text of a table cell, which may have a colour. */
+/** The text of a table cell, with an optional color. */
 export type Cell = string | { readonly text: string; readonly color: 'red' | 'yellow' };
 
 /** Prints one line, indented by a tab. */
@@ -14,7 +14,7 @@ export function printIndented(text: string): void {
   process.stdout.write(`\t${printable(text)}\n`);
 }
 
-/** Aligned columns, without borders and trailing blanks. */
+/** Prints aligned columns, without borders or trailing spaces. */
 export function printTable(rows: readonly (readonly Cell[])[]): void {
   process.stdout.write(tableText(rows));
 }
@@ -29,7 +29,7 @@ export function tableText(rows: readonly (readonly Cell[])[]): string {
     .join('');
 }
 
-/** `name: value` pairs, aligned. */
+/** Prints aligned `name: value` pairs. */
 export function printPairs(pairs: readonly (readonly [string, string])[]): void {
   printTable(pairs.map(([name, value]) => [`${name}:`, ` ${value}`]));
 }

@@ -1,10 +1,13 @@
-/** Tokens and passwords, typed or from a pipe: never as an argument, which others see in the list of processes. */
+/**
+ * Reads tokens and passwords from a prompt or a pipe, never from an argument, which other users could see in the
+ * process list.
+ */
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { readUserStream, SECRET_BYTES_MAX } from '../../src/io/user-file.ts';
 import { EXIT_USAGE, ExitError } from './exit-codes.ts';
 
-/** What is typed does not appear on the screen. */
+/** Prompts for a secret without echoing the input. */
 export async function askedFor(label: string): Promise<string> {
   const unseen = new Writable({ write: (_chunk, _encoding, done) => done() });
   process.stderr.write(`${label}: `);
@@ -24,7 +27,7 @@ export async function readSecretInput(): Promise<string> {
   return text;
 }
 
-/** Typed twice, or the first line of stdin. */
+/** Reads a new password by prompting twice, or from the first line of stdin. */
 export async function newPassword(user: string): Promise<string> {
   const isTyped = process.stdin.isTTY;
   const password = isTyped ? await askedFor(`Password of ${user}`) : ((await readSecretInput()).split('\n')[0] ?? '');

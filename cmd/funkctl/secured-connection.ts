@@ -1,4 +1,7 @@
-/** Connects to a node with the credential that fits: that of the options, else the one that `funkctl login` or the first node of the cluster has stored. */
+/**
+ * Connects to a node with the matching credential: the one given in the options, or otherwise the one stored by
+ * `funkctl login` or by the cluster's first node.
+ */
 import {
   CallRefusedError,
   type ClusterCredentials,
@@ -28,18 +31,21 @@ type SecuredCluster = Extract<SeenCluster, { kind: 'secured' }>;
 
 const LOOK_MS = 3_000;
 const RENEWAL_MS = 2_000;
-/** A certificate that should have been renewed long ago. */
+/** A certificate with less than this time left is long overdue for renewal, so a failed renewal prints a warning. */
 const WARN_MS: number = 14 * 24 * 3_600_000;
 const WAY_BACK = 'if all credentials are lost, run "funknode recover admin DATA_DIR" on a voter\'s host';
 
-/** The node is of a secured cluster, and nothing here opens it, or it is silent. Whoever else answers is not asked in its place. */
+/**
+ * The node belongs to a secured cluster, and either no local credential is valid for it or it does not respond. funkctl
+ * does not fall back to another node that happens to respond.
+ */
 export class NoCredentialError extends ExitError {
   constructor(what: string, options?: ErrorOptions & { readonly exitCode?: number }) {
     super(options?.exitCode ?? EXIT_REFUSED, what, options);
   }
 }
 
-/** As `connectManagement`, by TLS where the cluster is secured. */
+/** Connects like `connectManagement`, using TLS if the cluster is secured. */
 export async function connectAt(
   address: string | Endpoint,
   options: GlobalOptions,
@@ -54,7 +60,8 @@ export async function connectAt(
     return await connectManagement(at, { ...terms, credentials: { ...credentialsIn(files), ...asUser } });
   const { credentials, damaged } = readCredentials();
   for (const problem of damaged) printNotice(`funkctl: ${printable(problem)}`);
-  // Most clusters of people without credentials are not secured: they are asked at once.
+  // A user without credentials most likely has an unsecured cluster, so connect directly instead of probing for TLS
+  // first.
   if (credentials.length === 0) {
     return await connectManagement(at, plain).catch(async (error: unknown) => {
       const isRefused = error instanceof UnreachableError || error instanceof CallRefusedError;
@@ -74,7 +81,7 @@ export async function connectAt(
   if (endsAt < Date.now()) throw endedCredential(credential, at);
   const client = await connectManagement(at, { ...terms, credentials: { ...credential, ...asUser } }).catch(
     (error: unknown) => {
-      // Others would refuse it, too, and it says what to do.
+      // Other nodes would reject the credential too, and the message explains what to do.
       throw error instanceof CallRefusedError ? new NoCredentialError(error.message, { cause: error }) : error;
     },
   );
@@ -93,7 +100,10 @@ function seenAt(at: Endpoint): ReturnType<typeof findCredential> {
   });
 }
 
-/** Whoever stands between could answer in place of a node that is known to be secured, and would be told keys and values. */
+/**
+ * Refuses to use plaintext with a node that is known to be secured. A man in the middle could impersonate the node and
+ * would receive keys and values.
+ */
 function refuseDowngrade(at: Endpoint, credentials: readonly StoredCredential[], silence: string | undefined): void {
   const address = formatEndpoint(at);
   const known = credentials.find(({ endpoints }) => endpoints.includes(address));
@@ -127,7 +137,7 @@ function exchangedAuthority({ path, clusterName }: StoredCredential, at: Endpoin
   return new NoCredentialError(`${what}: ${again} from an administrator; ${WAY_BACK}`);
 }
 
-/** Who uses a credential now and then never has to log in again. */
+/** Renews the credential if renewal is due, so that anyone who uses it occasionally never has to log in again. */
 async function renewed(
   credential: StoredCredential,
   at: Endpoint,

@@ -1,4 +1,4 @@
-/** Declares the commands for credentials, tokens and rights. */
+/** Declares the commands for credentials, tokens and permissions. */
 import { type Command, Option } from 'commander';
 import type { ManagementRight } from '../../src/model/access.ts';
 import { parseCount, parseTimeout } from './options.ts';
@@ -50,7 +50,7 @@ export function addSecurityVerbs(funkctl: Command): void {
       const { writeCertificate } = await import('./commands/certificate.ts');
       await writeCertificate(folder, globals(command));
     });
-  // `rotate-authority` is the name in 0.2.0.
+  // `rotate-authority` is kept for compatibility with 0.2.0.
   for (const name of ['rotate-ca', 'rotate-authority'])
     verb(certificate, name, "replace the cluster's CA without downtime", { hidden: name !== 'rotate-ca' })
       .option(

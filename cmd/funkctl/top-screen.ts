@@ -1,4 +1,4 @@
-/** What `funkctl top` shows: the verdict on the cluster, its nodes with their shards, and what happened last. */
+/** Renders the screen of `funkctl top`: the cluster's health, its nodes with their shards, and recent events. */
 import { stripVTControlCharacters } from 'node:util';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { MemberStatus } from '../../src/model/member.ts';
@@ -17,9 +17,9 @@ import { memberState } from './member-state.ts';
 import { printable } from './output.ts';
 import { WatchNarrator } from './watch-narrator.ts';
 
-/** Lines kept of what happened. */
+/** The number of event lines that are retained. */
 const HAPPENINGS_MAX = 100;
-/** Shown below the nodes where there is room. */
+/** The number of event lines shown below the nodes, if there is enough space. */
 const HAPPENINGS_ROWS = 6;
 const BAR_MAX = 20;
 
@@ -30,25 +30,25 @@ const MARKS: Readonly<Record<Severity, string>> = {
   well: colors.green(colors.bold('Healthy')),
 };
 
-/** The cluster as the watched node tells it. */
+/** The state of the cluster as reported by the watched node. */
 export class TopState {
   readonly #members: Map<string, ClusterMember> = new Map();
   readonly #shards: Map<string, number> = new Map();
   readonly #happenings: string[] = [];
-  /** Who has lost all shards, and when. */
+  /** The nodes that have lost all their shards, with the time at which they lost them. */
   readonly #bare: Map<string, number> = new Map();
   #narrator: WatchNarrator = new WatchNarrator();
   #status: NodeStatus | undefined;
   #heardAt = 0;
   #isSynced = false;
 
-  /** A new watch begins: it tells the whole state first. */
+  /** Prepares for a new watch, which starts by sending the full state. */
   begin(): void {
     this.#narrator = new WatchNarrator();
     this.#isSynced = false;
   }
 
-  /** `at`: milliseconds since 1970. */
+  /** Applies a change that was received at `at`, in milliseconds since the Unix epoch. */
   take(change: WatchChange, at: number): void {
     this.#heardAt = at;
     const lines = this.#narrator.linesFor(change);
@@ -78,7 +78,7 @@ export class TopState {
       case 'synced':
         this.#isSynced = true;
         break;
-      // Deltas were not requested; settings and notices are no part of the screen, but for their line.
+      // Deltas were not requested, and settings and notices appear only as event lines.
       case 'shardMapDelta':
       case 'shardSettings':
       case 'notice':
@@ -86,14 +86,14 @@ export class TopState {
     }
   }
 
-  /** Where else to ask: the management addresses of live members. */
+  /** The management addresses of live members, which serve as fallbacks. */
   get others(): readonly string[] {
     return [...this.#members.values()]
       .filter(({ serfState, managementAddress }) => serfState === 'alive' && managementAddress !== '')
       .map(({ managementAddress }) => managementAddress);
   }
 
-  /** Undefined until the node has told its whole state for the first time. `at`: milliseconds since 1970. */
+  /** Returns undefined until the node has sent its initial state. `at` is in milliseconds since the Unix epoch. */
   facts(at: number): ClusterFacts | undefined {
     const status = this.#status;
     if (status === undefined) return undefined;
@@ -124,7 +124,7 @@ export class TopState {
     };
   }
 
-  /** `problem`: why there is no news; undefined while there is. */
+  /** Renders the screen. `problem` explains why updates have stopped, and is undefined while they are arriving. */
   lines(
     at: number,
     { rows, columns }: { readonly rows: number; readonly columns: number },
@@ -144,7 +144,8 @@ export class TopState {
       '',
     ];
     const happenings = this.#happenings.slice(-HAPPENINGS_ROWS).map((line) => line.slice(0, columns));
-    // The terminal breaks what is too long for it; with more rows than it has, the verdict would be pushed out.
+    // Count the rows of lines that the terminal wraps. Printing more rows than fit would scroll the health summary off
+    // the screen.
     const headRows = head.reduce((sum, line) => sum + rowsOf(line, columns), 0);
     const room = Math.max(1, rows - headRows - happenings.length - 4);
     return [...head, ...this.#memberLines(room, columns), ...(happenings.length === 0 ? [] : ['', ...happenings])];
@@ -152,7 +153,7 @@ export class TopState {
 
   #memberLines(room: number, columns: number): readonly string[] {
     const most = Math.max(1, ...this.#shards.values());
-    // Who does not answer comes first: with thousands of nodes there is no room for all.
+    // List unresponsive nodes first, because thousands of nodes do not fit on the screen.
     const members = [...this.#members.values()].sort(
       (a, b) => Number(a.serfState === 'alive') - Number(b.serfState === 'alive') || (a.name < b.name ? -1 : 1),
     );
@@ -200,7 +201,7 @@ function factTexts(facts: ClusterFacts, { term, restartPermit }: NodeStatus): re
   ];
 }
 
-/** As many in a line as fit. */
+/** Joins the texts, putting as many on each line as fit. */
 function joined(texts: readonly string[], columns: number): readonly string[] {
   const lines: string[] = [];
   for (const text of texts) {
@@ -215,7 +216,7 @@ function rowsOf(line: string, columns: number): number {
   return Math.max(1, Math.ceil(stripVTControlCharacters(line).length / columns));
 }
 
-/** The first line has a word in front of it. */
+/** Wraps the text, leaving space for a label at the start of the first line. */
 function wrapped(text: string, width: number): readonly string[] {
   const lines = [''];
   for (const word of text.split(' ')) {

@@ -1,4 +1,4 @@
-/** What the declarations of commands share. */
+/** Helpers shared by the command declarations. */
 import { type Command, type CommandOptions, Option } from 'commander';
 import { abbreviated } from '../../src/model/text/printed-text.ts';
 import { EXIT_USAGE } from './exit-codes.ts';
@@ -17,7 +17,7 @@ export function addUsageHints(command: Command): Command {
   return command.configureOutput({ outputError: (message, write) => write(abbreviated(withHint(message, command))) });
 }
 
-/** Adds `--permission`, and `--right`, its name in 0.2.0. */
+/** Adds `--permission`, and its alias `--right` for compatibility with 0.2.0. */
 export function withPermission(command: Command, description: string): Command {
   return command
     .option('--permission <permission>', description, parsePermission)
@@ -25,7 +25,7 @@ export function withPermission(command: Command, description: string): Command {
     .on('option:right', () => command.setOptionValue('permission', command.getOptionValue('right')));
 }
 
-/** The id of a node as an argument, or as an option for compatibility with clusterfunk. */
+/** Adds the node ID as an argument, and also as an option for compatibility with clusterfunk. */
 export function identified(command: Command): Command {
   return command.argument('[id]', 'node ID').option('-N, --id <id>', 'node ID');
 }

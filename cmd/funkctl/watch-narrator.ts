@@ -1,4 +1,4 @@
-/** Turns changes of a watched cluster into lines of text, by comparing them with the state before. */
+/** Turns the changes in a watched cluster into lines of text by comparing them with the previous state. */
 import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from '../../src/client.ts';
 import { waitingText } from '../../src/model/text/waiting-text.ts';
 import { memberState } from './member-state.ts';

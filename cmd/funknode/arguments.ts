@@ -1,11 +1,14 @@
-/** Parses the command line of `funknode`: all options of the table with their aliases and negations. Values are checked later. */
+/**
+ * Parses the `funknode` command line, which accepts every option in the option table with its aliases and negations.
+ * Values are validated later.
+ */
 import { Command, Option } from 'commander';
 import { nearestName } from '../../src/config/nearest-name.ts';
 import { OPTION_KEYS, type OptionKey, optionMeta, optionName } from '../../src/config/option-table.ts';
 
 export interface GivenFlag {
   readonly key: OptionKey;
-  /** As given: `--primary`, `--voters`. */
+  /** The flag as the user typed it, such as `--primary` or `--voters`. */
   readonly flag: string;
   readonly value: string;
 }
@@ -14,7 +17,7 @@ export interface Arguments {
   readonly command: string;
   readonly flags: readonly GivenFlag[];
   readonly configFile: string | undefined;
-  /** `--env-prefix` */
+  /** The value of `--env-prefix`. */
   readonly environmentPrefix: string | undefined;
   readonly json: boolean;
   readonly seed: SeedArguments;
@@ -22,19 +25,19 @@ export interface Arguments {
   readonly unknown: readonly string[];
 }
 
-/** Options of `funknode seed` only. */
+/** The options that apply only to `funknode seed`. */
 export interface SeedArguments {
   readonly liveView: boolean;
   readonly showAllNodes: boolean;
 }
 
-/** A name of an option: its own or an alias. */
+/** One name of an option, either its canonical name or an alias. */
 export interface Spelling {
   readonly key: OptionKey;
   readonly name: string;
-  /** The value that a switch of this name sets; undefined when it takes the option's own values. */
+  /** The value that a switch with this name sets, or undefined if it accepts the option's own values. */
   readonly gives: string | undefined;
-  /** The option's value that a value under this name means. */
+  /** Converts a value given under this name to the option's value. */
   readonly meaning: (given: string) => string;
   readonly isSwitch: boolean;
 }
@@ -64,27 +67,32 @@ export const SPELLINGS: ReadonlyMap<string, Spelling> = new Map(
   }),
 );
 
-/** Names that Easegress has for words of the command line. */
+/** Maps Easegress flags to their equivalents. */
 const OTHER_WORDS: ReadonlyMap<string, string> = new Map([
   ['--config-file', '--config'],
   ['-v', '--version'],
 ]);
 const PRINT_CONFIG: readonly string[] = ['--print-config', '-c'];
 const COMMANDS: readonly string[] = ['run', 'config', 'seed', 'version', 'help', 'help-all'];
-/** Commands for the data directory of a stopped node. They have a parser of their own. */
+/** The commands that operate on the data directory of a stopped node. They have their own parser. */
 export const OFFLINE_COMMANDS: readonly string[] = ['wal', 'snap', 'recover', 'backup', 'restore'];
 /** Commands of funkctl that users are likely to try here. */
 const FUNKCTL_COMMANDS = /^(?:status|members|nodes?|leader|kv|shards|top|check|drain|token|login|keygen)$/;
-/** Flags of the seed that are no settings of a node. */
+/** The seed's flags that are not node settings. */
 const SEED_SWITCHES: readonly string[] = ['live-view', 'show-all-nodes'];
-/** Short names that clusterfunk's seed gives to endpoints: the flag that is meant, and what the value becomes. */
+/**
+ * Maps the short endpoint flags of clusterfunk's seed to the equivalent flag and a function that converts the value.
+ */
 const SEED_ENDPOINTS: ReadonlyMap<string, { readonly flag: string; readonly valueOf: (value: string) => string }> =
   new Map([
     ['--serf-port', { flag: '--serf-endpoint', valueOf: (port) => `:${port}` }],
     ['--http', { flag: '--http-endpoint', valueOf: (at) => at }],
   ]);
 
-/** Throws CommanderError for `--version` and a missing value. `--help` and `--help-all` are returned as commands. */
+/**
+ * Parses the arguments. Throws CommanderError for `--version` or a missing value. `--help` and `--help-all` are
+ * returned as commands.
+ */
 export function readArguments(argv: readonly string[], version: string): Arguments {
   const flags: GivenFlag[] = [];
   const program = new Command('funknode')
@@ -106,7 +114,7 @@ export function readArguments(argv: readonly string[], version: string): Argumen
   const words = (isSeed ? seedWords(argv) : argv)
     .flatMap(settleSwitch)
     .map((word) => OTHER_WORDS.get(word) ?? word.replace(/^--config-file=/, '--config='));
-  // Registering only the options that occur saves start-up time.
+  // Register only the options that are present, to save startup time.
   for (const name of new Set(words.map((word) => /^--([^=]+)/.exec(word)?.[1] ?? ''))) {
     const spelling = SPELLINGS.get(name);
     if (spelling !== undefined) program.addOption(optionOf(spelling, flags));
@@ -129,7 +137,7 @@ export function readArguments(argv: readonly string[], version: string): Argumen
   const unknown = strangers.map(
     (word) => `${word}: unknown option${hint(word, [...SPELLINGS.keys(), 'config', 'env-prefix'], '--')}`,
   );
-  // A word after an unknown option may be its value, and is not reported.
+  // A word after an unknown option may be that option's value, so it is not reported.
   if (strangers.length === 0 && !isKnown) unknown.push(`${command}: unknown command${commandHint(command)}`);
   else if (strangers.length === 0 && plain.length > 1) unknown.push(`${plain.slice(1).join(' ')}: unexpected argument`);
   const seed = { liveView: liveView === true, showAllNodes: showAllNodes === true };
@@ -141,7 +149,7 @@ export function readArguments(argv: readonly string[], version: string): Argumen
 
 function optionOf({ key, name, gives, meaning, isSwitch }: Spelling, flags: GivenFlag[]): Option {
   const option = new Option(`--${name} <${isSwitch ? 'bool' : optionMeta(key).valueName}>`);
-  // For commander, `--no-shards` would negate `--shards`; here it is an option of its own.
+  // Commander would treat `--no-shards` as the negation of `--shards`, but it is a separate option.
   option.negate = false;
   return option.argParser((value) => {
     if (gives === undefined) flags.push({ key, flag: `--${name}`, value: meaning(value) });
@@ -151,7 +159,10 @@ function optionOf({ key, name, gives, meaning, isSwitch }: Spelling, flags: Give
   });
 }
 
-/** Translates options of clusterfunk's seed: `--serf-port 7946` → `--serf-endpoint :7946`, `--live-view=true` → `--live-view`. */
+/**
+ * Translates options of clusterfunk's seed: `--serf-port 7946` → `--serf-endpoint :7946`, `--live-view=true` →
+ * `--live-view`.
+ */
 function seedWords(argv: readonly string[]): string[] {
   const words: string[] = [];
   for (let at = 0; at < argv.length; at++) {
@@ -171,7 +182,10 @@ function seedWords(argv: readonly string[]): string[] {
   return words;
 }
 
-/** `--zeroconf` → `--zeroconf=true`, `--no-zeroconf` → `--zeroconf=false`, so that a switch never takes the next word as its value. */
+/**
+ * Rewrites `--zeroconf` to `--zeroconf=true` and `--no-zeroconf` to `--zeroconf=false`, so that a switch never consumes
+ * the next word as its value.
+ */
 function settleSwitch(word: string, at: number, words: readonly string[]): string[] {
   if (words.indexOf('--') !== -1 && words.indexOf('--') <= at) return [word];
   const match = /^--([a-z-]+)(?:=(.*))?$/.exec(word);

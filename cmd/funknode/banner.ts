@@ -1,4 +1,4 @@
-/** What a node prints when it starts: its name, its addresses, and a command to try next. */
+/** The banner that a node prints at startup: its name, its addresses, and a command to try next. */
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import { TAG_EP_MANAGEMENT } from '../../src/model/tags.ts';
@@ -18,9 +18,9 @@ export interface BannerFacts {
   readonly version: string;
   readonly config: NodeConfig;
   readonly view: Pick<NodeView, 'id' | 'kind' | 'clusterName' | 'endpoints'>;
-  /** Undefined: in memory only. */
+  /** The data directory, or undefined if the node keeps its data in memory. */
   readonly dataDir: string | undefined;
-  /** Its ports speak TLS. */
+  /** Whether the node's ports use TLS. */
   readonly isSecured: boolean;
 }
 
@@ -50,7 +50,7 @@ export function bannerText(facts: BannerFacts): string {
   return `funknode ${facts.version}\n${rows.map(([name, value]) => `  ${name.padEnd(width)}  ${value}\n`).join('')}`;
 }
 
-/** The same for JSON. */
+/** Returns the banner's content as fields for the JSON log. */
 export function bannerFields({
   version,
   config,

@@ -1,14 +1,14 @@
-/** Log lines for `--verbose`: frequent or less important events. */
+/** Formats the log lines that only `--verbose` shows, for frequent or less important events. */
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 
-/** `fields` has counts in place of long lists and payloads. */
+/** A verbose log line. Its `fields` contain counts instead of long lists and payloads. */
 export interface Detail {
   readonly text: string;
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** Undefined for all other events. */
+/** Returns undefined for events that have no verbose log line. */
 export function detailOf(event: NodeEvent): Detail | undefined {
   switch (event.kind) {
     case 'memberUpdated': {

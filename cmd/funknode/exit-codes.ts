@@ -1,4 +1,4 @@
-/** Exit codes; the table is in docs/operating.md. */
+/** The exit codes of `funknode`, which are listed in docs/operating.md. */
 import { EXIT_BROKEN, EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../../src/model/exit-codes.ts';
 
 export const EXIT_DONE = 0;
@@ -6,7 +6,10 @@ export const EXIT_USAGE = 2;
 /** Invalid settings, a port in use, or a locked data directory. */
 export const EXIT_SETTINGS = 78;
 
-/** By the `exitCode` of the error or its causes. Errors of the system about addresses and ports count as invalid settings. */
+/**
+ * Derives the exit code from the `exitCode` of the error or its causes. System errors about addresses and ports count
+ * as invalid settings.
+ */
 export function exitCodeOf(error: unknown): number {
   const causes: (Error & { readonly exitCode?: unknown; readonly code?: unknown; readonly errno?: unknown })[] = [];
   for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) causes.push(cause);
@@ -14,7 +17,8 @@ export function exitCodeOf(error: unknown): number {
     return EXIT_NO_DESCRIPTORS;
   for (const { name, exitCode, code } of causes) {
     if (name === 'InvariantError') return EXIT_BROKEN;
-    // Errors of the node's and the log's threads carry 70 in their released interface, but they are not the core's.
+    // Errors from the node thread and the log thread have exit code 70 in the released API, but they are not errors in
+    // the core.
     if (typeof exitCode === 'number' && exitCode !== EXIT_BROKEN) return exitCode;
     if (code === 'EADDRINUSE' || code === 'EADDRNOTAVAIL' || code === 'EACCES') return EXIT_SETTINGS;
     if (code === 'FUNK_DISCOVERY') return EXIT_SETTINGS;

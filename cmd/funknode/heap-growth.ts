@@ -1,17 +1,24 @@
 /**
- * Lets the heap of a busy node grow further between two full collections. V8 begins one after 8 MB, counts buffers towards them, and a node's heap is
- * small: under many writes that makes several a second, and each holds up all clients. An idle node keeps V8's own measure, which takes less memory.
+ * Lets a busy node's heap grow further between full garbage collections. A node's heap is small, and V8 starts a full
+ * collection after 8 MB of growth, including buffers. Under heavy write load, this causes several collections per
+ * second, each of which stalls all clients. An idle node keeps V8's default, which uses less memory.
  */
 import { constants, type NodeGCPerformanceDetail, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 
 const FLAG = '--heap-growing-percent';
-/** V8 itself chooses up to 300. */
+/** V8's own heuristic chooses values of up to 300. */
 const PERCENT = 200;
-/** Busy: so many full collections within this time. An idle process makes up to three in a row to give memory back. */
+/**
+ * The process counts as busy after `COLLECTIONS` full collections within `WITHIN_MS`. An idle process runs up to three
+ * in a row to release memory.
+ */
 const COLLECTIONS = 5;
 const WITHIN_MS = 5_000;
 
-/** For the program only: the flag counts for the whole process, and that of an application is not ours to tune. */
+/**
+ * Only the `funknode` program calls this. The flag affects the whole process, and a library should not tune an
+ * application's process.
+ */
 export function growHeapWhenBusy(): void {
   if (process.execArgv.some((flag) => flag.replaceAll('_', '-').startsWith(FLAG))) return;
   const isBusy = busyRule();
@@ -23,7 +30,7 @@ export function growHeapWhenBusy(): void {
   observer.observe({ entryTypes: ['gc'] });
 }
 
-/** The function that is returned takes the time of each full collection. */
+/** Returns a function that records the time of each full collection and reports whether the process is busy. */
 export function busyRule(): (at: number) => boolean {
   let recent: number[] = [];
   return (at) => {

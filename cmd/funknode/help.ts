@@ -1,11 +1,11 @@
-/** The texts of `funknode --help` and `--help-all`. This module is loaded only to print them. */
+/** The help text for `funknode --help` and `--help-all`. This module is loaded only when help is printed. */
 import { Help } from 'commander';
 import { OPTION_KEYS, type OptionKey, optionMeta, optionName } from '../../src/config/option-table.ts';
 
 type Item = readonly [term: string, description: string];
 
 const COLUMNS = 100;
-/** The width reserved for terms. A longer term gets a line of its own. */
+/** The column width reserved for terms. A longer term is printed on its own line. */
 const TERM_COLUMNS = 35;
 
 const INTRODUCTION = `Usage: funknode [command] [options]
@@ -59,7 +59,7 @@ const RARE_PROGRAM_OPTIONS: readonly Item[] = [
   ['--show-all-nodes', 'for seed: also show members that have left or failed'],
 ];
 
-/** The options of `--help`, each with a one-line summary. */
+/** The options that `--help` lists, each with a one-line summary. */
 const COMMON_OPTIONS: Readonly<Record<string, readonly (readonly [OptionKey, string])[]>> = {
   'Create or join a cluster': [
     ['zeroconf', 'find the cluster by mDNS, or create it with the nodes found'],

@@ -1,4 +1,4 @@
-/** After a node has created a secured cluster: prints the command by which others join it, with a new token. */
+/** Prints the command that joins other nodes to a newly created secured cluster, including a new token. */
 import { joinOptions } from '../../src/config/join-options.ts';
 import type { NodeConfig } from '../../src/config/node-config.ts';
 import { programCommand } from '../../src/config/program-command.ts';
@@ -6,7 +6,10 @@ import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import type { Log } from './logging.ts';
 
-/** `onSecured` is called with the file of the first credential, which a node logs once in the life of its cluster. */
+/**
+ * Wraps a logger to call `onSecured` with the path of the first credential, which a node logs only once in the lifetime
+ * of its cluster.
+ */
 export function noticingSecured(log: Logger, onSecured: (credential: string) => void): Logger {
   return {
     log: (level, event, fields) => {
@@ -18,7 +21,10 @@ export function noticingSecured(log: Logger, onSecured: (credential: string) => 
   };
 }
 
-/** With the token only on a terminal: the log of a service is kept, and read by others. */
+/**
+ * Explains how to add nodes. The token is printed only on a terminal, because a service's log is stored and read by
+ * others.
+ */
 export async function sayHowToJoin(
   log: Log,
   credential: string,

@@ -1,4 +1,4 @@
-/** Shows the members: redrawn in place on a terminal, otherwise printed again after each change. */
+/** Displays the member list. It is redrawn in place on a terminal, and otherwise printed again after each change. */
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { MemberView, NodeView } from '../../src/model/node-view.ts';
@@ -19,12 +19,14 @@ export interface Screen {
   write(text: string): unknown;
 }
 
-/** Changes come in bursts; one redraw is enough for all. */
+/** Changes arrive in bursts, so they are coalesced into one redraw. */
 const DRAW_EVERY_MS = 250;
-/** Updates the ages. */
+/** The interval at which the displayed ages are refreshed. */
 const REDRAW_EVERY_MS = 5_000;
 const CLEAR = '\u001b[H\u001b[2J';
-/** Lines beside the members: title, heading, blank lines, and the count of omitted members. */
+/**
+ * The number of lines that do not show a member: the title, the heading, blank lines, and the count of omitted members.
+ */
 const LINES_BESIDE = 5;
 
 export class LiveView {
@@ -36,7 +38,7 @@ export class LiveView {
   #again: NodeJS.Timeout | undefined;
   #unsubscribe: () => void = () => undefined;
 
-  /** `showsAll`: also members that have left or failed. */
+  /** With `showsAll`, the view also includes members that have left or failed. */
   constructor(node: Viewed, screen: Screen, { showsAll }: { readonly showsAll: boolean }) {
     this.#node = node;
     this.#screen = screen;
@@ -75,7 +77,7 @@ export class LiveView {
 
 interface Facts {
   readonly view: NodeView;
-  /** Undefined: leave out the ages, so that the text changes only with the members. */
+  /** The current time. If undefined, ages are omitted, so that the text changes only when the members do. */
   readonly now: number | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** The log in a file of limited size. The file before it is kept, and replaced by the next one. */
+/** Writes the log to a file of limited size. Rotation keeps one previous file. */
 import { closeSync, fstatSync, mkdirSync, openSync, renameSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
@@ -13,7 +13,7 @@ export class LogFile extends Writable {
   #fd: number;
   #bytes: number;
 
-  /** Throws {@link ConfigError} when the folder cannot be used. */
+  /** Throws {@link ConfigError} if the directory cannot be used. */
   constructor(folder: string, bytesMax: number = BYTES_MAX) {
     super({ decodeStrings: false });
     this.#path = join(folder, 'funknode.log');
@@ -27,13 +27,16 @@ export class LogFile extends Writable {
     }
   }
 
-  /** Synchronously, so that the last lines before a crash are there. A full disk must not end the node: stderr has the lines, too. */
+  /**
+   * Writes synchronously, so that the last lines before a crash are not lost. Errors are ignored, because a full disk
+   * must not stop the node and the lines also go to stderr.
+   */
   override _write(line: string | Uint8Array, _encoding: BufferEncoding, done: () => void): void {
     try {
       if (this.#bytes >= this.#bytesMax) this.#rotate();
       this.#bytes += typeof line === 'string' ? writeSync(this.#fd, line) : writeSync(this.#fd, line);
     } catch {
-      // Nobody could be told but by this log.
+      // This log is the only place where the error could be reported.
     }
     done();
   }
@@ -47,7 +50,8 @@ export class LogFile extends Writable {
     try {
       renameSync(this.#path, `${this.#path}.1`);
     } catch {
-      // On Windows, this fails while a viewer has either file open. The log grows until a later line succeeds.
+      // On Windows, this fails while a viewer has either file open. The log keeps growing until a later rotation
+      // succeeds.
       return;
     }
     const fd = openSync(this.#path, 'a');

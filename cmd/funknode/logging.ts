@@ -1,4 +1,4 @@
-/** The log of the program on stderr, as JSON or text. */
+/** Writes the program's log to stderr, as JSON or text. */
 import { type DestinationStream, destination, type Logger as Pino, pino } from 'pino';
 import type { Writable } from 'node:stream';
 import type { LogFormat } from '../../src/config/options/monitoring.ts';
@@ -8,20 +8,20 @@ import { printable, printableJson } from '../../src/model/text/printed-text.ts';
 export interface LogSettings {
   readonly level: LogLevel;
   readonly format: LogFormat;
-  /** Of stderr. */
+  /** Whether stderr is a terminal. */
   readonly isTerminal: boolean;
-  /** Where the log is written, too. */
+  /** A directory to which a copy of the log is written. */
   readonly folder?: string | undefined;
 }
 
 export interface Log extends Logger {
-  /** Logs a sentence; JSON also has `event` and `fields`. */
+  /** Logs a message. JSON output also includes `event` and `fields`. */
   say(level: LogLevel, event: string, text: string, fields?: Readonly<Record<string, unknown>>): void;
-  /** Whether lines are text, not JSON. */
+  /** Whether the output is text rather than JSON. */
   readonly isText: boolean;
-  /** Of this log and all that were made of it. */
+  /** Sets the level of this logger and all its children. */
   setLevel(level: LogLevel): void;
-  /** Adds the node id to every JSON line from now on. */
+  /** Adds the node ID to all subsequent JSON lines. */
   nameNode(node: string): void;
 }
 
@@ -31,7 +31,7 @@ export async function openLog(settings: LogSettings): Promise<Log> {
   const shared: Shared = { node: undefined, level: settings.level };
   const root = pino(
     {
-      // `setLevel` counts for loggers that were made before it, too, so the level is checked here and not by pino.
+      // The level is checked here rather than by pino, because `setLevel` must also affect existing child loggers.
       level: 'trace',
       base: null,
       timestamp: pino.stdTimeFunctions.isoTime,
@@ -44,7 +44,7 @@ export async function openLog(settings: LogSettings): Promise<Log> {
   return new PinoLog(root, isText, shared);
 }
 
-/** By a log and all that were made of it. */
+/** The state that a logger shares with all its children. */
 interface Shared {
   node: string | undefined;
   level: LogLevel;
@@ -100,7 +100,10 @@ class PinoLog implements Log {
   }
 }
 
-/** Keeps the frames of a stack trace on their own lines. Other line breaks are escaped: an error's message may quote a peer. */
+/**
+ * Keeps the frames of a stack trace on their own lines. Other line breaks are escaped, because an error message may
+ * contain text from a peer.
+ */
 function printableStack(stack: string): string {
   return stack
     .split(/\n(?= {4}at )/)
@@ -108,12 +111,12 @@ function printableStack(stack: string): string {
     .join('\n');
 }
 
-/** The `msg` of a JSON line. */
+/** Returns the `msg` field of a JSON line. */
 export function sentenceOf(event: string, { text }: Readonly<Record<string, unknown>>): string {
   return text === undefined ? (EVENT_TEXTS[event] ?? event) : shown(text);
 }
 
-/** Loaded only where a folder is set. */
+/** Also writes the log to a file. The module that does so is loaded only if a log directory is set. */
 async function withFile(sink: DestinationStream, folder: string, isText: boolean): Promise<DestinationStream> {
   const { LogFile } = await import('./log-file.ts');
   const file = new LogFile(folder);
@@ -126,15 +129,18 @@ async function withFile(sink: DestinationStream, folder: string, isText: boolean
   };
 }
 
-/** Lines that are kept while stderr cannot be written; later ones are dropped. */
+/** The maximum amount of output that is buffered while stderr is not writable. Further lines are dropped. */
 const UNWRITTEN_BYTES_MAX = 4 * 1024 * 1024;
 
-/** A log that cannot be written, as on a full disk, does not stop the node. Each new line retries the lines that are waiting. */
+/**
+ * Opens stderr so that write errors, such as a full disk, do not stop the node. Each new line also retries the buffered
+ * lines.
+ */
 function openStderr(): DestinationStream {
   return destination({ fd: 2, sync: true, maxLength: UNWRITTEN_BYTES_MAX }).on('error', () => undefined);
 }
 
-/** Loads pino-pretty only for text. */
+/** Loads pino-pretty on demand, because only text output needs it. */
 async function prettyStream(
   isTerminal: boolean,
   to: DestinationStream | Writable = openStderr(),
@@ -151,7 +157,7 @@ async function prettyStream(
   });
 }
 
-/** Texts for events that servers log by name. */
+/** The messages for events that servers log by name only. */
 const EVENT_TEXTS: Readonly<Record<string, string>> = {
   audit: 'management or user request',
   auditFailed: 'failed to write the audit log',
@@ -165,7 +171,7 @@ const EVENT_TEXTS: Readonly<Record<string, string>> = {
   leaderSilent: 'the leader did not respond to a status request',
 };
 
-/** Upper case stands out. */
+/** Warnings and errors are printed in uppercase so that they stand out. */
 const LEVEL_NAMES: Readonly<Record<string, string>> = { warn: 'WARN', error: 'ERROR' };
 
 function wantsColour(): boolean {

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The program `funknode`: parses the command line and runs the command, whose code is loaded when it is needed. */
+/** The `funknode` program. It parses the command line and runs the command, whose code is loaded on demand. */
 import { CommanderError } from 'commander';
 import { ConfigError, type NodeConfig } from '../../src/config/node-config.ts';
 import { packageVersion } from '../../src/io/package-version.ts';
@@ -57,7 +57,7 @@ async function main(words: readonly string[]): Promise<number> {
   }
 }
 
-/** All errors in the settings. */
+/** Returns all errors in the settings. */
 function problemsOf(settings: Settings): readonly string[] {
   try {
     resolveSettings(settings);
@@ -74,13 +74,13 @@ async function printConfig(settings: Settings, asJson: boolean): Promise<number>
   return await print(configText(settings, asJson));
 }
 
-/** Waits until the text is written, because `process.exit` would cut off a pipe. */
+/** Waits until the text is written, because `process.exit` would truncate output to a pipe. */
 async function print(text: string): Promise<number> {
   await new Promise<void>((resolve) => process.stdout.write(text, () => resolve()));
   return EXIT_DONE;
 }
 
-// The reader of stdout may end first (`funknode config | head`). A log that cannot be written does not stop the node.
+// The reader of stdout may exit first (`funknode config | head`). A failure to write the log must not stop the node.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code === 'EPIPE') process.exit(EXIT_DONE);
   throw error;
@@ -88,7 +88,7 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 process.stderr.on('error', () => undefined);
 
 process.exitCode = await main(process.argv.slice(2));
-// At its exit Node.js wants to reset the terminal, and aborts with a core dump when that is closed.
+// Node.js resets the terminal on exit, and aborts with a core dump if the terminal has been closed.
 if (hasLostTerminal()) process.kill(process.pid, 'SIGKILL');
-// Open handles of libraries must not keep the process running.
+// Exit explicitly, so that handles left open by libraries do not keep the process running.
 process.exit();

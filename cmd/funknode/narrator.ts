@@ -1,4 +1,4 @@
-/** Logs what happens to the node: changes of state, leader, members and shard map, and what it waits for. */
+/** Logs the node's events: changes of state, leader, members and shard map, and what the node is waiting for. */
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
@@ -27,18 +27,21 @@ interface Line {
   readonly text: string;
 }
 
-/** While a wait lasts, it is logged again this often. */
+/** The interval at which an ongoing wait is logged again. */
 const WAIT_EVERY_MS = 10_000;
 const LOOK_EVERY_MS = 500;
-/** Checks after an event: a wait may begin some seconds after its cause. Without events there are no checks, so an idle node sleeps. */
+/**
+ * The number of polls after each event, because a wait may start several seconds after its cause. Without events there
+ * is no polling, so an idle node can sleep.
+ */
 const LOOKS_AFTER_EVENT = 20;
-/** Elections are shorter, and their wait for a leader is not logged. */
+/** A wait for a leader is logged only after this delay, so that normal elections are not reported. */
 const LEADER_PATIENCE_MS = 1_000;
 const HELD_MAX = 256;
-/** Repeated drops with the same reason are logged this often, with their number. */
+/** Repeated drops with the same reason are logged at this interval, with their count. */
 const DROPPED_EVERY_MS = 10_000;
 const WARNED_EVERY_MS = 60_000;
-/** Owners named in a line about the shard map; the others are counted. */
+/** The number of owners that a shard map line lists by name. The rest are only counted. */
 const OWNERS_SHOWN = 8;
 
 export class Narrator implements Disposable {
@@ -47,7 +50,7 @@ export class Narrator implements Disposable {
   readonly #moves: ShardMoves = new ShardMoves(() => this.#node.view());
   readonly #ends: (() => void)[] = [];
   readonly #dropped: Map<string, { count: number; toldAt: number }> = new Map();
-  /** When each warning was logged last. */
+  /** The time at which each warning was last logged. */
   readonly #warned: Map<string, number> = new Map();
   #waitLogged: string | undefined;
   #waitLoggedAt = 0;
@@ -56,10 +59,10 @@ export class Narrator implements Disposable {
   #look: NodeJS.Timeout | undefined;
   #looksLeft = 0;
   #hasStarted = false;
-  /** After a stop signal, the end of the lease is no warning. */
+  /** Set after a stop signal, when losing the lease is expected and not logged as a warning. */
   isStopping = false;
   #hasEnded = false;
-  /** Events before the banner; undefined once it is shown. */
+  /** The events that are buffered until the banner is printed. Undefined after that. */
   #held: (() => void)[] | undefined = [];
 
   constructor(node: Narrated, log: Log) {
@@ -67,12 +70,12 @@ export class Narrator implements Disposable {
     this.#log = log;
   }
 
-  /** Collects events from now on until `tell`. */
+  /** Starts buffering events until `tell` is called. */
   start(): void {
     this.#ends.push(this.#node.subscribe((event) => this.#onEvent(event)));
   }
 
-  /** Logs the collected events, and from now on everything at once. */
+  /** Logs the buffered events. Later events are logged immediately. */
   tell(): void {
     this.#flush();
     this.#tellNewWait();
@@ -81,7 +84,7 @@ export class Narrator implements Disposable {
     this.#keepLooking();
   }
 
-  /** A wait may begin without an event. */
+  /** Polls the view, because a wait can start without an event. */
   #keepLooking(): void {
     this.#looksLeft = LOOKS_AFTER_EVENT;
     if (this.#look !== undefined || !this.#hasStarted) return;
@@ -140,21 +143,25 @@ export class Narrator implements Disposable {
     if (event.kind === 'warning' && this.#isRepeated(event.text)) return;
     const isLease = event.kind === 'leaseLost' || event.kind === 'leaseGained';
     const isExpected = isLease && this.isStopping;
-    // Its shards have moved by then: the end of the lease is logged once, and not each time that it comes back.
+    // A stopping node has already handed over its shards, so log the loss of its lease only once, even if it regains
+    // the lease.
     if (isExpected && (event.kind === 'leaseGained' || this.#hasEnded)) return;
     this.#hasEnded ||= isExpected;
     if (isExpected) this.#log.say('info', event.kind, 'lease lost: this node serves no shards', fieldsOf(event));
     else this.#log.say(line.level, event.kind, line.text, fieldsOf(event));
   }
 
-  /** Another member has a new address. Moves of this node are logged with their cause elsewhere. */
+  /**
+   * Returns a line if another member's address has changed. This node's own address changes are logged elsewhere, with
+   * their cause.
+   */
   #moveOf(event: NodeEvent): Line | undefined {
     if (event.kind !== 'endpointChanged' || event.change !== 'changed' || event.name !== TAG_EP_SERF) return undefined;
     if (event.node === this.#node.view().id) return undefined;
     return info(`member ${event.node} has moved to ${formatEndpoint(event.endpoint)}`);
   }
 
-  /** Logs a wait when its reason is new, and every ten seconds while it lasts. */
+  /** Logs a wait when its reason changes, and then every ten seconds until it ends. */
   #tellNewWait(): void {
     const { waiting } = this.#node.view();
     const reason = waiting === undefined ? undefined : `${waiting.reason} ${waiting.nodes.join(',')}`;
@@ -180,7 +187,7 @@ export class Narrator implements Disposable {
     else this.#log.say('info', 'waiting', waitingText(waiting, forMs), { reason, nodes, seconds });
   }
 
-  /** Whether the same warning was logged in the last minute: retries repeat it. */
+  /** Returns true if the same warning was logged within the last minute, as happens with retries. */
   #isRepeated(warning: string): boolean {
     const now = performance.now();
     const isRepeated = now - (this.#warned.get(warning) ?? Number.NEGATIVE_INFINITY) < WARNED_EVERY_MS;
@@ -195,7 +202,7 @@ export class Narrator implements Disposable {
     const key = `${where} ${reason}`;
     const held = this.#dropped.get(key) ?? { count: 0, toldAt: Number.NEGATIVE_INFINITY };
     held.count++;
-    // Reasons come from fixed sets; the limit is for safety.
+    // Reasons come from fixed sets, so the limit is only a safeguard.
     if (this.#dropped.size < 256 || this.#dropped.has(key)) this.#dropped.set(key, held);
     if (now - held.toldAt < DROPPED_EVERY_MS) return;
     const words = DROPPED_WORDS[reason] ?? `dropped from ${where}: ${reason}`;
@@ -210,7 +217,10 @@ export class Narrator implements Disposable {
   }
 }
 
-/** Texts for drops that an operator can do something about, by `reason` as in the metric `funknode_swim_dropped_total`. */
+/**
+ * The messages for drops that an operator can fix, keyed by the `reason` label of the `funknode_swim_dropped_total`
+ * metric.
+ */
 const DROPPED_WORDS: Readonly<Record<string, string>> = {
   noKeyFits:
     "dropped gossip that is encrypted with a key that this node does not have; compare the nodes' keys with funkctl keys list",
@@ -224,10 +234,10 @@ const DROPPED_WORDS: Readonly<Record<string, string>> = {
   'malformed frame': 'dropped a malformed message on the Raft port',
 };
 
-/** Normal while members get to know each other. */
+/** Drop reasons that are normal while members are still discovering each other. */
 const HARMLESS: readonly string[] = ['indirectPingForStranger'];
 
-/** Why a node cannot serve now; undefined if the view does not show it. */
+/** Explains why the node cannot serve shards. Returns undefined if the view shows no cause. */
 function outageOf({ id, waiting, shardMap, leader, holdsLease, isRemoved = false }: NodeView): string | undefined {
   if (isRemoved) return WAS_REMOVED;
   if (waiting?.reason === 'conflict' && shardMap === undefined) return HAS_STOPPED;
@@ -247,12 +257,15 @@ function leaseLostText(view: NodeView | undefined): string {
   return `lease lost${why}: this node serves no shards until it regains the lease; if this repeats, check CPU load and the network`;
 }
 
-/** The log line of an event; undefined for events that only `--verbose` shows, or nobody. `node` adds causes and places. */
+/**
+ * Returns the log line for an event, or undefined if the event is logged only with `--verbose` or not at all. `node` is
+ * used to add causes and paths.
+ */
 export function lineOf(event: NodeEvent, node?: Pick<Narrated, 'view' | 'dataDir'>): Line | undefined {
   switch (event.kind) {
     case 'stateChanged': {
       const view = event.to === 'Voting' && event.from === 'Operational' ? node?.view() : undefined;
-      // The view may be of a later state.
+      // The view may already reflect a later state.
       const outage = view?.state === event.to ? outageOf(view) : undefined;
       return info(`state ${event.to} (was ${event.from})${outage === undefined ? '' : `: ${outage}`}`);
     }
@@ -362,7 +375,7 @@ const KEY_WORDS: Readonly<Record<'install' | 'use' | 'remove', string>> = {
   remove: 'a gossip key was removed',
 };
 
-/** `n1 3334, n2 3333, n3 3333 of 10000 shards` */
+/** Formats the number of shards per owner, as in `n1 3334, n2 3333, n3 3333 of 10000 shards`. */
 export function sharesOf(map: ShardMap): string {
   const counts = new Array<number>(map.owners.length).fill(0);
   for (let shard = 0; shard < map.ownerOf.length; shard++) {
@@ -377,7 +390,7 @@ function info(text: string): Line {
   return { level: 'info', text };
 }
 
-/** The fields of the event for JSON, without long lists. */
+/** Returns the event's fields for JSON output, without long lists. */
 function fieldsOf(event: NodeEvent): Readonly<Record<string, unknown>> {
   const { kind: _, ...fields } = event;
   if (event.kind === 'shardMapChanged') return { version: event.map.version, owners: event.map.owners.length };

@@ -1,4 +1,7 @@
-/** Reads the files of `--initial-object-config-files`: YAML or JSON documents that each have a `name`, or a dump of earlier objects. */
+/**
+ * Reads the files given by `--initial-object-config-files`. Each contains YAML or JSON documents that have a `name`, or
+ * a dump of earlier objects.
+ */
 import { basename } from 'node:path';
 import { readUserFile } from '../../src/io/user-file.ts';
 import type { Log } from './logging.ts';
@@ -8,7 +11,10 @@ import { parseYaml, type YamlMap, type YamlValue } from './yaml-tree.ts';
 export const OBJECT_FILE_BYTES_MAX: number = 16 << 20;
 const DUMP_NAME = /^running_objects(?:\.bak)?\.json$/;
 
-/** Returns the JSON of each object by its name. What cannot be used is logged and skipped. Of two objects with one name, the later one is used. */
+/**
+ * Returns the JSON of each object by name. Invalid input is logged and skipped. If two objects have the same name, the
+ * later one wins.
+ */
 export function readObjects(paths: readonly string[], log: Pick<Log, 'say'>): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
   for (const path of paths)
@@ -37,7 +43,7 @@ function objectsInFile(path: string, log: Pick<Log, 'say'>): readonly NamedObjec
   });
 }
 
-/** Returns the problem as a string. */
+/** Returns the objects in a document, or an error message if the document is invalid. */
 function objectsInDocument(root: YamlValue, path: string): readonly NamedObject[] | string {
   const nameless = `${path}: an object must be a map with a name, but the one at ${root.place.slice(path.length + 1)} has none`;
   if (root.kind !== 'map') return nameless;
@@ -56,8 +62,9 @@ function objectsInDocument(root: YamlValue, path: string): readonly NamedObject[
 }
 
 /**
- * A dump maps names to strings, as an object with only string fields does. It is recognised by the file's name or by its values: all are JSON
- * objects, or one is a JSON object that is stored under its own name. Returns undefined for anything else.
+ * Returns the objects in a dump, or undefined if the document is not a dump. A dump maps names to strings, so it looks
+ * like an object with only string fields. It is recognized by its file name or by its values: either all of them are
+ * JSON objects, or one is a JSON object stored under its own name.
  */
 function dumpedObjects({ entries }: YamlMap, path: string): readonly NamedObject[] | undefined {
   const objects: NamedObject[] = [];

@@ -1,6 +1,6 @@
 /**
- * Objects in the key-value store, as Easegress keeps its own: a key `/config/objects/NAME` with JSON for each. They are created at the start from files, and
- * written back at intervals to a file that a next start can take.
+ * Keeps objects in the key-value store as Easegress does, each as JSON under the key `/config/objects/NAME`. They are
+ * created from files at startup, and periodically dumped to a file that a later start can load.
  */
 import { isUtf8 } from 'node:buffer';
 import { readFile } from 'node:fs/promises';
@@ -14,16 +14,16 @@ import type { Log } from './logging.ts';
 import { OBJECT_FILE_BYTES_MAX } from './object-files.ts';
 
 const RETRY_MS = 2_000;
-/** The store refuses this object itself, so a retry cannot succeed, or would hold up smaller objects. */
+/** Errors with which the store rejects the object itself. A retry would either fail again or delay smaller objects. */
 const REFUSALS: readonly unknown[] = ['FUNK_TOO_LARGE', 'FUNK_INVALID_KV_REQUEST', 'FUNK_STORE_FULL'];
 const NAME_CHARS_LOGGED = 200;
-/** As for any new file: the umask decides. */
+/** The usual mode for new files, so the umask determines the permissions. */
 const DUMP_MODE = 0o666;
 
 export interface ObjectTask {
-  /** The JSON of each object by its name. */
+  /** The JSON of each object, by name. */
   readonly initial: ReadonlyMap<string, string>;
-  /** Undefined: never. */
+  /** The interval between dumps, or undefined to disable them. */
   readonly dumpEveryMs: number | undefined;
   readonly folder: string;
   readonly signal: AbortSignal;
@@ -32,7 +32,10 @@ export interface ObjectTask {
 type Store = Pick<FunkNode, 'kv'>;
 type Say = Pick<Log, 'say'>;
 
-/** Ends with the signal, and rejects with its reason then. */
+/**
+ * Creates the initial objects and then writes dumps until the signal is aborted, when it rejects with the signal's
+ * reason.
+ */
 export async function keepObjects(node: Store, log: Say, task: ObjectTask): Promise<void> {
   const { initial, dumpEveryMs, folder, signal } = task;
   for (const [name, json] of initial) await createObject(node, log, { name, json, signal });
@@ -99,7 +102,7 @@ async function readDump({ kv }: Store, signal: AbortSignal): Promise<{ text: str
   return { text, warnings };
 }
 
-/** The former dump is kept beside it, as in Easegress. */
+/** Writes the dump and keeps the previous one next to it, as Easegress does. */
 async function writeDump(folder: string, path: string, text: string): Promise<void> {
   const options = { mode: DUMP_MODE, isShared: true };
   makeDirectoryDurablySync(folder);

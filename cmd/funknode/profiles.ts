@@ -1,4 +1,4 @@
-/** Profiles of processor time and memory for the whole run, which Chrome's developer tools open. */
+/** Records CPU and memory profiles of the whole run, which can be opened in Chrome DevTools. */
 import { writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector/promises';
 import { ConfigError } from '../../src/config/node-config.ts';
@@ -13,7 +13,10 @@ export interface Profiles {
   write(): Promise<void>;
 }
 
-/** Throws {@link ConfigError} when a file cannot be written: at the end it would be too late. */
+/**
+ * Starts profiling. Throws {@link ConfigError} if a file is not writable, because it would be too late to report that
+ * on exit.
+ */
 export async function beginProfiles({ processor, memory }: ProfileFiles): Promise<Profiles> {
   for (const path of [processor, memory]) if (path !== undefined) writeProfile(path, '');
   const session = new Session();

@@ -1,15 +1,15 @@
-/** Reads settings from a YAML file, each with its line and column. Values are checked later. */
+/** Reads settings from a YAML file, each with its line and column. Values are validated later. */
 import { readUserFile } from '../../src/io/user-file.ts';
 import { NotJsonError, toJson } from './yaml-json.ts';
 import { parseYaml, type YamlMap, type YamlValue } from './yaml-tree.ts';
 
 export interface FileSetting {
   readonly name: string;
-  /** Undefined: the default, given as `null`. */
+  /** The value, or undefined if it is `null`, which selects the default. */
   readonly value: unknown;
-  /** What lacks a value: the setting itself, or a part of its list or map. */
+  /** Whether a value is missing for the whole setting or for part of its list or map. */
   readonly lacks: 'all' | 'part' | undefined;
-  /** `node.yaml:4:13` */
+  /** The position in the file, such as `node.yaml:4:13`. */
   readonly place: string;
 }
 
@@ -20,9 +20,12 @@ export interface FileSettings {
 }
 
 const FILE_BYTES_MAX = 1 << 20;
-/** Several times the number of options. Finding the nearest name for each of thousands of unknown ones would stall a node at a reload. */
+/**
+ * This limit is several times the number of options. Finding suggestions for thousands of unknown names would stall the
+ * node during a reload.
+ */
 const SETTINGS_MAX = 500;
-/** As in Compose files, keys with this prefix only hold values for aliases. */
+/** As in Compose files, keys with this prefix exist only to hold values for YAML aliases. */
 const EXTENSION_PREFIX = 'x-';
 
 export function readSettingsFile(
@@ -54,7 +57,7 @@ function refused(...problems: readonly string[]): FileSettings {
   return { settings: [], problems, warnings: [] };
 }
 
-/** Easegress has the settings of its cluster in a section of their own. */
+/** Lists the settings, flattening the `cluster` section in which Easegress keeps its cluster settings. */
 function settingsIn({ entries }: YamlMap): readonly (readonly [string, YamlValue])[] {
   return [...entries]
     .filter(([name]) => !name.startsWith(EXTENSION_PREFIX))
@@ -67,7 +70,7 @@ function toSetting(name: string, value: YamlValue): FileSetting {
   return { name, value: plainValue(value), lacks, place: value.place };
 }
 
-/** Nothing follows the colon. An explicit `null` or `~` is a value. */
+/** Returns true if nothing follows the colon. An explicit `null` or `~` counts as a value. */
 function isMissing(value: YamlValue): boolean {
   return value.kind === 'scalar' && value.value === null && value.source === '';
 }
@@ -84,7 +87,10 @@ function toRecord({ entries }: YamlMap): Record<string, string> {
   return Object.fromEntries([...entries].map(([name, value]) => [name, toText(value)]));
 }
 
-/** Numbers stay as written, so that `0123` can be a name, and `900` is a duration without a unit. */
+/**
+ * Converts a value to a string. Numbers keep their spelling, so that `0123` can be a name and `900` is a duration
+ * without a unit.
+ */
 function toText(value: YamlValue): string {
   if (value.kind === 'list') return toJson(value);
   if (value.kind === 'map') return [...value.entries].map(([name, held]) => `${name}=${toText(held)}`).join();

@@ -1,4 +1,6 @@
-/** Merges the settings from flags, environment and file, by precedence, and keeps where each was set. */
+/**
+ * Merges the settings from flags, the environment and the file in order of precedence, and records where each was set.
+ */
 import { resolve } from 'node:path';
 import { ConfigError, type NodeConfig, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { thisHost } from '../../src/config/host-interface.ts';
@@ -20,29 +22,31 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 export interface Setting {
   readonly value: unknown;
   readonly source: 'flag' | 'environment' | 'file';
-  /** `--voters`, `FUNKNODE_VOTERS`, `node.yaml:4:13: voters` */
+  /** Where the setting was given, such as `--voters`, `FUNKNODE_VOTERS` or `node.yaml:4:13: voters`. */
   readonly place: string;
 }
 
 export interface Settings {
   readonly given: ReadonlyMap<OptionKey, Setting>;
   readonly problems: readonly string[];
-  /** Problems that do not prevent a start. */
+  /** Problems that do not prevent the node from starting. */
   readonly warnings: readonly string[];
 }
 
 export interface Sources {
   readonly flags: readonly GivenFlag[];
   readonly environment: Environment;
-  /** Of further variables that are read, such as `EASEGRESS`. */
+  /** The prefix of additional environment variables to read, such as `EASEGRESS`. */
   readonly environmentPrefix?: string | undefined;
   readonly file: string | undefined;
-  /** The node is running, and reads its settings again. */
+  /** Whether a running node is reloading its settings. */
   readonly isReload?: boolean;
 }
 
 const PREFIX = 'FUNKNODE_';
-/** Variables with this prefix that are not settings: the path of the settings file, and variables of the tests. */
+/**
+ * Variables that have the prefix but are not settings: the path of the settings file, and variables that the tests use.
+ */
 const OTHER_VARIABLES = [
   'FUNKNODE_CONFIG',
   'FUNKNODE_CONFIG_FILE',
@@ -53,7 +57,7 @@ const OTHER_VARIABLES = [
   'FUNKNODE_TESTS',
 ];
 
-/** The settings file that a variable names. */
+/** Returns the path of the settings file if an environment variable specifies one. */
 export function fileOfEnvironment(environment: Environment, prefix?: string): string | undefined {
   const names = [PREFIX, ...(prefix === undefined ? [] : [`${prefix}_`])];
   const values = names.flatMap((one) => [environment[`${one}CONFIG`], environment[`${one}CONFIG_FILE`]]);
@@ -79,7 +83,7 @@ export function gatherSettings(sources: Sources): Settings {
   return { given, problems, warnings };
 }
 
-/** Relative paths of the node's folders refer to `--home-dir`. */
+/** Resolves the node's relative paths against `--home-dir`. */
 function settleAt(home: string, given: Map<OptionKey, Setting>): void {
   for (const key of ['dataDir', 'walDir', 'logDir', 'snapshot'] as const) {
     const setting = given.get(key);
@@ -89,14 +93,14 @@ function settleAt(home: string, given: Map<OptionKey, Setting>): void {
   }
 }
 
-/** The value of an option that only the program has. The settings have been checked. */
+/** Returns the value of an option that only the program has. The settings must already be validated. */
 export function programOption<Key extends keyof ProgramValues>(settings: Settings, key: Key): ProgramValues[Key] {
   const read = readOption(key, settings.given.get(key)?.value);
   if ('problem' in read) throw new ConfigError([read.problem]);
   return read.value;
 }
 
-/** @throws {ConfigError} with every problem of all sources. */
+/** @throws {ConfigError} with all problems from all sources. */
 export function resolveSettings(settings: Settings): NodeConfig {
   const options = Object.fromEntries([...settings.given].map(([key, { value }]) => [key, value]));
   return resolveNodeConfig(options, {
@@ -111,7 +115,8 @@ function fromFlags(flags: readonly GivenFlag[]): Map<OptionKey, Setting> {
   const found = new Map<OptionKey, Setting>();
   for (const { key, flag, value } of flags) {
     const before = found.get(key);
-    // Repeatable options collect all values; of others the last one counts, so that flags can be added to those of a script.
+    // Repeatable options collect all values. For other options the last value wins, so that flags can be appended to
+    // those of a script.
     const isGathered = optionMeta(key).isRepeatable === true && before !== undefined;
     const gathered = isGathered ? [...(before.value as readonly string[]), value] : [value];
     found.set(key, { value: optionMeta(key).isRepeatable === true ? gathered : value, source: 'flag', place: flag });
@@ -128,7 +133,7 @@ function fromEnvironment(
   const prefixes = environmentPrefix === undefined ? [PREFIX] : [PREFIX, `${environmentPrefix}_`];
   const names = new Map([...SPELLINGS.values()].map((spelling) => [environmentName(spelling.name), spelling]));
   for (const [variable, value] of Object.entries(environment)) {
-    // Scripts and Compose files leave variables empty that are not set.
+    // Ignore empty variables, because scripts and Compose files pass unset variables as empty strings.
     const prefix = prefixes.find((one) => variable.startsWith(one));
     if (prefix === undefined || value === undefined || value === '') continue;
     const name = variable.slice(prefix.length);
@@ -177,12 +182,15 @@ function fromFile(
   return found;
 }
 
-/** With the default, an empty value would mean another cluster, or gossip without encryption. */
+/**
+ * Returns true for options that must not silently fall back to their default, which would select another cluster or
+ * disable gossip encryption.
+ */
 function isDecisive(key: OptionKey): boolean {
   return key === 'clusterName' || optionMeta(key).group === 'Security';
 }
 
-/** Adds a setting under one of its names. Two names of one option in the same source are an error. */
+/** Adds a setting given under any of its names. It is an error for one source to use two names of the same option. */
 function take(found: Map<OptionKey, Setting>, problems: string[], name: string, setting: Setting): void {
   const spelling = SPELLINGS.get(name);
   if (spelling === undefined) return;
@@ -197,7 +205,7 @@ function take(found: Map<OptionKey, Setting>, problems: string[], name: string, 
   found.set(key, { ...setting, value: isMeant ? gives : value });
 }
 
-/** All options in the order of the table, with their settings. */
+/** Returns all options in table order, with their settings. */
 export function inOrder(settings: Settings): readonly (readonly [OptionKey, Setting | undefined])[] {
   return OPTION_KEYS.map((key) => [key, settings.given.get(key)]);
 }

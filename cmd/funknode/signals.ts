@@ -1,29 +1,33 @@
 /**
- * Stop signals: the first one starts a graceful stop, and a later one ends the process at once. SIGHUP is a stop signal only if the terminal was
- * closed; otherwise it requests a reload. Windows has no SIGTERM, so the IPC message `shutdown`, which pm2 sends there, has the same effect.
+ * Handles stop signals. The first one starts a graceful stop, and a later one exits immediately. SIGHUP is a stop
+ * signal only if the terminal was closed; otherwise it requests a reload. Windows has no SIGTERM, so the IPC message
+ * `shutdown`, which pm2 sends there, has the same effect.
  */
 import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import { canSendSignals, type StopSignal, stopSignals } from '../../src/io/platform/signals.ts';
 
-/** Signals within this time after the first are ignored: a Ctrl-C under npm arrives twice, from npm and from the terminal. */
+/**
+ * Signals within this time of the first are ignored, because under npm a Ctrl-C arrives twice: from npm and from the
+ * terminal.
+ */
 const ONE_PRESS_MS = 1000;
 const STDERR = 2;
 const HAD_TERMINAL: boolean = isatty(STDERR);
 
-/** The program was started in a terminal that is closed. */
+/** Returns true if the program was started in a terminal that has since been closed. */
 export function hasLostTerminal(): boolean {
   return HAD_TERMINAL && !isatty(STDERR);
 }
 
-/** Whether a SIGHUP that arrives now means that the terminal was closed. */
+/** Returns true if a SIGHUP received now means that the terminal was closed. */
 export function isHangUp(): boolean {
   return !canSendSignals() || hasLostTerminal();
 }
 
 /**
- * Resolves with the first signal; `stopAtOnce` gets 128 + the number of a later one. It never stops listening: a signal that npm passes on late must not
- * kill the process.
+ * Resolves with the first stop signal. A later signal calls `stopAtOnce` with 128 plus the signal number. The listeners
+ * are never removed, because a signal that npm forwards late must not kill the process.
  */
 export function listenForStop(
   source: NodeJS.EventEmitter,

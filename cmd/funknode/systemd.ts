@@ -1,13 +1,13 @@
 /**
- * Tells systemd that the node runs, what state it has, and that its event loop turns. Node.js cannot open the socket that systemd reads, so the program
- * `systemd-notify` does it, which needs `NotifyAccess=all` in the unit.
+ * Notifies systemd of the node's readiness and state, and sends watchdog pings from its event loop. Node.js cannot open
+ * systemd's notification socket, so this runs `systemd-notify`, which requires `NotifyAccess=all` in the unit.
  */
 import { execFile } from 'node:child_process';
 import type { FunkNode, NodeEvent } from '../../src/index.ts';
 
-/** A ping may come late by as much again before systemd ends the process. */
+/** With two pings per watchdog timeout, a ping can be a full interval late before systemd kills the process. */
 const PINGS_A_LIMIT = 2;
-/** A state that lasts less than this is not told: an election has several. */
+/** States that last less than this are not reported, because an election passes through several. */
 const SETTLED_MS = 500;
 const TOLD: ReadonlySet<NodeEvent['kind']> = new Set<NodeEvent['kind']>(['stateChanged', 'leaderChanged']);
 
@@ -18,7 +18,10 @@ export interface SystemdParts {
   readonly send: (lines: readonly string[]) => void;
 }
 
-/** Call it when the node runs; the function that it returns, when the node begins to stop. */
+/**
+ * Starts notifying systemd. Call it once the node is running, and call the returned function when the node starts to
+ * stop.
+ */
 export function tellSystemd(
   node: Pick<FunkNode, 'view' | 'subscribe'>,
   { environment, pid, send }: SystemdParts,
@@ -43,7 +46,10 @@ export function tellSystemd(
   };
 }
 
-/** `onFailed` is called with the first failure only: without the program each one fails. */
+/**
+ * Returns a function that runs `systemd-notify`. `onFailed` is called only for the first failure, because every call
+ * fails if the program is missing.
+ */
 export function systemdSender(onFailed: (reason: string) => void): SystemdParts['send'] {
   let hasFailed = false;
   return (lines) => {

@@ -2,11 +2,11 @@
 import type { YamlScalar, YamlValue } from './yaml-tree.ts';
 
 const DECIMAL = /^([-+]?)(\d*)(?:\.(\d*))?([eE][-+]?\d+)?$/;
-/** A double keeps any decimal number with this many significant digits, unless it is too large or too small. */
+/** A double preserves any decimal number with this many significant digits, unless it is too large or too small. */
 const EXACT_DIGITS = 15;
 const NORMAL_MIN = 1e-307;
 
-/** The value has no JSON form. The message begins with its position. */
+/** Thrown for a value that cannot be represented in JSON. The message starts with the value's position. */
 export class NotJsonError extends Error {}
 
 /** @throws {NotJsonError} */

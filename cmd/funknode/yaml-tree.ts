@@ -1,6 +1,7 @@
 /**
- * Parses the YAML files that users write into trees in which aliases and merge keys are resolved, and every value keeps its position and spelling.
- * Error messages never quote the file, because a secret that needs quotes is the usual cause.
+ * Parses user-written YAML files into trees in which aliases and merge keys are resolved, and every value keeps its
+ * position and spelling. Error messages never quote the file, because the usual cause of an error is a secret that
+ * should have been quoted.
  */
 import { createRequire } from 'node:module';
 import type { CST, Document, Node, ParsedNode, YAMLError, YAMLMap } from 'yaml';
@@ -8,14 +9,14 @@ import type { CST, Document, Node, ParsedNode, YAMLError, YAMLMap } from 'yaml';
 type Yaml = typeof import('yaml');
 
 interface Placed {
-  /** Such as `node.yaml:4:13`. */
+  /** The position in the file, such as `node.yaml:4:13`. */
   readonly place: string;
 }
 
 export interface YamlScalar extends Placed {
   readonly kind: 'scalar';
   readonly value: string | bigint | number | boolean | null;
-  /** As written, without quotes. Empty where nothing follows a colon. */
+  /** The text as written, without quotes. It is empty if nothing follows the colon. */
   readonly source: string;
 }
 
@@ -31,20 +32,20 @@ export interface YamlMap extends Placed {
 
 export type YamlValue = YamlScalar | YamlList | YamlMap;
 
-/** One document of a file. Each problem and warning begins with its position. */
+/** One document in a file. Each problem and warning starts with its position. */
 export type YamlDocument =
   | { readonly root: YamlValue; readonly warnings: readonly string[] }
   | { readonly problems: readonly string[] };
 
 const DEPTH_MAX = 100;
-/** Limits what the aliases of a file add, in characters, so that a small file cannot expand to gigabytes. */
+/** The maximum number of characters that aliases may add, so that a small file cannot expand to gigabytes. */
 const ALIASED_SIZE_MAX = 4 << 20;
 const PROBLEMS_MAX = 20;
 const UNUSUAL_BLANK = /[\u00a0\u2000-\u200b\u202f\u3000\ufeff]/;
 
-/** `path` is used in positions. Empty documents are omitted. */
+/** Parses all non-empty documents in `text`. `path` is used only in positions. */
 export function parseYaml(text: string, path: string): readonly YamlDocument[] {
-  // Loaded only where there is a file.
+  // Load the library lazily, because it is needed only if there is a file.
   const yaml = createRequire(import.meta.url)('yaml') as Yaml;
   const lineCounter = new yaml.LineCounter();
   const placeAt = (offset: number): string => {
@@ -52,7 +53,8 @@ export function parseYaml(text: string, path: string): readonly YamlDocument[] {
     return `${path}:${line}:${col}`;
   };
   const builder = new TreeBuilder(yaml, placeAt);
-  // The library's check for duplicate keys takes quadratic time, and its merge keys apply only when it builds plain objects.
+  // The library's check for duplicate keys takes quadratic time, and its merge keys apply only when it builds plain
+  // objects.
   const options = { intAsBigInt: true, uniqueKeys: false, merge: false };
   try {
     const composer = new yaml.Composer(options);
@@ -72,7 +74,10 @@ export function parseYaml(text: string, path: string): readonly YamlDocument[] {
   }
 }
 
-/** After a syntax error, every further token may be one too. Creating an `Error` for each would block a reloading node for seconds. */
+/**
+ * Drops excess error tokens. After a syntax error, every later token may be an error too, and creating an `Error` for
+ * each would block a reloading node for seconds.
+ */
 function* withoutSurplusErrors(tokens: Iterable<CST.Token>): Generator<CST.Token> {
   let errors = 0;
   for (const token of tokens) {
@@ -86,7 +91,7 @@ function syntaxProblems(document: Document.Parsed, text: string, placeAt: (offse
   const errors = [...document.errors, ...document.warnings].slice(0, PROBLEMS_MAX);
   if (errors.length === 0) return [];
   const [start, , end] = document.range;
-  // YAML treats such a space as a letter, and reports the error somewhere else.
+  // YAML treats an unusual space as a letter, and reports the error at a different position.
   const blank = UNUSUAL_BLANK.exec(text.slice(start, end));
   if (blank === null) return errors.map((error) => describe(error, placeAt));
   return [
@@ -195,11 +200,14 @@ class TreeBuilder {
     const { value, source } = node;
     this.#size += source.length;
     const isPlain = value === null || ['string', 'bigint', 'number', 'boolean'].includes(typeof value);
-    // Timestamps and binary values stay text.
+    // Timestamps and binary values are kept as text.
     return { kind: 'scalar', value: isPlain ? (value as YamlScalar['value']) : source, source, place };
   }
 
-  /** As YAML 1.1 defines `<<`: the map's own keys win over merged ones, and an earlier merged map wins over a later one. */
+  /**
+   * Builds a map's entries, applying `<<` as YAML 1.1 defines it: the map's own keys override merged ones, and an
+   * earlier merged map overrides a later one.
+   */
   #entries({ items }: YAMLMap.Parsed, near: string, depth: number): Map<string, YamlValue> {
     const entries = new Map<string, YamlValue>();
     const ownNames = new Set<string>();

@@ -1,32 +1,36 @@
 /**
- * The sessions that a node owns: served from memory, with every change written to a store together with the fencing token. The store refuses an
- * owner that was paused and has been replaced, which keeps sessions consistent.
+ * The sessions that a node owns. They are served from memory, and every change is written to a store together with the
+ * fencing token. The store rejects an owner that was paused and has since been replaced, which keeps the sessions
+ * consistent.
  */
 import type { Ownership } from '../../src/index.ts';
 
 export interface Session {
   readonly value: number;
-  /** Completed steps: a repeated step is recognized by its number. */
+  /** The number of completed steps, which is used to detect a retried step. */
   readonly step: number;
 }
 
 interface Cached extends Session {
-  /** Fencing token under which it was loaded: with another one it may have changed. */
+  /** The fencing token under which the session was loaded. If the token differs, the session may have changed. */
   readonly token: number;
 }
 
 export class Counters {
   readonly #store: string;
   readonly #sessions: Map<string, Cached> = new Map();
-  /** Additions to one session run one after the other. */
+  /** The last pending addition for each session, used to run its additions sequentially. */
   readonly #turns: Map<string, Promise<unknown>> = new Map();
 
-  /** `store`: the URL of the {@link Store}. */
+  /** `store` is the URL of the {@link Store}. */
   constructor(store: string) {
     this.#store = store;
   }
 
-  /** Adds one to the session, once per step. Rejects when the store refuses because the session has another owner. */
+  /**
+   * Increments the session's counter, once per step. Rejects if the store refuses the write because the session has
+   * another owner.
+   */
   add(session: string, step: number, { shard, epoch: token }: Ownership): Promise<Session> {
     const before = this.#turns.get(session) ?? Promise.resolve();
     const turn = before.catch(() => undefined).then(() => this.#add(session, step, { shard, token }));

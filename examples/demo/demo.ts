@@ -1,6 +1,6 @@
 /**
- * `npm run demo`: three nodes with a service of sharded counters under load, while the leader is killed and restarted. Ends by itself within two
- * minutes. It uses loopback only, unless `--interface` names another address.
+ * `npm run demo`: runs a sharded counter service on three nodes under load, while the leader is killed and restarted.
+ * The demo exits within two minutes. It uses only loopback, unless `--interface` specifies another address.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -18,7 +18,7 @@ const { values } = parseArgs({
   options: {
     interface: { type: 'string', default: '127.0.0.1' },
     rate: { type: 'string', default: '300' },
-    /** Duration of each of the three parts: before the kill, after it, after the restart. */
+    /** The duration of each of the three phases: before the kill, after the kill, and after the restart. */
     seconds: { type: 'string', default: '8' },
   },
 });
@@ -61,14 +61,14 @@ function say(line = ''): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** `ada 3334, barbara 3333, grace 3333` */
+/** Formats the number of shards per owner, as in `ada 3334, barbara 3333, grace 3333`. */
 function shares({ owners, ownerOf }: ShardMap): string {
   const counts = owners.map(() => 0);
   for (const owner of ownerOf) counts[owner] = (counts[owner] ?? 0) + 1;
   return owners.map(({ node }, i) => `${node} ${counts[i]}`).join(', ');
 }
 
-/** The first shard map with this number of owners. */
+/** Resolves with the first shard map that has exactly these owners. */
 async function mapOf(reader: ClusterReader, owners: readonly string[]): Promise<ShardMap> {
   const wanted = [...owners].sort().join();
   for await (const { shardMap } of reader.clusterStates({ signal: AbortSignal.timeout(FORMED_WITHIN_MS) })) {
@@ -81,7 +81,7 @@ async function mapOf(reader: ClusterReader, owners: readonly string[]): Promise<
   throw new Error('the reader was closed');
 }
 
-/** Shards that have different owners in two shard maps. */
+/** Returns the shards whose owner differs between two shard maps. */
 function moved(before: ShardMap, after: ShardMap): Set<number> {
   const shards = new Set<number>();
   for (let shard = 0; shard < before.shardCount; shard++) {
@@ -145,7 +145,7 @@ async function play(running: Map<string, Service>): Promise<void> {
   await reader.close();
 }
 
-/** Sends one request for the same session to each node: all forward it to the same owner. */
+/** Sends a request for the same session to each node, to show that they all forward it to the same owner. */
 async function anyNode(reader: ClusterReader): Promise<void> {
   say('Any node accepts any request and forwards it to the owner of the session:');
   let step = 0;
@@ -166,7 +166,7 @@ interface Story {
 
 function conclude(load: Load, { killedAt, returnedAt, lost, gained, victim }: Story): void {
   const { samples } = load;
-  // Requests under way at the time of the event are affected, too.
+  // Requests that are in flight at the time of the event are also affected.
   const met = (at: number, untilMs: number) => (sample: Sample) =>
     sample.at + sample.tookMs >= at && sample.at < at + untilMs;
   const death = samples.filter(met(killedAt, AFTERMATH_MS));

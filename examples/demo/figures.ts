@@ -1,14 +1,14 @@
-/** The tables at the end of the demo: requests as clients have seen them. */
+/** Formats the tables at the end of the demo, which summarize the requests from the clients' point of view. */
 import Table from 'cli-table3';
 import type { Sample } from './load.ts';
 
-/** Requests of one part and kind. */
+/** The requests of one phase and kind. */
 export interface Group {
   readonly name: string;
   readonly samples: readonly Sample[];
 }
 
-/** A client notices a longer delay. */
+/** Delays above this threshold are noticeable to a client. */
 const WAITED_MS = 100;
 
 export function groupTable(groups: readonly Group[]): string {

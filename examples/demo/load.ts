@@ -1,6 +1,7 @@
 /**
- * The load of the demo: many sessions, each adding one to its counter again and again, half by gRPC and half by HTTP, directly to the owner of its
- * shard. Requests are repeated after a broken connection; the step number makes that safe.
+ * Generates the demo's load. Many sessions repeatedly increment their counters, half over gRPC and half over HTTP, and
+ * send each request directly to the owner of its shard. Requests are retried after a broken connection, which the step
+ * number makes safe.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -13,7 +14,7 @@ export interface Sample {
   readonly shard: number;
   readonly at: number;
   readonly tookMs: number;
-  /** Undefined: it failed. */
+  /** The node that served the request, or undefined if the request failed. */
   readonly node: string | undefined;
   readonly error: string | undefined;
 }
@@ -32,7 +33,7 @@ const METHOD = '/demo.Counter/Add';
 
 export class Load {
   readonly samples: Sample[] = [];
-  /** Acknowledged additions, by session. */
+  /** The number of acknowledged additions for each session. */
   readonly acknowledged: Map<string, number> = new Map();
   readonly #reader: ClusterReader;
   readonly #calls: ReturnType<typeof shardCalls>;
@@ -62,13 +63,16 @@ export class Load {
     this.#client = counterClient(this.#calls.clientOptions());
   }
 
-  /** Repeated attempts. */
+  /** The total number of retries. */
   get retries(): number {
     const overGrpc = Object.values(this.#calls.counts().retries).reduce((sum, count) => sum + count, 0);
     return overGrpc + Math.max(0, this.#fetches - this.#httpRequests);
   }
 
-  /** Runs `sessions` sessions with `perSecond` requests in total, until {@link stop}; resolves after the last response. */
+  /**
+   * Runs `sessions` sessions at a total of `perSecond` requests per second until {@link stop} is called. Resolves after
+   * the last response.
+   */
   async run(sessions: number, perSecond: number): Promise<void> {
     const everyMs = (1_000 * sessions) / perSecond;
     await Promise.all(Array.from({ length: sessions }, (_, i) => this.#session(`session-${i}`, i % 2 === 0, everyMs)));
@@ -90,7 +94,7 @@ export class Load {
       const tookMs = performance.now() - at;
       if (typeof outcome === 'string') {
         this.samples.push({ shard, at, tookMs, node: undefined, error: outcome });
-        // Repeat the same step, since it may have succeeded.
+        // Retry with the same step number, because the request may have succeeded.
         step -= 1;
       } else {
         this.samples.push({ shard, at, tookMs, node: outcome.node, error: undefined });

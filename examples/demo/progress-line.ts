@@ -1,4 +1,4 @@
-/** A progress bar on a terminal, with log lines above it. Without a terminal, only the lines are printed. */
+/** A progress bar on a terminal, with log lines above it. Without a terminal, only the log lines are printed. */
 import { SingleBar } from 'cli-progress';
 
 const REDRAWN_EVERY_MS = 100;
@@ -20,7 +20,7 @@ export class ProgressLine {
 
   say(line: string): void {
     const at = ((performance.now() - this.#startedAt) / 1_000).toFixed(1).padStart(5);
-    // Clears the rest of the line.
+    // On a terminal, the escape sequence clears the rest of the line.
     const text = `${at} s  ${line}`;
     process.stdout.write(process.stdout.isTTY ? `\r${text}\u001B[K\n` : `${text}\n`);
     this.#draw();

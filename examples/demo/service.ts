@@ -1,6 +1,7 @@
 /**
- * One process of the demo: a node with a service over gRPC and HTTP, which forwards requests to the owner of their session. The demo starts three;
- * manually: `node dist/examples/demo/service.js --name a --store http://127.0.0.1:9000`.
+ * One process of the demo: a node with a gRPC and HTTP service that forwards each request to the owner of its session.
+ * The demo starts three of them. To start one manually, run `node dist/examples/demo/service.js --name a --store
+ * http://127.0.0.1:9000`.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
@@ -45,14 +46,14 @@ const { values } = parseArgs({
 const routers: ShardRouter[] = [];
 const node = new FunkNode(
   { clusterName: values.cluster, nodeId: values.name, interface: values.interface, zeroconf: true, inMemory: true },
-  // Finish requests under way before a shard moves; new ones wait and go to the next owner.
+  // Finish in-flight requests before a shard moves. New requests wait and are then sent to the next owner.
   { onRelease: async (shards) => void (await Promise.all(routers.map((router) => router.whenIdle(shards)))) },
 );
 await node.start();
 const host = node.config.interface.address;
 const counters = new Counters(values.store);
 
-/** HTTP: `POST /counters/<session>?step=<n>`. */
+/** Routes the HTTP endpoint `POST /counters/<session>?step=<n>`. */
 const forHttp = new ShardRouter(node, { service: 'counter-http' });
 const overHttp = new HttpRouting(forHttp);
 const sessionOf = ({ url = '' }: IncomingMessage): string =>
@@ -77,7 +78,7 @@ const http = createServer(
 http.listen(0, host);
 await once(http, 'listening');
 
-/** gRPC: `demo.Counter/Add`. */
+/** The definition of the gRPC method `demo.Counter/Add`. */
 const proto = fileURLToPath(new URL('../../../examples/demo/counter.proto', import.meta.url));
 const loaded = loadPackageDefinition(loadSync(proto, { longs: Number, keepCase: true })) as unknown as {
   demo: { Counter: { service: ServiceDefinition } };

@@ -1,6 +1,6 @@
 /**
- * A minimal store for applications: it remembers the highest fencing token of each shard and refuses smaller ones (docs/ownership.md). Reads have a
- * token, too, so the first read of a new owner excludes the old one.
+ * A minimal application store that remembers the highest fencing token of each shard and rejects lower ones (see
+ * docs/ownership.md). Reads also carry a token, so a new owner's first read fences off the previous owner.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
@@ -16,7 +16,7 @@ const REQUEST_BYTES_MAX = 10_000;
 
 export class Store {
   readonly sessions: Map<string, Session> = new Map();
-  /** Refused reads and writes with an old token. */
+  /** The number of reads and writes that were rejected because of a stale token. */
   refused = 0;
   readonly #tokens: Map<number, number> = new Map();
   readonly #server: Server = createServer((request, response) => {
@@ -26,7 +26,7 @@ export class Store {
     );
   });
 
-  /** Resolves with its URL. */
+  /** Starts the server and resolves with its URL. */
   async listen(host: string): Promise<string> {
     this.#server.listen(0, host);
     await once(this.#server, 'listening');

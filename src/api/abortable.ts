@@ -1,10 +1,10 @@
-/** Calls that their caller can abort. */
+/** Helpers for calls that the caller can abort. */
 import { SYSTEM_TIMERS } from '../io/system-timers.ts';
 import type { Timers } from '../model/ports/timers.ts';
 
 /**
- * Settles as `begin` says. When `signal` is aborted first, it rejects with the reason of the signal and calls what `begin` returned, which
- * lets go of the work.
+ * Returns a promise that `begin` settles. If `signal` is aborted first, the promise rejects with the signal's reason,
+ * and the function returned by `begin` is called to abandon the work.
  */
 export function abortable<T>(
   signal: AbortSignal | undefined,
@@ -35,7 +35,10 @@ export function abortable<T>(
   });
 }
 
-/** Settles as `work` does, unless `ms` are over first: then it rejects with `late()`. The work goes on. */
+/**
+ * Returns a promise that settles like `work`, or rejects with `late()` if `ms` milliseconds pass first. The work is not
+ * canceled.
+ */
 export function withTimeLimit<T>(
   work: Promise<T>,
   ms: number,

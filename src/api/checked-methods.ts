@@ -1,7 +1,10 @@
-/** Argument checks for the methods of a class, in one table. The compiler reports methods that the table lacks. */
+/**
+ * Declares the argument checks for a class's methods in one table. The compiler reports any methods that are missing
+ * from the table.
+ */
 import { type ArgumentChecks, checkCall } from '../base/arguments.ts';
 
-/** The methods with parameters, by whether they return a promise. */
+/** The names of the methods that have parameters, selected by whether they return a promise. */
 type Taking<T, Answers> = {
   [Key in keyof T]-?: T[Key] extends (...args: infer Given) => infer Answer
     ? Given extends readonly []
@@ -17,13 +20,16 @@ type Taking<T, Answers> = {
 }[keyof T];
 
 export interface MethodChecks<T> {
-  /** Methods that return a promise: it rejects. */
+  /** The checks for methods that return a promise, which rejects if a check fails. */
   readonly rejecting: { readonly [Key in Taking<T, 'promise'>]: ArgumentChecks };
-  /** Other methods: the call throws. `inside`: the method checks by itself, since it is called very often. */
+  /**
+   * The checks for all other methods, which throw if a check fails. `inside` marks a method that checks its own
+   * arguments because it is called very frequently.
+   */
   readonly throwing: { readonly [Key in Taking<T, 'value'>]: ArgumentChecks | 'inside' };
 }
 
-/** Replaces the methods of a class by ones that check their arguments first. */
+/** Wraps the methods of a class so that they check their arguments first. */
 export function checkArguments<T extends object>(
   type: { readonly prototype: T },
   { rejecting, throwing }: MethodChecks<T>,

@@ -1,7 +1,7 @@
-/** Calls of the application's code, which may throw. */
+/** Helpers for calling application code, which may throw. */
 import type { NodeEvent } from '../model/node-event.ts';
 
-/** Calls code of the application. What it throws becomes an uncaught exception, and the result is undefined. */
+/** Calls application code. If it throws, the error becomes an uncaught exception, and the result is undefined. */
 export function callGuarded<T>(call: () => T): T | undefined {
   try {
     return call();
@@ -13,14 +13,17 @@ export function callGuarded<T>(call: () => T): T | undefined {
   }
 }
 
-/** What a subscriber throws becomes an uncaught exception; the turn and other subscribers go on. */
+/**
+ * Calls a subscriber. If it throws, the error becomes an uncaught exception, and the turn and the other subscribers
+ * continue.
+ */
 export function callListener(listener: (event: NodeEvent) => void, event: NodeEvent): void {
   callGuarded(() => listener(event));
 }
 
 export function callListenerSoon(listener: (event: NodeEvent) => void, event: NodeEvent): () => void {
   let isWanted = true;
-  // Not queueMicrotask, which the fake timers of Jest replace.
+  // Avoid `queueMicrotask`, which Jest's fake timers replace.
   void Promise.resolve().then(() => {
     if (isWanted) callListener(listener, event);
   });

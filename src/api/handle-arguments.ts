@@ -1,4 +1,4 @@
-/** The arguments of a node's handle, but for its requests: `node-requests.ts` checks those. */
+/** The argument checks for a node's handle. Its requests are checked in `node-requests.ts` instead. */
 import { bytes, callback, type Check, fields, listOf, optional, text, yesOrNo } from '../base/arguments.ts';
 import type { MethodChecks } from './checked-methods.ts';
 import type { NodeHandle } from './node-handle.ts';
@@ -27,7 +27,7 @@ const routingReport: Check = fields({
   ),
 });
 
-/** The methods that answer with a value, not with a promise. */
+/** The methods that return a value instead of a promise. */
 export type ReadingMethods = Pick<NodeHandle, keyof MethodChecks<NodeHandle>['throwing']>;
 
 export const HANDLE_ARGUMENTS: MethodChecks<ReadingMethods> = {

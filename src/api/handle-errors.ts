@@ -1,8 +1,8 @@
-/** Errors of requests to a node. `code` is stable. */
+/** The errors of requests to a node. Their `code` is stable. */
 import { FunkError } from '../base/errors.ts';
 import type { NodeId } from '../model/ids.ts';
 
-/** The call reached a node that does not lead. Nothing changed; retry at `leader` when it is known. */
+/** The call reached a node that is not the leader, and had no effect. Retry it on `leader`, if that is known. */
 export class NotLeaderError extends FunkError {
   readonly code = 'FUNK_NOT_LEADER';
   readonly leader: NodeId | undefined;
@@ -16,7 +16,7 @@ export class NotLeaderError extends FunkError {
   }
 }
 
-/** No node of that name is known, or it publishes no endpoint. Nothing changed. */
+/** No node with that name is known, or the node does not publish an endpoint. The request had no effect. */
 export class UnknownNodeError extends FunkError {
   readonly code = 'FUNK_UNKNOWN_NODE';
   readonly node: NodeId;
@@ -26,7 +26,7 @@ export class UnknownNodeError extends FunkError {
   }
 }
 
-/** The node is a voter already. Nothing changed. */
+/** The node is already a voter. The request had no effect. */
 export class AlreadyMemberError extends FunkError {
   readonly code = 'FUNK_ALREADY_MEMBER';
   constructor(node: NodeId) {
@@ -34,27 +34,34 @@ export class AlreadyMemberError extends FunkError {
   }
 }
 
-/** Refused before anything was appended; the reason says why. Nothing changed. */
+/**
+ * The request was rejected before anything was appended to the log, and had no effect. The message gives the reason.
+ */
 export class RefusedError extends FunkError {
   readonly code = 'FUNK_REFUSED';
 }
 
-/** The disk of the leader is full. Nothing changed. */
+/** The leader's disk is full. The request had no effect. */
 export class StorageShortError extends FunkError {
   readonly code = 'FUNK_STORAGE_FULL';
 }
 
-/** Leadership was lost, or time ran out, after the request had entered the log: it may or may not take effect. */
+/**
+ * Leadership was lost or the request timed out after it had been appended to the log. It may or may not take effect.
+ */
 export class OutcomeUnknownError extends FunkError {
   readonly code = 'FUNK_OUTCOME_UNKNOWN';
 }
 
-/** No address answered. */
+/** None of the addresses responded. */
 export class JoinFailedError extends FunkError {
   readonly code = 'FUNK_JOIN_FAILED';
 }
 
-/** The tags are too large together, or one that every gossip message carries is too long. Nothing changed. */
+/**
+ * The total size of the tags is too large, or a tag that every gossip message carries is too long. The tags are
+ * unchanged.
+ */
 export class TagsTooLargeError extends FunkError {
   readonly code = 'FUNK_TAGS_TOO_LARGE';
 }

@@ -1,30 +1,33 @@
-/** How a server of this node asks for what the management port offers: with the same checks, limits and notes as for a call from outside. */
+/**
+ * Lets a server in this node call the management API in-process, with the same checks, limits and audit records as for
+ * an external call.
+ */
 import type { PeerCertificate } from 'node:tls';
 
-/** Who has asked the server. */
+/** The client that sent the request to the server. */
 export interface Asker {
-  /** `host:port` */
+  /** The client's address, as `host:port`. */
   readonly address: string;
-  /** By which the connection is secured; undefined without one. */
+  /** The certificate that the client presented for the connection, if any. */
   readonly certificate: PeerCertificate | undefined;
-  /** What came with the request, by its name: `authorization`, `token`. */
+  /** Returns a value that was sent with the request, such as `authorization` or `token`. */
   readonly sent: (name: string) => string | undefined;
 }
 
 export interface LocalCall {
-  /** `funk.v1.Node/Drain` */
+  /** The method's full name, such as `funk.v1.Node/Drain`. */
   readonly method: string;
-  /** As JSON has it: bytes in base64, absent fields with their defaults. */
+  /** The request in its JSON form. Bytes are encoded in base64, and omitted fields have their default values. */
   readonly request: unknown;
-  /** The node that is to answer; this one unless given. */
+  /** The node that should handle the call. Defaults to this node. */
   readonly node?: string | undefined;
   readonly asker: Asker;
 }
 
 export type LocalAnswer =
   | { readonly kind: 'done'; readonly response: unknown }
-  /** `status`: of gRPC. */
+  /** `status` is a gRPC status code. */
   | { readonly kind: 'refused'; readonly status: number; readonly text: string };
 
-/** Never rejects. */
+/** Performs a management call. It never rejects. */
 export type AskManagement = (call: LocalCall) => Promise<LocalAnswer>;

@@ -1,4 +1,7 @@
-/** What servers, tools and the application may ask of a running node. Only values and promises pass, so the node may run in another thread. */
+/**
+ * The interface through which servers, tools and the application use a running node. Only values and promises cross it,
+ * so the node can run in another thread.
+ */
 import type { Backup } from '../model/backup.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { JoinName } from '../model/join-name.ts';
@@ -17,14 +20,14 @@ import type { KvDone } from './kv/kv-errors.ts';
 import type { PermitRequest, RequestAnswer, RequestInput, RequestName } from './node-requests.ts';
 
 export interface CallOptions {
-  /** Aborts the call, which then rejects with the reason of the signal. The request may still take effect. */
+  /** Aborts the call, which then rejects with the signal's reason. The request may still take effect. */
   readonly signal?: AbortSignal;
 }
 
 export interface KvWaitOptions {
   /**
-   * How long the request may wait for a leader, in milliseconds. The default and maximum is the `clusterRequestTimeout`
-   * of the node.
+   * How long the request may wait for a leader, in milliseconds. The node's `clusterRequestTimeout` is both the default
+   * and the maximum.
    */
   readonly leaderWaitMs?: number;
 }
@@ -35,33 +38,43 @@ export interface JoinOptions extends CallOptions {
 }
 
 export abstract class NodeHandle {
-  /** Set for a node of a test cluster, which does not use the timers of the process. */
+  /** Set for a node in a test cluster, which does not use the process's timers. */
   declare readonly timers?: Timers | undefined;
 
-  /** The newest view. Cheap; the same object until something changes. */
+  /** Returns the latest view. This is cheap, and returns the same object until something changes. */
   abstract view(): NodeView;
   abstract stats(): NodeStats;
-  /** Monotonic milliseconds, the clock of all instants in views. */
+  /** Returns the monotonic time in milliseconds. All times in views use this clock. */
   abstract now(): number;
-  /** Events in order, from now on; of a node that has stopped, `stopped` alone. Returns the function that ends the subscription. A listener must not throw. */
+  /**
+   * Subscribes to all future events, which are delivered in order. If the node has already stopped, the listener
+   * receives only `stopped`. The listener must not throw. Returns a function that unsubscribes.
+   */
   abstract subscribe(listener: (event: NodeEvent) => void): () => void;
-  /** Whether this node serves `shard` at this instant, by both clocks (O-1, O-2); undefined when not. */
+  /**
+   * Returns the ownership if this node is serving `shard` right now according to both clocks (O-1, O-2), and undefined
+   * otherwise.
+   */
   abstract owns(shard: ShardId): Ownership | undefined;
   /**
-   * The application has stopped serving the shards that `shardsReleasing` of this version named. A node without a release hook releases at once,
-   * without this call. `states` go to the next owners, best effort.
+   * Reports that the application has stopped serving the shards listed in the `shardsReleasing` event with this
+   * version. A node without a release hook releases them immediately, without this call. `states` are sent to the next
+   * owners on a best-effort basis.
    */
   abstract released(version: number, states?: readonly ShardState[]): void;
-  /** Adds what a router of the application has counted since its last report to the metrics of this node. */
+  /** Adds the counts that an application's router has collected since its last report to this node's metrics. */
   abstract routed(report: RoutingReport): void;
-  /** An acknowledgement of a shard map that came by clusterfunk's RPC. */
+  /** Handles a shard map acknowledgement that was received through clusterfunk's RPC. */
   abstract confirmShardMap(node: NodeId, version: number): { readonly success: boolean; readonly currentIndex: number };
-  /** Reports nodes that mDNS or DNS found. A node without a cluster decides by them who creates one. */
+  /**
+   * Reports the nodes that mDNS or DNS has found. A node without a cluster uses them to decide which node creates one.
+   */
   abstract discovered(found: Discovered): void;
 
   /**
-   * Every request to the node goes through this method; those below call it by name. Rejects with the errors that they list, with InvalidArgumentError,
-   * with StoppedError, or with the reason of an aborted signal.
+   * Sends a request to the node. All requests go through this method, and the methods below are wrappers around it.
+   * Rejects with the errors that those methods list, with InvalidArgumentError or StoppedError, or with the reason of
+   * an aborted signal.
    */
   abstract ask<Name extends RequestName>(
     name: Name,
@@ -69,58 +82,86 @@ export abstract class NodeHandle {
     options?: CallOptions,
   ): Promise<RequestAnswer<Name>>;
 
-  /** Exchanges full state with these addresses; resolves with how many answered. Rejects with JoinFailedError when none did. */
+  /**
+   * Joins gossip by exchanging the full state with these addresses. Resolves with the number that responded. Rejects
+   * with JoinFailedError if none did.
+   */
   join(addresses: readonly Endpoint[], options?: JoinOptions): Promise<number> {
     return this.ask('join', { addresses, replay: options?.replay ?? false }, options);
   }
 
-  /** Sets or removes (undefined) tags of this node, all at once. Rejects with TagsTooLargeError: nothing changed. */
+  /**
+   * Atomically sets tags on this node, and removes those whose value is undefined. Rejects with TagsTooLargeError, in
+   * which case no tags are changed.
+   */
   setTags(tags: ReadonlyMap<string, string | undefined>, options?: CallOptions): Promise<void> {
     return this.ask('setTags', { tags }, options);
   }
 
-  /** Events, queries, keys and the rest of Serf. A refusal is an outcome, not a rejection. */
+  /**
+   * Performs a Serf operation, such as a user event, a query or a keyring change. If Serf refuses the request, the
+   * promise resolves with that outcome instead of rejecting.
+   */
   gossip(request: GossipRequest, options?: CallOptions): Promise<GossipOutcome> {
     return this.ask('gossip', { request }, options);
   }
 
-  /** Makes `node` a learner and then a voter. Leader only. Rejects with NotLeaderError, UnknownNodeError, AlreadyMemberError, RefusedError. */
+  /**
+   * Adds `node` as a learner and then promotes it to voter. It must be called on the leader. Rejects with
+   * NotLeaderError, UnknownNodeError, AlreadyMemberError or RefusedError.
+   */
   addNode(node: NodeId, options?: CallOptions): Promise<void> {
     return this.ask('addNode', { node }, options);
   }
 
-  /** Takes `node` out of the Raft group and off the shard map, whether gossip knows it or not. Leader only. Rejects as `addNode` does. */
+  /**
+   * Removes `node` from the Raft group and the shard map, whether or not gossip knows it. It must be called on the
+   * leader. Rejects with the same errors as `addNode`.
+   */
   removeNode(node: NodeId, options?: CallOptions): Promise<void> {
     return this.ask('removeNode', { node }, options);
   }
 
-  /** Hands leadership to another voter. Leader only. Resolves when the other leads. */
+  /**
+   * Transfers leadership to another voter. It must be called on the leader, and resolves when the other voter has taken
+   * over.
+   */
   stepDown(options?: CallOptions): Promise<void> {
     return this.ask('stepDown', {}, options);
   }
 
   /**
-   * Moves this node's shards away, then resolves; it is given none until `undrain` or a restart. Rejects with RefusedError when no other node can
-   * take them, or the drain was taken back. Aborting the call does not take it back.
+   * Moves this node's shards to other nodes, and resolves when they have moved. The node gets no shards until `undrain`
+   * is called or it restarts. Rejects with RefusedError if no other node can take the shards or the drain is canceled.
+   * Aborting the call does not cancel the drain.
    */
   drain(options?: CallOptions): Promise<void> {
     return this.ask('drain', {}, options);
   }
 
-  /** Takes a drain back. Resolves when this node may be given shards again, at once when it was not drained. Rejects with RefusedError when it is leaving. */
+  /**
+   * Cancels a drain. Resolves when this node can get shards again, or immediately if it was not drained. Rejects with
+   * RefusedError if the node is stopping.
+   */
   undrain(options?: CallOptions): Promise<void> {
     return this.ask('undrain', {}, options);
   }
 
   /**
-   * Takes the permit to restart a node, of which the cluster has one. Leader only. Resolves when it is committed; taken again by its holder, its lease begins anew.
-   * Rejects with NotLeaderError, or with RefusedError, which says why: another holds it, a voter is missing, or shards are moving. After OutcomeUnknownError ask again.
+   * Acquires the cluster's only restart permit, and resolves when that is committed. It must be called on the leader.
+   * If the current holder calls it again, the permit's lease restarts.
+   *
+   * Rejects with NotLeaderError, or with a RefusedError that gives the reason: someone else holds the permit, a voter
+   * is missing, or shards are moving. Retry the call after an OutcomeUnknownError.
    */
   takeRestartPermit(permit: PermitRequest, options?: CallOptions): Promise<void> {
     return this.ask('takePermit', permit, options);
   }
 
-  /** Gives the permit back before its lease ends. Leader only. Resolves, too, when nobody has it. Rejects with NotLeaderError, or RefusedError: another holds it. */
+  /**
+   * Releases the restart permit before it expires. It must be called on the leader, and also resolves if the permit is
+   * not held. Rejects with NotLeaderError, or with RefusedError if someone else holds the permit.
+   */
   releaseRestartPermit(holder: string, options?: CallOptions): Promise<void> {
     return this.ask('releasePermit', { holder }, options);
   }
@@ -131,35 +172,50 @@ export abstract class NodeHandle {
   }
 
   /**
-   * A request to the key-value store; the node forwards it to the leader. Resolves with the result and its revision. Rejects with the errors of
-   * `kv-errors.ts`, each of which says whether anything changed; with OutcomeUnknownError when that is not known; with RefusedError when the node is in no
-   * cluster; with StorageShortError. Do not write to the bytes of the request before the promise settles, nor ever to those of the answer: the store holds them.
+   * Sends a request to the key-value store, which the node forwards to the leader. Resolves with the result and its
+   * revision.
+   *
+   * Rejects with the errors in `kv-errors.ts`, each of which indicates whether anything has changed. It can also reject
+   * with OutcomeUnknownError if that is unknown, with RefusedError if the node does not belong to a cluster, or with
+   * StorageShortError.
+   *
+   * The store shares the bytes of the request and the response. Do not modify the request's bytes before the promise
+   * settles, and never modify the response's.
    */
   kv(request: KvRequest, options?: CallOptions & KvWaitOptions): Promise<KvDone> {
     return this.ask('kv', { request, leaderWaitMs: options?.leaderWaitMs }, options);
   }
 
-  /** The plan that the leader would make under these conditions; nothing changes. Leader only. Rejects with RefusedError, which says why there is none. */
+  /**
+   * Resolves with the plan that the leader would make under the given conditions, without changing anything. It must be
+   * called on the leader. If there is no plan, it rejects with a RefusedError that gives the reason.
+   */
   planShards(question: ShardWhatIf, options?: CallOptions): Promise<ShardPlanReport> {
     return this.ask('planShards', { question }, options);
   }
 
-  /** Changes settings of shard placement, and resolves with all of them. Leader only. Rejects with RefusedError: nothing changed. */
+  /**
+   * Changes the shard placement settings, and resolves with the complete new settings. It must be called on the leader.
+   * Rejects with RefusedError, in which case nothing has changed.
+   */
   configureShards(change: ShardSettingsChange, options?: CallOptions): Promise<ShardSettings> {
     return this.ask('configureShards', { change }, options);
   }
 
-  /** The replicated state as this node has applied it. Rejects with RefusedError while it has none. */
+  /**
+   * Resolves with a copy of the replicated state that this node has applied. Rejects with RefusedError if the node has
+   * no state yet.
+   */
   backup(options?: CallOptions): Promise<Backup> {
     return this.ask('copy', {}, options);
   }
 }
 
 export interface Discovered {
-  /** Gossip endpoints of other nodes of this cluster's name. */
+  /** The gossip endpoints of other nodes that have the same cluster name. */
   readonly gossip: readonly Endpoint[];
-  /** The search has run long enough that silence means absence. */
+  /** Whether the search has run long enough to conclude that nodes that have not responded do not exist. */
   readonly searched: boolean;
-  /** What `--join` names, with the addresses that are in `gossip`. */
+  /** The names given to `--join`, each with its addresses, which also appear in `gossip`. */
   readonly named?: readonly JoinName[];
 }

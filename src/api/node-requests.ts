@@ -1,4 +1,4 @@
-/** The requests of a node: what each takes, what it is answered with, and the checks of what it is given. */
+/** Defines the input, the response and the input validation of each request to a node. */
 import {
   type ArgumentChecks,
   bytes,
@@ -33,11 +33,14 @@ export interface PermitRequest {
    * The node to restart. The permit is released automatically when the node has restarted and the cluster is healthy.
    */
   readonly node: NodeId;
-  /** How long the permit is valid, in milliseconds, from 1 second to 24 hours. A new leader restarts this time. */
+  /**
+   * How long the permit is valid, in milliseconds, from 1 second to 24 hours. The period restarts when a new leader is
+   * elected.
+   */
   readonly leaseMs: number;
 }
 
-/** The methods of `NodeHandle` say what each request does. */
+/** The requests that a node accepts. The methods of `NodeHandle` document what each one does. */
 export interface NodeRequests {
   join(input: { readonly addresses: readonly Endpoint[]; readonly replay: boolean }): number;
   setTags(input: { readonly tags: ReadonlyMap<string, string | undefined> }): void;
@@ -45,7 +48,7 @@ export interface NodeRequests {
   kv(input: { readonly request: KvRequest; readonly leaderWaitMs: number | undefined }): KvDone;
   addNode(input: { readonly node: NodeId }): void;
   removeNode(input: { readonly node: NodeId }): void;
-  /** `to`: the voter that is to lead; without it the leader chooses one. */
+  /** `to` is the voter that should become the leader. If it is omitted, the leader chooses one. */
   stepDown(input: { readonly to?: NodeId | undefined }): void;
   drain(input: object): void;
   undrain(input: object): void;
@@ -67,7 +70,7 @@ const nodeId: Check = kind(
   (value) => typeof value === 'string' && isNodeId(value),
 );
 
-/** Of a query that is sent; its `timeoutMs` ends it. */
+/** The checks for the parameters of an outgoing query, which ends after its `timeoutMs`. */
 export const queryParameters: ArgumentChecks = {
   nodes: optional(listOf(text)),
   tags: optional(mapOf(text)),
@@ -109,7 +112,7 @@ const settingsChange: Check = fields({
   resize: optional(kinds({ begin: fields({ to: count }), done: fields({}), abort: fields({}) })),
 });
 
-/** By request, its input. */
+/** The checks for each request's input. */
 const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
   join: { addresses: listOf(endpoint), replay: yesOrNo },
   setTags: { tags: mapOf(optional(text)) },
@@ -131,8 +134,8 @@ const INPUTS: Readonly<Record<RequestName, ArgumentChecks>> = {
 const requestName: Check = oneOf(...Object.keys(INPUTS));
 
 /**
- * Returns the input with the fields that the request has, and no others.
- * @throws {InvalidArgumentError} which names the field that is wrong.
+ * Validates the input, and returns a copy that contains only the request's fields.
+ * @throws {InvalidArgumentError} If a field is invalid. The message names the field.
  */
 export function checkedInput<Name extends RequestName>(
   name: Name,

@@ -1,4 +1,4 @@
-/** A Serf query as an async iterator. */
+/** Exposes a Serf query as an async iterator. */
 import { randomInt } from 'node:crypto';
 import type { NodeEvent } from '../model/node-event.ts';
 import type { GossipOutcome, QueryParameters } from '../model/gossip-request.ts';
@@ -14,12 +14,13 @@ export interface QueryCounts {
   readonly responses: number;
 }
 
-/** Query numbers are random, since several threads choose them independently. */
+/** Query numbers are random, because several threads choose them independently. */
 const NUMBERS = 2 ** 47;
 
 /**
- * Yields acks and responses as they come, one of each per member at most, and returns their counts when the time of the query is up. Leaving the loop
- * ends the query. Throws RefusedError when nothing was sent, StoppedError, or the reason of an aborted signal.
+ * Yields acks and responses as they arrive, at most one of each per member, and returns their counts when the query
+ * times out. Breaking out of the loop closes the query. Throws RefusedError if the query was not sent, StoppedError, or
+ * the reason of an aborted signal.
  */
 export async function* askQuery(
   handle: NodeHandle,
@@ -59,7 +60,7 @@ export async function* askQuery(
     }
   } finally {
     unsubscribe();
-    // The loop was left early. This fails when the node has stopped, which ends the query, too.
+    // The caller left the loop early. Closing the query fails if the node has stopped, but that also ends the query.
     if (outcome === undefined) handle.gossip({ kind: 'closeQuery', query }).catch(() => undefined);
   }
 }

@@ -1,8 +1,11 @@
-/** What servers ask while a running cluster is secured. */
+/** The interface that servers use while a running cluster is being secured. */
 
 export interface Securing {
-  /** A sentence part for each node that has no certificate yet; undefined when the cluster is secured. */
+  /** A message fragment for each node that has no certificate yet, or undefined if the cluster is already secured. */
   readonly notReady: readonly string[] | undefined;
-  /** Resolves when all nodes refuse connections without TLS. Rejects with RefusedError, which names the nodes that are not ready, or with the reason of the signal. */
+  /**
+   * Resolves when all nodes reject connections without TLS. Rejects with a RefusedError that names the nodes that are
+   * not ready, or with the signal's reason.
+   */
   finish(signal: AbortSignal): Promise<void>;
 }

@@ -1,4 +1,4 @@
-/** Checks that several tables of arguments use. */
+/** The checks that several argument tables share. */
 import {
   type Check,
   either,
@@ -16,7 +16,7 @@ export const count: Check = wholeNumber();
 export const number: Check = kind('a number', (value) => typeof value === 'number' && !Number.isNaN(value));
 export const endpoint: Check = fields({ host: text, port: wholeNumber(0, 65_535) });
 export const address: Check = either('text (host:port) or { host, port }', [isText, text], [isObject, endpoint]);
-/** Options of a call that can be aborted. */
+/** Checks the options of a call that can be aborted. */
 export const signalOptions: Check = optional(fields({ signal: optional(signal) }));
 
 export const endpointName: Check = (value, name) => {
@@ -26,7 +26,7 @@ export const endpointName: Check = (value, name) => {
 
 const numbering: Check = optional(fields({ shardCount: optional(wholeNumber()) }));
 
-/** Called at every request, so the common case is checked first. */
+/** This runs on every request, so the common case is checked first. */
 export function checkShard(shard: number, of?: { readonly shardCount?: number }): void {
   if (!Number.isInteger(shard) || shard < 0) count(shard, 'shard');
   if (of !== undefined) numbering(of, 'of');

@@ -1,6 +1,9 @@
 /**
- * What the server for clients of etcd asks of the node in its thread. Callbacks in place of promises: a node answers some ten thousand requests a second.
- * The bytes of requests must not change before the answer; those of answers and events never, since the store holds them.
+ * The interface through which the etcd API server accesses the node, in the node's thread. It uses callbacks instead of
+ * promises because a node serves tens of thousands of requests per second.
+ *
+ * The bytes of a request must not be modified until the response arrives. The bytes of responses and events must never
+ * be modified, because the store holds them.
  */
 import type { AuthView } from '../model/auth.ts';
 import type { Revision } from '../model/kv.ts';
@@ -9,30 +12,41 @@ import type { ReportFailure } from '../model/contained-failures.ts';
 
 export type StoreWatchOutcome =
   | WatchOutcome
-  /** The watch has ended, because its client has lost the right to it. Only for stores that one caller uses. */
+  /**
+   * The watch was canceled because its client lost permission for it. Only stores that serve a single caller report
+   * this.
+   */
   | { readonly kind: 'refused'; readonly reason: string };
 
 export interface StoreAccess {
-  /** Exactly one answer, never within this call. The node forwards to the leader what only that can answer. */
+  /**
+   * Submits a request. `answered` is called exactly once, and never synchronously. The node forwards requests that only
+   * the leader can serve.
+   */
   ask(request: StoreRequest, answered: (answer: StoreAnswer) => void): void;
-  /** Outcomes come in order, never within this call. */
+  /** Starts a watch. `listener` receives the outcomes in order, and is never called synchronously. */
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): StoreWatch;
-  /** `listener` is called after each turn that has answered requests or brought events. Returns the function that ends this. */
+  /**
+   * Calls `listener` after each turn that produced responses or events. Returns a function that removes the listener.
+   */
   onTurn(listener: () => void): () => void;
-  /** The revision that this node has applied, without asking a leader. */
+  /** The revision that this node has applied. Reading it does not contact the leader. */
   readonly revision: Revision;
-  /** Users, roles and tokens as this node has them: the same object until they change. */
+  /** This node's view of users, roles and tokens. The same object is returned until they change. */
   readonly auth: AuthView;
-  /** Called after each change of `auth`. Returns the function that ends this. */
+  /** Calls `listener` after each change to `auth`. Returns a function that removes the listener. */
   onAuthChange(listener: () => void): () => void;
-  /** For a wrapper of this store that fails while it handles a request. */
+  /** Lets a wrapper of this store report a failure that occurs while it handles a request. */
   readonly reportFailure?: ReportFailure;
 }
 
 export interface StoreWatch {
-  /** The watch has been given all events up to this revision. */
+  /** The revision up to which the watch has received all events. */
   readonly progress: Revision;
-  /** For a client that does not read: nothing is collected for it until `resume`, and nothing is lost. What the node was about to give still comes. */
+  /**
+   * Pauses the watch for a client that is not reading. No events are buffered until `resume` is called, and none are
+   * lost. Events that were already pending are still delivered.
+   */
   pause(): void;
   resume(): void;
   close(): void;

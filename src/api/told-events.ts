@@ -1,15 +1,15 @@
-/** What a caller is told of the history of a node. */
+/** Reads a node's event history and filters it for a caller. */
 import type { Caller } from '../model/access.ts';
 import type { History } from '../model/ports/history.ts';
 import { type AccessControl, refusalOf } from './access/access-control.ts';
 
 const LIMIT = 1_000;
-/** More would not fit into one message of gRPC. */
+/** A larger number of events would not fit in one gRPC message. */
 const LIMIT_MAX = 10_000;
 
-/** As `funk.v1.ClusterEvent`. */
+/** Corresponds to `funk.v1.ClusterEvent`. */
 export interface ToldEvent {
-  /** Milliseconds since 1970. */
+  /** The time of the event, in Unix milliseconds. */
   readonly atMs: number;
   readonly kind: string;
   readonly what: string;
@@ -20,21 +20,21 @@ export interface ToldEvent {
 }
 
 export interface EventQuery {
-  /** Milliseconds since 1970. */
+  /** The earliest time to include, in Unix milliseconds. */
   readonly from: number;
-  /** Empty for all. */
+  /** The kinds of events to include. An empty list selects all kinds. */
   readonly kinds: readonly string[];
-  /** Of the newest; 0 for 1,000. */
+  /** The maximum number of events, counted from the newest. 0 means 1,000. */
   readonly limit: number;
 }
 
-/** The oldest first. */
+/** Returns the matching events, oldest first. */
 export async function toldEvents(
   history: History | undefined,
   { access, caller }: { readonly access: AccessControl; readonly caller: Caller },
   { from, kinds, limit }: EventQuery,
 ): Promise<ToldEvent[]> {
-  // As in the audit log: who asks what is for those who give the rights.
+  // As in the audit log, only administrators may see who made which request.
   const seesCallers = refusalOf(access, caller, [{ kind: 'manage', right: 'admin' }]) === undefined;
   const records = (await history?.read()) ?? [];
   const asked = records.filter(

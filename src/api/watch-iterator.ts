@@ -1,6 +1,6 @@
 /**
- * Async iterators over changes of a cluster, at the pace of the reader. They read the newest state when the reader asks for more, so a slow reader skips
- * intermediate states, nothing queues up, and the source never waits.
+ * Async iterators over cluster changes, which advance at the reader's pace. They read the latest state when the reader
+ * requests the next value, so a slow reader skips intermediate states, nothing is queued, and the source never waits.
  */
 import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
 import { endpointTag } from '../model/cluster-source.ts';
@@ -8,24 +8,27 @@ import { type EndpointChange, EndpointTable, endpointsNow } from '../model/endpo
 import type { Timer } from '../model/ports/timers.ts';
 import { timersOf } from './timers-of.ts';
 
-/** A source that can end; iterators over it end then, too. */
+/** A source that can end. Iterators over it finish when it does. */
 export interface EndingSource extends ClusterSource {
   readonly hasEnded: boolean;
 }
 
 export interface FollowOptions {
-  /** Ends the iteration, which then throws the reason of the signal. */
+  /** Aborts the iteration, which then throws the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
 export interface EndpointFollowOptions extends FollowOptions {
-  /** Reports only endpoints with this name, with or without `ep.`. Default: all endpoints. */
+  /**
+   * Reports only endpoints with this name, which can be given with or without the `ep.` prefix. By default, all
+   * endpoints are reported.
+   */
   readonly name?: string;
 }
 
 /**
- * Yields what `take` returns; when that is nothing, waits until `subscribe` reports a change. Ends when there is nothing more and `hasEnded`; throws the
- * reason of an aborted signal.
+ * Yields the values that `take` returns. When it returns undefined, waits for `subscribe` to report a change. Finishes
+ * when no values are left and `hasEnded` returns true, and throws the signal's reason if it is aborted.
  */
 export async function* pulled<T extends object>(
   { take, hasEnded, subscribe }: PulledFrom<T>,
@@ -58,7 +61,9 @@ interface PulledFrom<T> {
   readonly subscribe: (onChange: () => void) => () => void;
 }
 
-/** The current state of the cluster as soon as there is one, then every newer one. Ends when the source does. */
+/**
+ * Yields the current cluster state as soon as there is one, and then every newer state. Finishes when the source ends.
+ */
 export function pictures(
   source: EndingSource,
   { signal }: FollowOptions = {},
@@ -74,7 +79,7 @@ export function pictures(
   return pulled({ take, hasEnded: () => source.hasEnded, subscribe }, signal);
 }
 
-/** The results of `read` for each state of the cluster, without repeated ones. */
+/** Yields the result of `read` for each cluster state, skipping consecutive duplicates. */
 export async function* readings<T>(
   source: EndingSource,
   read: (picture: ClusterState) => T,
@@ -89,7 +94,10 @@ export async function* readings<T>(
   }
 }
 
-/** Every current endpoint as `added`, then every change. An endpoint that appears and disappears between two reads is left out. */
+/**
+ * Yields every current endpoint as `added`, and then every change. An endpoint that appears and disappears between two
+ * reads is not reported.
+ */
 export async function* endpointChanges(
   source: EndingSource,
   { name, signal }: EndpointFollowOptions = {},
@@ -101,8 +109,8 @@ export async function* endpointChanges(
 }
 
 /**
- * Calls `listener` with every current endpoint as `added`, then with every change; never synchronously. Returns the function that ends it, which may be
- * called from the listener.
+ * Calls `listener` with every current endpoint as `added`, and then with every change. The listener is never called
+ * synchronously. Returns a function that unsubscribes, which can be called from within the listener.
  */
 export function observeEndpoints(
   source: EndingSource,

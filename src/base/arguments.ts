@@ -1,19 +1,23 @@
 /**
- * Checks of the arguments that users pass to the library. They run at the public methods and functions, so that the code behind them may rely on the
- * types: a class lists the arguments of its methods in one table (`api/checked-methods.ts`), a function calls {@link checkCall}.
+ * Validates the arguments that users pass to the library. The checks run in public methods and functions, so that
+ * internal code can rely on the types. A class lists the arguments of its methods in one table
+ * (`handle/checked-methods.ts`), and a function calls {@link checkCall}.
  */
 import { FunkError } from './errors.ts';
 import { TIMER_MS_MAX } from './timer-limit.ts';
 
-/** An argument that cannot be used. The message names it and says what it should be. The call had no effect. */
+/**
+ * Thrown when an argument is invalid. The message names the argument and states what was expected. The call had no
+ * effect.
+ */
 export class InvalidArgumentError extends FunkError {
   readonly code = 'FUNK_INVALID_ARGUMENT';
 }
 
-/** Throws {@link InvalidArgumentError} unless the value can be used; the message calls it `name`. */
+/** Throws {@link InvalidArgumentError} if the value is invalid. The message refers to the value as `name`. */
 export type Check = (value: unknown, name: string) => void;
 
-/** One for each argument, by its name and in order. */
+/** One check for each argument, keyed by name and in argument order. */
 export type ArgumentChecks = Readonly<Record<string, Check>>;
 
 export function checkCall(checks: ArgumentChecks, ...values: readonly unknown[]): void {
@@ -24,9 +28,9 @@ export function checkCall(checks: ArgumentChecks, ...values: readonly unknown[])
   }
 }
 
-// Checks of single values.
+// Checks for single values.
 
-/** Refuses half a surrogate pair: it is not a character, and UTF-8 would replace it. */
+/** Matches an unpaired surrogate. It is rejected because it is not a character, and UTF-8 encoding would replace it. */
 const HALF_PAIR = /[\ud800-\udfff]/u;
 
 export const text: Check = (value, name) => {
@@ -37,7 +41,7 @@ export const text: Check = (value, name) => {
     );
 };
 
-/** A value to be sent or stored; text is encoded as UTF-8. */
+/** Accepts a value to be sent or stored. Strings are encoded as UTF-8. */
 export const textOrBytes: Check = (value, name) => {
   if (value instanceof Uint8Array) return;
   if (typeof value !== 'string') throw wrong(name, 'text or bytes (Uint8Array)', value);
@@ -51,16 +55,16 @@ export const signal: Check = kind(
   'an AbortSignal',
   (value) => isObject(value) && typeof value['aborted'] === 'boolean',
 );
-/** Infinity: no limit. */
+/** Accepts a non-negative duration. Infinity means no limit. */
 export const milliseconds: Check = kind('milliseconds from 0', (value) => typeof value === 'number' && value >= 0);
-/** For timers and deadlines, which cannot be infinite. */
+/** Accepts a duration for a timer or deadline, which cannot be infinite. */
 export const finiteMilliseconds: Check = kind(
   `milliseconds from 0 to ${TIMER_MS_MAX}`,
   (value) => typeof value === 'number' && value >= 0 && value <= TIMER_MS_MAX,
 );
 export const anything: Check = () => undefined;
 
-/** For values that no other check here covers. */
+/** Creates a check from a predicate, for values that no other check covers. */
 export function kind(what: string, isGood: (value: unknown) => boolean): Check {
   return (value, name) => {
     if (!isGood(value)) throw wrong(name, what, value);
@@ -82,7 +86,9 @@ export function optional(check: Check): Check {
   };
 }
 
-/** The value must pass the first check that is for its type; `what` names the accepted types in the message. */
+/**
+ * Applies the first check whose type guard matches the value. `what` describes the accepted types in the error message.
+ */
 export function either(what: string, ...choices: readonly (readonly [(value: unknown) => boolean, Check])[]): Check {
   return (value, name) => {
     for (const [isMeant, check] of choices) if (isMeant(value)) return check(value, name);
@@ -93,7 +99,7 @@ export function either(what: string, ...choices: readonly (readonly [(value: unk
 export function listOf(check: Check): Check {
   return (value, name) => {
     if (!Array.isArray(value)) throw wrong(name, 'an array', value);
-    // Not forEach: that leaves out the holes.
+    // Use a loop, because forEach skips holes.
     for (let at = 0; at < value.length; at++) check(value[at], `${name}[${at}]`);
   };
 }
@@ -118,7 +124,7 @@ export function recordOf(check: Check): Check {
   };
 }
 
-/** An object with these fields; other fields are not checked. */
+/** Accepts an object with the given fields. Other fields are not checked. */
 export function fields(checks: ArgumentChecks): Check {
   const all = Object.entries(checks);
   return (value, name) => {
@@ -127,7 +133,7 @@ export function fields(checks: ArgumentChecks): Check {
   };
 }
 
-/** Objects of several kinds, distinguished by their field `kind`. */
+/** Accepts a union of objects that is discriminated by the `kind` field. */
 export function kinds(checks: Readonly<Record<string, Check>>): Check {
   const known = oneOf(...Object.keys(checks));
   return (value, name) => {

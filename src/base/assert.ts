@@ -1,20 +1,23 @@
-/** Broken invariants. An assertion that fails means a proof was wrong: the process stops. Never assert on what a peer sent. */
+/**
+ * Assertions for invariants. A failed assertion means that a proof was wrong, and stops the process. Never assert on
+ * data that a peer sent.
+ */
 
 export class InvariantError extends Error {
   override readonly name = 'InvariantError';
 }
 
-/** Throws {@link InvariantError} unless `condition` holds. `sentence` states the condition in words. */
+/** Throws {@link InvariantError} unless `condition` holds. `sentence` describes the condition. */
 export function assert(condition: boolean, sentence: string): asserts condition {
   if (!condition) throw new InvariantError(sentence);
 }
 
-/** Ends a `switch` over a union: the compiler names a missing case here. */
+/** Marks the end of an exhaustive `switch` over a union, so that the compiler reports any missing case. */
 export function unreachable(value: never): never {
   throw new InvariantError(`unreachable case: ${JSON.stringify(value)}`);
 }
 
-/** The value, asserted to be present. */
+/** Asserts that the value is neither undefined nor null, and returns it. */
 export function present<T>(value: T | undefined | null, sentence: string): T {
   if (value === undefined || value === null) throw new InvariantError(sentence);
   return value;

@@ -1,4 +1,7 @@
-/** Standard base64 (RFC 4648 §4), padded, as Go's encoding/base64 writes it. Needs neither `Buffer` nor globals of a platform. */
+/**
+ * Standard padded base64 (RFC 4648 §4), as written by Go's encoding/base64. It does not depend on `Buffer` or other
+ * platform globals.
+ */
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';
 const WELL_FORMED = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
 const VALUES: ReadonlyMap<string, number> = new Map([...ALPHABET].map((letter, value) => [letter, value]));
@@ -15,7 +18,7 @@ export function encodeBase64(bytes: Uint8Array): string {
   return text;
 }
 
-/** Undefined when `text` is not padded standard base64. */
+/** Returns undefined if `text` is not standard padded base64. */
 export function decodeBase64(text: string): Uint8Array | undefined {
   if (!WELL_FORMED.test(text)) return undefined;
   const padding = text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0;
@@ -24,7 +27,7 @@ export function decodeBase64(text: string): Uint8Array | undefined {
     let group = 0;
     for (let i = 0; i < 4; i++) group = (group << 6) | (VALUES.get(text.charAt(from + i)) ?? 0);
     bytes[to] = group >> 16;
-    // Writes behind the end of a typed array are ignored: the last group may be short.
+    // The last group may be short. That is safe, because writes past the end of a typed array are ignored.
     bytes[to + 1] = group >> 8;
     bytes[to + 2] = group;
   }

@@ -1,10 +1,16 @@
-/** Memory for short-lived messages, cut from larger blocks: a buffer of its own costs more than it does to fill it. */
+/**
+ * Allocates memory for short-lived messages from larger blocks, because allocating a separate buffer costs more than
+ * filling it.
+ */
 
 const BLOCK_BYTES = 16_384;
-/** Larger pieces have memory of their own. */
+/** Larger allocations get their own buffer. */
 const POOLED_BYTES_MAX = 4_096;
 
-/** Nothing is given out twice. A piece keeps its whole block alive, and must not be transferred to another thread. */
+/**
+ * A pool that never reuses memory. Each allocation keeps its whole block alive, and must not be transferred to another
+ * thread.
+ */
 export class BytePool {
   #block: ArrayBuffer = new ArrayBuffer(0);
   #used: number = BLOCK_BYTES;

@@ -1,20 +1,23 @@
-/** Growing big-endian writer and bounds-checked reader, plus a few helpers over `Uint8Array`. */
+/** A growable big-endian writer, a bounds-checked reader, and a few `Uint8Array` helpers. */
 import { assert } from './assert.ts';
 import { DecodeError } from './errors.ts';
 
 const TWO_32 = 0x1_0000_0000;
-/** Arguments of one call; some thousands are safe on any stack. */
+/** The maximum number of arguments in one call. A few thousand are safe with any stack size. */
 const CHARACTERS_AT_ONCE = 1_024;
 const textEncoder: InstanceType<typeof TextEncoder> = new TextEncoder();
 const textDecoder: InstanceType<typeof TextDecoder> = new TextDecoder('utf-8', { fatal: true });
 
-/** V8 keeps arrays up to this size on its heap, where they are cheap as long as nobody makes a view of them. */
+/** V8 keeps arrays up to this size on its heap, where they are cheap as long as no view of them is created. */
 const HEAP_BYTES_MAX = 64;
 const float: DataView = new DataView(new ArrayBuffer(8));
 
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
-/** Longer texts, and those that are not ASCII, are encoded by the platform, which is slower for short ones such as names and tags. */
+/**
+ * Longer strings and non-ASCII strings use the platform's encoder, which is slower for short strings such as names and
+ * tags.
+ */
 const SHORT_TEXT = 64;
 
 export function utf8(text: string): Uint8Array {
@@ -28,7 +31,7 @@ export function utf8(text: string): Uint8Array {
   return bytes;
 }
 
-/** Returns a copy of the same class. `slice` is not enough: on a Buffer it returns a view. */
+/** Returns a copy of the same class. Calling `slice` is not enough, because on a Buffer it returns a view. */
 export function copyBytes(bytes: Uint8Array): Uint8Array {
   return Uint8Array.prototype.slice.call(bytes);
 }
@@ -38,20 +41,23 @@ export function toOwnBytes(value: string | Uint8Array): Uint8Array {
   return typeof value === 'string' ? utf8(value) : new Uint8Array(value);
 }
 
-/** A copy in memory of its own: cloning a view of a buffer would clone the whole buffer. */
+/**
+ * Returns the bytes in a buffer of their own, copying them if necessary. Cloning a view would clone its whole
+ * underlying buffer.
+ */
 export function compactBytes(bytes: Uint8Array): Uint8Array {
   return bytes.byteLength === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
 }
 
 /**
- * A view of the same memory as a plain Uint8Array. Sockets return Buffers, whose `slice` does not copy, and whose memory may be a shared pool that must
- * not be transferred to another thread.
+ * Returns a plain Uint8Array view of the same memory. Sockets return Buffers, whose `slice` does not copy, and whose
+ * memory may be a shared pool that must not be transferred to another thread.
  */
 export function plainBytes(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Decodes UTF-8; throws {@link DecodeError} when the bytes are not valid. */
+/** Decodes UTF-8. Throws {@link DecodeError} if the bytes are invalid. */
 export function fromUtf8(bytes: Uint8Array): string {
   if (bytes.length <= SHORT_TEXT && isAscii(bytes))
     return Reflect.apply(String.fromCharCode, undefined, bytes) as string;
@@ -63,8 +69,8 @@ export function fromUtf8(bytes: Uint8Array): string {
 }
 
 /**
- * {@link fromUtf8} drops a leading byte order mark, so such a text changes each time it is written and read. It must not enter the replicated state: a
- * replica that restored a snapshot would differ from the others.
+ * Detects a leading byte order mark. {@link fromUtf8} drops it, so such a string does not survive a round trip. It must
+ * not enter the replicated state, or a replica that restored a snapshot would differ from the others.
  */
 export function startsWithByteOrderMark(text: string): boolean {
   return text.startsWith('\uFEFF');
@@ -93,7 +99,10 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return true;
 }
 
-/** Negative, zero or positive, comparing byte by byte as unsigned numbers; a prefix comes first. */
+/**
+ * Compares two arrays lexicographically as unsigned bytes, and returns a negative number, zero or a positive number. A
+ * prefix sorts first.
+ */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const shorter = Math.min(a.length, b.length);
   for (let i = 0; i < shorter; i++) {
@@ -103,7 +112,7 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-/** One character for each byte: a key for maps, which `<` orders like the bytes. */
+/** Returns a string with one character per byte. It can serve as a map key, and `<` orders it like the bytes. */
 export function binaryText(bytes: Uint8Array): string {
   if (bytes.length <= CHARACTERS_AT_ONCE) return String.fromCharCode(...bytes);
   let text = '';
@@ -112,12 +121,15 @@ export function binaryText(bytes: Uint8Array): string {
   return text;
 }
 
-/** Bytes are set one by one: a `DataView` costs as much as the message of a few dozen bytes that it would write. */
+/**
+ * A growable writer. It sets bytes individually, because creating a `DataView` costs as much as writing a message of a
+ * few dozen bytes.
+ */
 export class ByteWriter {
   #bytes: Uint8Array;
   #size = 0;
 
-  /** `room`: how many bytes are expected, or memory for them. */
+  /** `room` is the expected number of bytes, or a buffer to write into. */
   constructor(room: number | Uint8Array = 256) {
     this.#bytes = typeof room === 'number' ? new Uint8Array(room) : room;
   }
@@ -148,7 +160,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** A safe, non-negative integer in eight bytes. */
+  /** Writes a non-negative safe integer as eight bytes. */
   u64(value: number): this {
     assert(Number.isSafeInteger(value) && value >= 0, 'a u64 must be a non-negative safe integer');
     this.#reserve(8);
@@ -162,7 +174,7 @@ export class ByteWriter {
     return this.u32(float.getUint32(0)).u32(float.getUint32(4));
   }
 
-  /** LEB128, for safe non-negative integers. */
+  /** Writes a non-negative safe integer as LEB128. */
   varint(value: number): this {
     assert(Number.isSafeInteger(value) && value >= 0, 'a varint must be a non-negative safe integer');
     if (value < 0x80) return this.u8(value);
@@ -181,12 +193,12 @@ export class ByteWriter {
     return this;
   }
 
-  /** Varint length, then the bytes. */
+  /** Writes the length as a varint, followed by the bytes. */
   blob(bytes: Uint8Array): this {
     return this.varint(bytes.length).raw(bytes);
   }
 
-  /** Varint length, then UTF-8. */
+  /** Writes the length as a varint, followed by the UTF-8 bytes. */
   text(text: string): this {
     return this.blob(utf8(text));
   }
@@ -195,7 +207,10 @@ export class ByteWriter {
     return this.u8(value ? 1 : 0);
   }
 
-  /** Appends what `write` writes, with its length in front (`u64`). For large content, which would otherwise be built elsewhere and copied. */
+  /**
+   * Appends the output of `write`, prefixed with its length (`u64`). This avoids building large content elsewhere and
+   * copying it.
+   */
   section(write: (out: this) => void): this {
     const end = this.beginSection();
     write(this);
@@ -203,7 +218,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** The same for what is written bit by bit: the returned function ends the section. */
+  /** Starts a length-prefixed section that is written incrementally. The returned function ends the section. */
   beginSection(): () => void {
     const start = this.u64(0).#size;
     return () => {
@@ -211,12 +226,14 @@ export class ByteWriter {
     };
   }
 
-  /** A copy of what was written. */
+  /** Returns a copy of the written bytes. */
   finish(): Uint8Array {
     return this.#bytes.slice(0, this.#size);
   }
 
-  /** What was written, copied only where that is cheaper: nothing may be written after it. */
+  /**
+   * Returns the written bytes, copying them only if that is cheaper than a view. The writer must not be used afterward.
+   */
   take(): Uint8Array {
     return this.#bytes.length <= HEAP_BYTES_MAX ? this.finish() : this.#bytes.subarray(0, this.#size);
   }
@@ -243,7 +260,10 @@ export class ByteWriter {
   }
 }
 
-/** Every read checks the bounds and throws {@link DecodeError}; views it returns share the input's memory. */
+/**
+ * A reader that throws {@link DecodeError} on any out-of-bounds read. The views that it returns share the input's
+ * memory.
+ */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   #at: number;
@@ -274,7 +294,7 @@ export class ByteReader {
     return this.#u32At(this.#take(4));
   }
 
-  /** Refuses values above 2^53 - 1. */
+  /** Reads a 64-bit integer, rejecting values above 2^53 - 1. */
   u64(): number {
     const at = this.#take(8);
     const value = this.#u32At(at) * TWO_32 + this.#u32At(at + 4);
@@ -289,7 +309,7 @@ export class ByteReader {
     return float.getFloat64(0);
   }
 
-  /** Refuses values above 2^53 - 1. */
+  /** Reads a varint, rejecting values above 2^53 - 1. */
   varint(): number {
     let value = 0;
     let factor = 1;
@@ -329,7 +349,7 @@ export class ByteReader {
     return byte === 1;
   }
 
-  /** Throws when bytes are left over. */
+  /** Throws if any bytes remain unread. */
   end(): void {
     if (this.left !== 0) throw new DecodeError(`${this.left} bytes are left over`);
   }

@@ -1,10 +1,13 @@
-/** CRC-32C (Castagnoli), slicing by eight. `123456789` gives e3069283. Not the polynomial of zlib. */
+/**
+ * CRC-32C (Castagnoli), computed with slicing-by-8. The checksum of `123456789` is e3069283. This is not the polynomial
+ * that zlib uses.
+ */
 
 const POLYNOMIAL = 0x82f63b78;
 type Eight<T> = readonly [T, T, T, T, T, T, T, T];
 const [t0, t1, t2, t3, t4, t5, t6, t7] = buildTables() as readonly Uint32Array[] as Eight<Uint32Array>;
 
-/** The checksum of `bytes`, continuing from `seed` (the checksum of what came before; 0 at the start). */
+/** Returns the checksum of `bytes`. `seed` is the checksum of the preceding data, or 0 at the start. */
 export function crc32c(bytes: Uint8Array, seed = 0): number {
   let crc = ~seed;
   let i = 0;

@@ -1,9 +1,10 @@
 /**
- * CRC-64/ISO (x^64 + x^4 + x^3 + x + 1, reflected, initial value and final XOR all ones), as Go's `hash/crc64` computes it. It needs no tables: the
- * polynomial has so few and low terms that 32 bits can be reduced at once, by XOR of four shifted copies.
+ * CRC-64/ISO (x^64 + x^4 + x^3 + x + 1, reflected, initial value and final XOR all ones), as computed by Go's
+ * `hash/crc64`. It needs no tables, because the polynomial has only a few low-order terms, so 32 bits can be reduced in
+ * one step by XORing four shifted copies.
  */
 
-/** The checksum in two unsigned halves. */
+/** A checksum, as two unsigned 32-bit halves. */
 export interface Crc64 {
   readonly high: number;
   readonly low: number;
@@ -33,12 +34,12 @@ export function crc64IsoOfBytes(bytes: Uint8Array): Crc64 {
   return { high: ~high >>> 0, low: ~low >>> 0 };
 }
 
-/** The checksum of the text in UTF-8. */
+/** Returns the checksum of the text's UTF-8 encoding. */
 export function crc64IsoOfText(text: string): Crc64 {
   let high = -1;
   let low = -1;
   let at = 0;
-  /** All units seen so far: above 127 when one of them takes more than a byte. */
+  /** The bitwise OR of all code units so far. It exceeds 127 if any of them needs more than one byte. */
   let seen = 0;
   for (const whole = text.length - 3; at < whole; at += 4) {
     const a = text.charCodeAt(at);

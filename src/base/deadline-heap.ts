@@ -1,4 +1,4 @@
-/** A binary heap of (deadline, key): the timers of a core. Setting a key again replaces its deadline. */
+/** A binary heap of (deadline, key) pairs that holds a core's timers. Setting a key again replaces its deadline. */
 import { present } from './assert.ts';
 
 interface Slot<Key> {
@@ -16,7 +16,7 @@ export class DeadlineHeap<Key> {
     return this.#heap.length;
   }
 
-  /** The earliest deadline; Infinity when there is none. */
+  /** Returns the earliest deadline, or Infinity if there is none. */
   next(): number {
     return this.#heap[0]?.at ?? Number.POSITIVE_INFINITY;
   }
@@ -61,7 +61,7 @@ export class DeadlineHeap<Key> {
     return true;
   }
 
-  /** Removes and returns the key that is due at `now`, the earliest first; undefined when none is. */
+  /** Removes and returns the earliest key that is due at `now`, or returns undefined if none is due. */
   popDue(now: number): Key | undefined {
     const first = this.#heap[0];
     if (first === undefined || first.at > now) return undefined;

@@ -1,4 +1,7 @@
-/** Base class of the errors that a caller can react to. `code` is stable; the message is for people. */
+/**
+ * The base class of errors that callers can handle. `code` is stable, whereas the message is meant for humans and may
+ * change.
+ */
 export abstract class FunkError extends Error {
   abstract readonly code: string;
 
@@ -8,7 +11,7 @@ export abstract class FunkError extends Error {
   }
 }
 
-/** Bytes that are not in the expected format. */
+/** Thrown when bytes are not in the expected format. */
 export class DecodeError extends FunkError {
   readonly code = 'FUNK_DECODE';
 }

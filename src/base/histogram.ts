@@ -1,7 +1,7 @@
-/** A histogram for the metrics, as plain numbers that are read when the metrics are requested. */
+/** A histogram for metrics, stored as plain numbers that are read when the metrics are requested. */
 
 export interface CumulativeBuckets {
-  /** Upper bounds, ascending, and how many observations were at or below each. */
+  /** The upper bounds in ascending order, each with the number of observations at or below it. */
   readonly buckets: readonly { readonly le: number; readonly count: number }[];
   readonly sum: number;
   readonly count: number;
@@ -13,7 +13,10 @@ export class Histogram implements CumulativeBuckets {
   sum = 0;
   count = 0;
 
-  /** `bounds`: upper bounds of the buckets, ascending. A value above the last one counts in `count` and `sum` only. */
+  /**
+   * `bounds` lists the buckets' upper bounds in ascending order. A value above the last bound contributes only to
+   * `count` and `sum`.
+   */
   constructor(bounds: readonly number[]) {
     this.#bounds = bounds;
     this.#counts = bounds.map(() => 0);

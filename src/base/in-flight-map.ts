@@ -1,11 +1,13 @@
 /**
- * A map for what is under way, such as requests that wait for their answers: entries come and go thousands of times a second.
+ * A map for in-flight work, such as requests that await a response, in which entries are added and removed thousands of
+ * times per second.
  *
- * A `Map` replaces its table every few hundred of them. Once a table is in V8's old generation, all later ones are made there, and those that were
- * replaced keep their entries alive until a full collection. A new `Map` begins in the young generation again, so this one is exchanged at times.
+ * A `Map` replaces its hash table every few hundred such operations. Once a table is in V8's old generation, all later
+ * tables are allocated there too, and the discarded ones keep their entries alive until a full collection. A new `Map`
+ * starts in the young generation again, so this class replaces its `Map` periodically.
  */
 
-/** Entries that are added before the next exchange, besides four times as many as that has to copy. */
+/** The map is replaced after this many insertions plus four times the number of entries that must be copied. */
 const ADDED_MIN = 4_096;
 
 export class InFlightMap<Key, Value> {
@@ -37,7 +39,10 @@ export class InFlightMap<Key, Value> {
     this.#map.clear();
   }
 
-  /** Oldest first. What is deleted meanwhile is left out; what is added meanwhile may be. */
+  /**
+   * Yields the entries, oldest first. Entries deleted during iteration are skipped, and entries added during iteration
+   * may be skipped.
+   */
   *entries(): Generator<[Key, Value]> {
     const map = this.#map;
     for (const entry of map) if (map === this.#map || this.#map.has(entry[0])) yield entry;

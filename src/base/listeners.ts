@@ -1,4 +1,4 @@
-/** The listeners of an event. They may be added and removed at any time, also from within a listener. */
+/** The listeners of an event. They can be added and removed at any time, even from within a listener. */
 export class Listeners<Arguments extends readonly unknown[] = []> {
   readonly #all: Set<{ readonly listener: (...args: Arguments) => void }> = new Set();
 
@@ -6,14 +6,17 @@ export class Listeners<Arguments extends readonly unknown[] = []> {
     return this.#all.size;
   }
 
-  /** Returns a function that removes the listener; one that is added twice is called twice. */
+  /** Adds a listener and returns a function that removes it. A listener that is added twice is called twice. */
   add(listener: (...args: Arguments) => void): () => void {
     const entry = { listener };
     this.#all.add(entry);
     return () => this.#all.delete(entry);
   }
 
-  /** Calls all listeners, except those that are added or removed meanwhile. If some throw, the others are called all the same; then the first error is thrown. */
+  /**
+   * Calls all listeners, except those that are added or removed during the call. If a listener throws, the others are
+   * still called, and the first error is then rethrown.
+   */
   call(...args: Arguments): void {
     const errors: unknown[] = [];
     for (const entry of [...this.#all]) {

@@ -1,4 +1,7 @@
-/** MurmurHash3 for x86, 32 bits, seed 0 (Austin Appleby, public domain). Fast and evenly distributed; it does not protect against keys that are chosen to collide. */
+/**
+ * The 32-bit x86 variant of MurmurHash3 with seed 0 (Austin Appleby, public domain). It is fast and evenly distributed,
+ * but does not protect against keys that are chosen to collide.
+ */
 
 const C1 = 0xcc9e2d51;
 const C2 = 0x1b873593;
@@ -22,11 +25,11 @@ export function murmur32OfBytes(bytes: Uint8Array): number {
   return finished(hash ^ scrambled(rest), bytes.length);
 }
 
-/** The hash of the text in UTF-8. */
+/** Returns the hash of the text's UTF-8 encoding. */
 export function murmur32OfText(text: string): number {
   let hash = 0;
   let at = 0;
-  /** All units seen so far: above 127 when one of them takes more than a byte. */
+  /** The bitwise OR of all code units so far. It exceeds 127 if any of them needs more than one byte. */
   let seen = 0;
   for (const whole = text.length - 3; at < whole; at += 4) {
     const a = text.charCodeAt(at);
@@ -46,7 +49,7 @@ export function murmur32OfText(text: string): number {
   return finished(hash ^ scrambled(rest), text.length);
 }
 
-/** The hash of eight bytes: two words of 32 bits, each with its lowest byte first. */
+/** Returns the hash of eight bytes, given as two little-endian 32-bit words. */
 export function murmur32OfWords(low: number, high: number): number {
   return finished(mixed(mixed(0, low), high), 8);
 }

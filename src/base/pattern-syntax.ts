@@ -1,9 +1,9 @@
 /**
- * Reads RE2 syntax into a tree: literals, classes, groups, choices, repetitions, anchors, the flags i, m and s.
- * Unicode properties, `\Q`, `\C`, and the flag U are not supported.
+ * Parses RE2 syntax into a tree. It supports literals, classes, groups, alternation, repetition, anchors, and the flags
+ * i, m and s. Unicode properties, `\Q`, `\C` and the flag U are not supported.
  */
 
-/** Which code points match. */
+/** A predicate that tests whether a code point matches. */
 export type PatternSet = (codePoint: number) => boolean;
 
 export type PatternNode =
@@ -19,7 +19,7 @@ interface Flags {
   readonly dotAll: boolean;
 }
 
-/** RE2's own limits. */
+/** These limits are the same as RE2's. */
 const REPEAT_MAX = 1_000;
 const DEPTH_MAX = 64;
 const NO_FLAGS: Flags = { ignoreCase: false, multiLine: false, dotAll: false };
@@ -47,7 +47,7 @@ const NAMED_CLASSES: Readonly<Record<string, PatternSet>> = {
   xdigit: (c) => range('0', '9')(c) || range('A', 'F')(c) || range('a', 'f')(c),
 };
 
-/** Undefined when the text is not a valid pattern, or uses syntax that is not supported. */
+/** Returns undefined if the text is not a valid pattern or uses unsupported syntax. */
 export function parsePattern(source: string): PatternNode | undefined {
   const parser = new Parser(Array.from(source));
   const tree = parser.choice(NO_FLAGS, 0);
@@ -55,7 +55,7 @@ export function parsePattern(source: string): PatternNode | undefined {
 }
 
 class Parser {
-  /** True once an error was found: the values returned from then on are meaningless. */
+  /** Set once an error is found. All values returned after that are meaningless. */
   failed = false;
   readonly #input: readonly string[];
   #at = 0;
@@ -100,7 +100,10 @@ class Parser {
     return { kind: 'sequence', parts: [] };
   }
 
-  /** `(?i)` and the like: the flags that hold for the rest of the group. Undefined when none is here. */
+  /**
+   * Parses a flag group such as `(?i)`, and returns the flags for the rest of the enclosing group. Returns undefined if
+   * there is no flag group at this position.
+   */
   #flagChange(flags: Flags): Flags | undefined {
     const written = /^\(\?([a-zA-Z]*)(?:-([a-zA-Z]+))?\)/.exec(this.#input.slice(this.#at, this.#at + 16).join(''));
     if (written === null) return undefined;
@@ -162,7 +165,7 @@ class Parser {
     return { kind: 'set', set: typeof escaped === 'number' ? literal(escaped, flags) : escaped };
   }
 
-  /** After a backslash: one code point, or a class. */
+  /** Parses the code point or class that follows a backslash. */
   #escape(): number | PatternSet {
     const character = this.#peek() ?? '';
     this.#at += 1;
@@ -179,7 +182,7 @@ class Parser {
         return Number.parseInt(digits[1] ?? digits[2] ?? '', 16);
       }
     }
-    // Of the characters without a meaning of their own, RE2 allows only punctuation to be escaped.
+    // Apart from the escapes with a special meaning, RE2 allows only punctuation to be escaped.
     if (/^[!-/:-@[-`{-~]$/.test(character)) return character.codePointAt(0) ?? 0;
     this.failed = true;
     return 0;
@@ -222,7 +225,8 @@ class Parser {
 
   #repeated(atom: PatternNode): PatternNode {
     let body = atom;
-    // RE2 refuses `a**`, so one repetition, lazy or not: laziness does not change whether there is a match.
+    // RE2 rejects `a**`, so parse at most one repetition. A lazy modifier is ignored, because it does not affect
+    // whether there is a match.
     const counts = this.#repetition();
     if (counts !== undefined) body = { kind: 'repeat', body, ...counts };
     return body;
@@ -234,7 +238,7 @@ class Parser {
     else if (this.#eat('+')) counts = { least: 1, most: Number.POSITIVE_INFINITY };
     else if (this.#eat('?')) counts = { least: 0, most: 1 };
     else {
-      // Braces that hold no counts are plain characters.
+      // Braces that do not contain counts are literal characters.
       const written = /^\{(\d{1,4})(,?)(\d{0,4})\}/.exec(this.#input.slice(this.#at, this.#at + 12).join(''));
       if (written === null) return undefined;
       this.#at += written[0].length;
@@ -259,7 +263,7 @@ function literal(codePoint: number, flags: Flags): PatternSet {
   return flags.ignoreCase ? (c) => caseForms(c).includes(codePoint) : (c) => c === codePoint;
 }
 
-/** The code point, in lower and in upper case. */
+/** Returns the code point together with its lowercase and uppercase forms. */
 function caseForms(codePoint: number): number[] {
   if (codePoint > 0x10_ffff) return [codePoint];
   const text = String.fromCodePoint(codePoint);

@@ -1,14 +1,14 @@
 /**
- * Matches the regular expressions of query filters. They come from peers, in Go's RE2 syntax, and are run on every node: so
- * they are matched in time linear in the text (Thompson 1968: all states of the automaton at once), never by backtracking.
- * A filter with an invalid or unsupported pattern matches no node. serf-wire.md 13.6.
+ * Matches the regular expressions of query filters, which use Go's RE2 syntax. They come from peers and run on every
+ * node, so matching takes time linear in the text and never backtracks (Thompson 1968: simulate all states of the
+ * automaton in parallel). A filter with an invalid or unsupported pattern matches no node. See serf-wire.md 13.6.
  */
 import { unreachable } from './assert.ts';
 import { parsePattern, type PatternNode, type PatternSet } from './pattern-syntax.ts';
 
-/** Longest pattern that is accepted, in UTF-16 units. */
+/** The maximum length of a pattern, in UTF-16 code units. */
 export const PATTERN_LENGTH_MAX = 256;
-/** Nested repetitions multiply: patterns that compile to more instructions are refused. */
+/** Patterns that compile to more instructions are rejected, because nested repetitions multiply the program size. */
 const PROGRAM_LENGTH_MAX = 1_000;
 
 type Instruction =
@@ -18,7 +18,10 @@ type Instruction =
   | { readonly op: 'assert'; readonly at: 'start' | 'end' | 'lineStart' | 'lineEnd' | 'boundary' | 'notBoundary' }
   | { readonly op: 'match' };
 
-/** A function that returns whether the pattern matches anywhere in a text; undefined for an invalid or unsupported pattern. */
+/**
+ * Returns a function that tests whether the pattern matches anywhere in a string, or undefined if the pattern is
+ * invalid or unsupported.
+ */
 export function compilePattern(source: string): ((text: string) => boolean) | undefined {
   if (source.length > PATTERN_LENGTH_MAX) return undefined;
   const tree = parsePattern(source);
@@ -29,7 +32,7 @@ export function compilePattern(source: string): ((text: string) => boolean) | un
   return (text) => isMatch(program, Array.from(text));
 }
 
-/** Appends instructions for `node`; false when the program grows too long. */
+/** Appends the instructions for `node`. Returns false if the program becomes too long. */
 function emit(node: PatternNode, program: Instruction[]): boolean {
   if (program.length > PROGRAM_LENGTH_MAX) return false;
   switch (node.kind) {
@@ -73,7 +76,7 @@ function emitRepeat(node: PatternNode & { readonly kind: 'repeat' }, program: In
   const before = program.length;
   for (let i = 0; i < node.least; i++) {
     if (!emit(node.body, program)) return false;
-    // A body without instructions could be repeated a thousand million times without reaching the limit: compile it once.
+    // Compile an empty body only once. It could otherwise be repeated a billion times without reaching the limit.
     if (program.length === before) break;
   }
   if (node.most === Number.POSITIVE_INFINITY) {
@@ -98,7 +101,7 @@ function emitRepeat(node: PatternNode & { readonly kind: 'repeat' }, program: In
 
 function isMatch(program: readonly Instruction[], characters: readonly string[]): boolean {
   let states: number[] = [];
-  // The search is not anchored: a new attempt begins at every position.
+  // The search is unanchored, so a new attempt starts at every position.
   for (let at = 0; at <= characters.length; at++) {
     const reached = closure(program, [...states, 0], characters, at);
     if (reached === undefined) return true;
@@ -113,7 +116,10 @@ function isMatch(program: readonly Instruction[], characters: readonly string[])
   return false;
 }
 
-/** All states that read a character and are reached without reading one; undefined when the match is complete. */
+/**
+ * Returns all character-consuming states that are reachable without consuming input, or undefined if the match is
+ * complete.
+ */
 function closure(
   program: readonly Instruction[],
   from: readonly number[],

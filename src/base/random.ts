@@ -1,11 +1,17 @@
-/** Random numbers, passed in so that runs can be repeated: a node seeds them from the operating system, the simulator from its own seed. */
+/**
+ * A source of random numbers, injected so that runs are reproducible. A node seeds it from the operating system, and
+ * the simulator from its own seed.
+ */
 
 export interface Random {
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   next(): number;
 }
 
-/** xoshiro128** (Blackman, Vigna). Small, fast and good enough for protocols; not for secrets. */
+/**
+ * The xoshiro128** generator (Blackman, Vigna). It is small, fast and good enough for protocols, but must not be used
+ * for secrets.
+ */
 export class SeededRandom implements Random {
   readonly #state: Uint32Array = new Uint32Array(4);
 
@@ -42,17 +48,17 @@ export class SeededRandom implements Random {
   }
 }
 
-/** Uniform integer in [0, bound). */
+/** Returns a uniformly distributed integer in [0, bound). */
 export function randomBelow(random: Random, bound: number): number {
   return Math.floor(random.next() * bound);
 }
 
-/** Uniform number in [low, high). */
+/** Returns a uniformly distributed number in [low, high). */
 export function randomBetween(random: Random, low: number, high: number): number {
   return low + random.next() * (high - low);
 }
 
-/** Fisher-Yates, in place. */
+/** Shuffles the items in place with the Fisher-Yates algorithm. */
 export function shuffle<T>(random: Random, items: T[]): T[] {
   for (let i = items.length - 1; i > 0; i--) {
     const j = randomBelow(random, i + 1);

@@ -1,7 +1,7 @@
-/** Long work in steps: a generator that yields between them, and returns the result. */
+/** A long-running computation, written as a generator that yields between steps and returns the result. */
 export type Steps<T> = Generator<void, T, undefined>;
 
-/** All steps at once. */
+/** Runs all steps synchronously and returns the result. */
 export function inOneTurn<T>(steps: Steps<T>): T {
   for (;;) {
     const step = steps.next();

@@ -1,9 +1,9 @@
 /**
- * Reads text files that people write, as their editors save them: UTF-8 with or without a byte-order mark, or UTF-16, with any line ends. Other
- * encodings are refused: a wrong guess would silently change a name or a key.
+ * Decodes user-written text files in the formats that editors save: UTF-8 with or without a byte order mark, or UTF-16,
+ * with any line endings. Other encodings are rejected, because a wrong guess would silently change a name or a key.
  */
 
-/** The message continues a sentence that begins with the name of the file. */
+/** A decoding failure. The message completes a sentence that starts with the file name. */
 export interface NoText {
   readonly problem: string;
 }
@@ -14,11 +14,11 @@ const UTF_16BE_MARK: readonly number[] = [0xfe, 0xff];
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 
-/** Lines end in `\n` alone. */
+/** Decodes the bytes and normalizes line endings to `\n`. */
 export function readUserText(bytes: Uint8Array): string | NoText {
   const encoding = encodingOf(bytes);
   try {
-    // The decoder removes the byte-order mark.
+    // The decoder removes the byte order mark.
     const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
     if (text.includes('\0')) return { problem: 'contains NUL bytes: it is not a text file' };
     return text.replaceAll(/\r\n?/g, '\n');
@@ -32,7 +32,10 @@ export function readUserText(bytes: Uint8Array): string | NoText {
   }
 }
 
-/** From the byte-order mark; without one, UTF-16 is recognised by the zero byte in every Latin letter. */
+/**
+ * Detects the encoding from the byte order mark. Without one, UTF-16 is recognized by the zero byte in every Latin
+ * letter.
+ */
 function encodingOf(bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   const startsWith = (mark: readonly number[]): boolean => mark.every((byte, at) => bytes[at] === byte);
   if (startsWith(UTF_8_MARK)) return 'utf-8';
@@ -41,7 +44,10 @@ function encodingOf(bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   return 'utf-8';
 }
 
-/** The number of the first line that is not valid, from 1. Lines can be checked one by one, since no character contains a line end. */
+/**
+ * Returns the 1-based number of the first invalid line. Lines can be checked individually, because no multibyte
+ * character contains a line-ending byte.
+ */
 function lineOfFirstFault(bytes: Uint8Array): number {
   let line = 1;
   let start = 0;
@@ -61,7 +67,7 @@ function isUtf8(bytes: Uint8Array): boolean {
     new TextDecoder('utf-8', { fatal: true }).decode(bytes);
     return true;
   } catch {
-    // The line is not valid.
+    // The line is not valid UTF-8.
     return false;
   }
 }

@@ -1,4 +1,7 @@
-/** Gets a certificate from a cluster: by a token, for a node that joins or a person who logs in, or by the present certificate, to renew it. */
+/**
+ * Requests a certificate from a cluster. A joining node or a user who logs in authenticates with a token, and a renewal
+ * authenticates with the current certificate.
+ */
 import { type ServiceError, status as grpcStatus } from '@grpc/grpc-js';
 import { X509Certificate } from 'node:crypto';
 import type { IssueCertificateResponse__Output } from '../gen/funk/v1/IssueCertificateResponse.ts';
@@ -21,7 +24,7 @@ import { callUnary } from '../api/management/unary-call.ts';
 import { CallRefusedError } from './client-errors.ts';
 
 const CALL_MS = 10_000;
-/** Another attempt, or another node, may be answered differently. */
+/** The statuses for which a retry, or another node, may give a different result. */
 const TRANSIENT: readonly grpcStatus[] = [
   grpcStatus.UNAVAILABLE,
   grpcStatus.DEADLINE_EXCEEDED,
@@ -30,38 +33,44 @@ const TRANSIENT: readonly grpcStatus[] = [
 ];
 
 export interface CertificateSubject {
-  /** Empty for a person. */
+  /** The node's ID, or empty for a user. */
   readonly nodeId: string;
-  /** At which clients reach the node, besides `localhost`. */
+  /** The hosts at which clients reach the node, in addition to `localhost`. */
   readonly hosts: readonly string[];
-  /** What the node is: refused if the token is for less. Undefined for a person. */
+  /** The node's role, or undefined for a user. The request is rejected if the token allows only a lower role. */
   readonly nodeRole?: NodeKind;
-  /** Of the data that the node has: another cluster refuses it. */
+  /** The cluster ID in the node's data. Any other cluster rejects the request. */
   readonly clusterId?: ClusterId | undefined;
-  /** Refused if the cluster has another one; empty: any. */
+  /** The request is rejected if the cluster has a different name. An empty string accepts any name. */
   readonly clusterName: string;
-  /** That of the certificate which the node had: another cluster is not asked. */
+  /** The domain of the node's previous certificate. The request is not sent to any other cluster. */
   readonly domain?: string;
 }
 
 export interface IssuedCertificate {
   readonly material: TlsMaterial;
-  /** For voters, who give certificates to others. */
+  /** The CA, which only voters receive, so that they can issue certificates. */
   readonly authority: Authority | undefined;
-  /** For voters, while an authority takes the place of another: the next one. */
+  /** The next CA, which voters receive during a CA rotation. */
   readonly nextAuthority: Authority | undefined;
-  /** For nodes, the primary first. */
+  /** The gossip keys, which only nodes receive. The primary key comes first. */
   readonly gossipKeys: readonly Uint8Array[];
   readonly clusterName: string;
-  /** What the nodes of the cluster do with connections without TLS. */
+  /** How the cluster's nodes treat connections without TLS. */
   readonly plainConnections: PlainConnections;
-  /** How far the clock of the cluster is ahead of this machine's, in milliseconds; negative if it is behind. Right to some seconds. */
+  /**
+   * How far the cluster's clock is ahead of this machine's, in milliseconds, or a negative number if it is behind. It
+   * is accurate to a few seconds.
+   */
   readonly clockAheadMs: number;
 }
 
 /**
- * `at`: the gossip or the management port of a node. The token is shown only to a node of the authority whose fingerprint it has.
- * Rejects with NodeNotReachedError, which another attempt may cure; WrongAuthorityError; CallRefusedError; or the reason of the signal.
+ * Requests a certificate with a token. `at` is a node's gossip or management port. The token is sent only to a node
+ * whose CA matches the fingerprint in the token.
+ *
+ * Rejects with NodeNotReachedError (which is retryable), WrongAuthorityError, CallRefusedError, or the reason of the
+ * signal.
  */
 export async function certificateByToken(
   at: Endpoint,
@@ -81,7 +90,10 @@ export async function certificateByToken(
   return await ask(at, { token, subject, material: { authorities: [certificate], domain }, now, signal });
 }
 
-/** For the owner of `material`, by a new key. `at`: the management port of a voter. Rejects as {@link certificateByToken} does. */
+/**
+ * Requests a new certificate with a new key for the owner of `material`. `at` is a voter's management port. Rejects
+ * with the same errors as {@link certificateByToken}.
+ */
 export async function renewedCertificate(
   at: Endpoint,
   material: TlsMaterial,
@@ -127,7 +139,7 @@ async function ask(at: Endpoint, { token, subject, material, now, signal }: Ques
   }
 }
 
-/** Secured clusters of earlier versions do not say it. */
+/** Defaults to `refused`, because secured clusters that run earlier versions do not send this field. */
 export function plainConnectionsOf({
   plainConnections: told,
 }: {

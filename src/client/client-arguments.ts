@@ -1,4 +1,4 @@
-/** Checks of the arguments of the client. Without them protobuf would convert wrong values silently. */
+/** Validates the client's arguments. Without these checks, protobuf would silently coerce invalid values. */
 import {
   type ArgumentChecks,
   type Check,
@@ -68,7 +68,7 @@ const shardSettings: Check = fields({
 });
 const rotationStep: Check = optional(fields({ exchange: optional(text), dropsFormer: optional(yesOrNo) }));
 
-/** The arguments of `ManagementClient`, by method. */
+/** The argument checks for each method of `ManagementClient`. */
 export const MANAGEMENT_ARGUMENTS: MethodChecks<ManagementClient> = {
   rejecting: {
     status: { options },

@@ -1,4 +1,4 @@
-/** The connection of a management client: another one takes its place when its credentials are renewed. */
+/** The connection of a management client. The underlying channel is replaced when the credentials are renewed. */
 import type { ChannelOptions, Client } from '@grpc/grpc-js';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
@@ -44,7 +44,7 @@ export class ClientConnection {
     return loadProtos();
   }
 
-  /** For one call. */
+  /** The current gRPC client. Fetch it again for each call, because it may be replaced. */
   get client(): Client {
     const { connect } = this.#credentials;
     const { version } = connect;
@@ -52,12 +52,14 @@ export class ClientConnection {
     if (held !== undefined && (held.version === version || this.#isClosed)) return held.client;
     const client = grpcClient(connect, grpcTarget(this.#at), this.#options);
     this.#made = { client, version };
-    // Its calls end first.
+    // The old client closes after its pending calls finish.
     held?.client.close();
     return client;
   }
 
-  /** Passes on how a call has ended, with the cause if that is the credentials. */
+  /**
+   * Returns the result of the call. If it failed because of the credentials, throws an error that explains the cause.
+   */
   async explained<Response>(call: Promise<Response>): Promise<Response> {
     try {
       const answer = await call;

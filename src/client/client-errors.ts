@@ -1,22 +1,22 @@
-/** Errors of the management client. `code` is stable. */
+/** The errors of the management client. Their `code` is stable. */
 import { FunkError } from '../base/errors.ts';
 
-/** The connection could not be made, or was lost. A call that changes something may have taken effect. */
+/** The connection could not be established, or was lost. A call that changes state may still have taken effect. */
 export class UnreachableError extends FunkError {
   readonly code = 'FUNK_UNREACHABLE';
 }
 
-/** No answer in time. A call that changes something may have taken effect. */
+/** The call timed out. A call that changes state may still have taken effect. */
 export class TimedOutError extends FunkError {
   readonly code = 'FUNK_TIMED_OUT';
 }
 
-/** The node, or the leader behind it, refused. Nothing changed. */
+/** The node, or the leader to which it forwarded the call, rejected the call. Nothing was changed. */
 export class CallRefusedError extends FunkError {
   readonly code = 'FUNK_CALL_REFUSED';
-  /** Name of the gRPC status. */
+  /** The name of the gRPC status. */
   readonly status: string;
-  /** The node's own code (`FUNK_UNKNOWN_NODE`, `NO_LEADER`, ...); empty when it gave none. */
+  /** The node's own error code, such as `FUNK_UNKNOWN_NODE` or `NO_LEADER`, or an empty string if it sent none. */
   readonly reason: string;
   constructor(refusal: { readonly message: string; readonly status: string; readonly reason: string }) {
     super(refusal.message);
@@ -25,12 +25,12 @@ export class CallRefusedError extends FunkError {
   }
 }
 
-/** The text is no `host:port`. Nothing was sent. */
+/** The address is not a valid `host:port`. Nothing was sent. */
 export class InvalidEndpointError extends FunkError {
   readonly code = 'FUNK_INVALID_ENDPOINT';
 }
 
-/** The node that answers belongs to a cluster of another name. */
+/** The node that responded belongs to a cluster with a different name. */
 export class WrongClusterError extends FunkError {
   readonly code = 'FUNK_WRONG_CLUSTER';
 }

@@ -1,4 +1,7 @@
-/** Results of the management client: the messages of `proto/`, with tags by name and changes as one typed union. */
+/**
+ * The result types of the management client. They mirror the messages in `proto/`, with tags keyed by name and changes
+ * as one typed union.
+ */
 import type { ManageKeysResponse__Output } from '../gen/funk/v1/ManageKeysResponse.ts';
 import type { ListMembersRequest } from '../gen/funk/v1/ListMembersRequest.ts';
 import type { Member__Output } from '../gen/funk/v1/Member.ts';
@@ -19,34 +22,37 @@ import { NO_STANDBY } from '../model/shard-map.ts';
 import { decodeMap } from '../wire/sharding/map-image.ts';
 import type { ShardSettingsAnswer } from './client-shards.ts';
 
-/** `endpoints`: the published endpoints, by tag. */
+/** The status of a node. `endpoints` holds its published endpoints, keyed by tag. */
 export type NodeStatus = Omit<Status__Output, 'endpoints'> & { readonly endpoints: Readonly<Record<string, string>> };
-/** A member as the queried node sees it; `ageMs` and `heardMsAgo` are ages by that node's clock. */
+/** A member as the queried node sees it. `ageMs` and `heardMsAgo` are measured by that node's clock. */
 export type ClusterMember = Omit<Member__Output, 'tags'> & { readonly tags: Readonly<Record<string, string>> };
 /** A node as the leader sees it, in clusterfunk's format. */
 export type ClusterNode = NodeInfo__Output;
 /** One endpoint that a node publishes. */
 export type ClusterEndpoint = PublishedEndpoint__Output;
-/** The active shard map: `ownerOf` holds, per shard, an index into `owners`. */
+/** The active shard map. For each shard, `ownerOf` holds an index into `owners`. */
 export type ClusterShardMap = ShardMap__Output;
-/** The differences between a shard map and the one of `sinceVersion`. */
+/** The differences between a shard map and the map with version `sinceVersion`. */
 export type ClusterShardMapDelta = ShardMapDelta__Output;
-/** `valid` without `owned`: the node holds a lease, and another node owns the shard. */
+/**
+ * Whether a node owns a shard. If `valid` is true but `owned` is false, the node holds a lease and another node owns
+ * the shard.
+ */
 export type ShardAnswer = OwnsResponse__Output;
-/** The members' results of an operation on their keyrings; keys in base64. */
+/** The members' results for a keyring operation. Keys are encoded in base64. */
 export type KeysAnswer = ManageKeysResponse__Output;
-/** Estimated time from `from` to `to` and back. */
+/** The estimated round-trip time between `from` and `to`. */
 export type RoundTripEstimate = RoundTripResponse__Output;
-/** An event as text, for people. */
+/** An event as human-readable text. */
 export type NodeNotice = Notice__Output;
 
-/** A Serf query. It goes to the members that pass all filters; without filters, to all. */
+/** A Serf query. It is delivered to the members that match all filters, or to all members if there are no filters. */
 export interface ClusterQuery {
-  /** The name of the query, by which members select a handler. */
+  /** The name of the query, which members use to select a handler. */
   readonly name: string;
   /** The data of the query. A string is sent as UTF-8. Default: empty. */
   readonly payload?: Uint8Array | string;
-  /** The members that are to respond. Default: all. */
+  /** The members that should respond. Default: all. */
   readonly nodes?: readonly string[];
   /** Regular expressions (RE2) by tag name; only members whose tags match respond. Default: no filter. */
   readonly tags?: Readonly<Record<string, string>>;
@@ -69,7 +75,10 @@ export type QueryMessage =
   | { readonly kind: 'response'; readonly from: string; readonly payload: Uint8Array }
   | { readonly kind: 'end'; readonly acks: number; readonly responses: number };
 
-/** Regular expressions (RE2); each must fit the whole value, and all must. */
+/**
+ * A member filter that consists of regular expressions (RE2). All of them must match, and each must match the whole
+ * value.
+ */
 export interface MemberFilter {
   /** A regular expression (RE2) that must match the whole name. Default: any name. */
   readonly name?: string;
@@ -89,14 +98,16 @@ export interface MemberFilter {
 export interface MemberQuestion extends MemberFilter {}
 
 export interface MemberList {
-  /** The node that answered. */
+  /** The ID of the node that responded. */
   readonly nodeId: string;
-  /** Empty when that node knows no leader. */
+  /** The ID of the leader, or an empty string if the responding node knows of no leader. */
   readonly leaderId: string;
   readonly members: readonly ClusterMember[];
 }
 
-/** One message of `ManagementClient.watch`. The messages before `synced` describe the state at the begin of the watch. */
+/**
+ * One message from `ManagementClient.watch`. The messages before `synced` describe the state at the start of the watch.
+ */
 export type WatchChange =
   | { readonly kind: 'status'; readonly status: NodeStatus }
   /** Replaces the whole member list. */
@@ -104,13 +115,13 @@ export type WatchChange =
   | { readonly kind: 'member'; readonly member: ClusterMember }
   | { readonly kind: 'memberRemoved'; readonly name: string }
   | { readonly kind: 'shardMap'; readonly shardMap: ClusterShardMap }
-  /** Only after a first map, to which `withDelta` applies it. */
+  /** Sent only after a full shard map. Apply it to the previous map with `withDelta`. */
   | { readonly kind: 'shardMapDelta'; readonly delta: ClusterShardMapDelta }
   | { readonly kind: 'shardSettings'; readonly settings: ShardSettingsAnswer }
   | { readonly kind: 'notice'; readonly notice: NodeNotice }
   | { readonly kind: 'synced' };
 
-/** Undefined for a kind that a later version may add. */
+/** Returns undefined for an unknown kind of change, which a newer version may send. */
 export function changeOf(message: WatchResponse__Output): WatchChange | undefined {
   const { status, members, member, memberRemoved, shardMap, shardMapDelta, shardSettings, notice } = message;
   if (status) return { kind: 'status', status: statusOf(status) };
@@ -124,7 +135,7 @@ export function changeOf(message: WatchResponse__Output): WatchChange | undefine
   return message.change === 'synced' ? { kind: 'synced' } : undefined;
 }
 
-/** Expands the compact form of a shard map. Throws {@link DecodeError} when it is malformed. */
+/** Expands the compact form of a shard map. Throws {@link DecodeError} if it is malformed. */
 export function unpacked(map: ShardMap__Output): ShardMap__Output {
   if (map.packed.length === 0) return map;
   const read = decodeMap(map.packed);
@@ -152,7 +163,7 @@ function byName(tags: readonly Tag__Output[]): Readonly<Record<string, string>> 
   return Object.fromEntries(tags.map(({ name, value }) => [name, value]));
 }
 
-/** Text is sent as UTF-8. */
+/** Converts a payload to a Buffer. Strings are encoded as UTF-8. */
 export function payloadOf(payload: Uint8Array | string): Buffer {
   return typeof payload === 'string' ? Buffer.from(payload) : Buffer.from(payload);
 }
@@ -174,7 +185,7 @@ export function memberQuestion({ name = '', status = '', tags = {} }: MemberFilt
   return { name, status, tags: Object.entries(tags).map(([tag, value]) => ({ name: tag, value })) };
 }
 
-/** Undefined for an unknown message, which a newer version may send. */
+/** Returns undefined for an unknown message, which a newer version may send. */
 export function queryMessageOf({ ack, response, end }: QueryResponse__Output): QueryMessage | undefined {
   if (ack !== null && ack !== undefined) return { kind: 'ack', from: ack.from };
   if (response !== null && response !== undefined)

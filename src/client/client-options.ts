@@ -1,4 +1,4 @@
-/** Options of the management client, and what it asks for and is told that has no other place. */
+/** The options of the management client, and its remaining request and response types. */
 import { Metadata } from '@grpc/grpc-js';
 import type { Token__Output } from '../gen/funk/v1/Token.ts';
 import type { ClientMaterial } from '../io/tls/secure-options.ts';
@@ -13,7 +13,7 @@ export interface ConnectOptions {
    * 10,000 and 3,000.
    */
   readonly keepalive?: { readonly timeMs: number; readonly timeoutMs: number };
-  /** Aborts connecting. The call then rejects with the reason of the signal, and leaves no connection open. */
+  /** Aborts the connection attempt. The call then rejects with the signal's reason, and leaves no connection open. */
   readonly signal?: AbortSignal;
   /**
    * The credentials for a secured cluster, as `readCredential` returns them. Default: none, and the connection is not
@@ -22,7 +22,10 @@ export interface ConnectOptions {
   readonly credentials?: ClusterCredentials;
 }
 
-/** What a client presents to a secured cluster, and the CAs that it trusts. `readCredential` loads them from `funkctl login`. */
+/**
+ * What a client presents to a secured cluster, and the CAs that it trusts. `readCredential` loads them from
+ * `funkctl login`.
+ */
 export interface ClusterCredentials extends ClientMaterial {
   /** A bearer token that is sent with every call, instead of a certificate. Default: none. */
   readonly token?: string;
@@ -36,7 +39,7 @@ export interface ClusterCredentials extends ClientMaterial {
 export interface ManagementCallOptions {
   /** The timeout of this call, in milliseconds. Default: the `timeoutMs` of the connection. */
   readonly timeoutMs?: number;
-  /** Aborts the call, which then rejects with the reason of the signal. The request may still take effect. */
+  /** Aborts the call, which then rejects with the signal's reason. The request may still take effect. */
   readonly signal?: AbortSignal;
 }
 
@@ -89,7 +92,7 @@ export interface CreatedToken extends Token__Output {
 }
 
 export interface WatchOptions {
-  /** Ends the iteration, which then throws the reason of the signal. */
+  /** Ends the iteration, which then throws the signal's reason. */
   readonly signal?: AbortSignal;
   /** Allows the node to send shard maps as `shardMapDelta` changes. Default: false. */
   readonly deltas?: boolean;
@@ -100,7 +103,10 @@ export interface WatchOptions {
   readonly since?: { readonly version: number; readonly clusterId: string };
 }
 
-/** As the servers of the cluster expect a token, or a name and password. */
+/**
+ * Builds the gRPC metadata that carries a token, or a user name and password, in the form that the cluster's servers
+ * expect.
+ */
 export function shownMetadata({ token, login }: Partial<ClusterCredentials> = {}): Metadata {
   const metadata = new Metadata();
   if (token !== undefined) metadata.set('authorization', `Bearer ${token}`);

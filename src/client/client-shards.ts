@@ -1,25 +1,28 @@
-/** Shard placement in the management client: settings, changes and plans. */
+/** The management client's types for shard placement: settings, changes and plans. */
 import type { PlanShardsRequest } from '../gen/funk/v1/PlanShardsRequest.ts';
 import type { PlanShardsResponse__Output } from '../gen/funk/v1/PlanShardsResponse.ts';
 import type { ShardSettings__Output } from '../gen/funk/v1/ShardSettings.ts';
 import type { ShardSettingsChange as ChangeMessage } from '../gen/funk/v1/ShardSettingsChange.ts';
 import type { ShardRange } from '../model/shard-settings.ts';
 
-/** A plan explained. `fewest` is the theoretical minimum of moves; a bound unless `isFewestExact`. */
+/**
+ * A placement plan with explanations. `fewest` is the theoretical minimum number of moves, or a lower bound on it if
+ * `isFewestExact` is false.
+ */
 export type ShardPlan = PlanShardsResponse__Output;
-/** The settings of shard placement. */
+/** The shard placement settings. */
 export type ShardSettingsAnswer = ShardSettings__Output;
 
 /** @deprecated Use {@link ShardRange}. */
 export interface ShardStretch extends ShardRange {}
 
-/** Changes of settings; absent fields stay as they are. */
+/** A change to the shard placement settings. Omitted fields stay unchanged. */
 export interface ShardSettingsChange {
   /** The number of standbys of each shard, from 0 to 4. Default: unchanged. */
   readonly replicas?: number;
   /** The maximum number of shards that one new map moves away from live nodes; 0 means no limit. Default: unchanged. */
   readonly moveCap?: number;
-  /** How long a released worker id is not reused, in milliseconds, up to 7 days. Default: unchanged. */
+  /** How long a released worker ID stays unused, in milliseconds, up to 7 days. Default: unchanged. */
   readonly workerQuarantineMs?: number;
   /**
    * The weights of nodes, from 0.01 to 1000. An undefined weight restores the node's own `shardWeight`. Default:
@@ -30,13 +33,13 @@ export interface ShardSettingsChange {
   readonly shardCosts?: readonly (ShardRange & { readonly cost: number })[];
   /** Shard ranges to pin to a node. Default: none. */
   readonly pin?: readonly (ShardRange & { readonly node: string })[];
-  /** Shard ranges whose pins to remove. Default: none. */
+  /** Shard ranges to unpin. Default: none. */
   readonly unpin?: readonly ShardRange[];
   /** Shard ranges to keep off a node. Default: none. */
   readonly avoid?: readonly (ShardRange & { readonly node: string })[];
   /** The `avoid` rules to remove. Default: none. */
   readonly unavoid?: readonly (ShardRange & { readonly node: string })[];
-  /** Nodes that are to get no shards. Default: none. */
+  /** Nodes that should not be assigned any shards. Default: none. */
   readonly exclude?: readonly string[];
   /** Excluded nodes that may get shards again. Default: none. */
   readonly include?: readonly string[];

@@ -1,4 +1,4 @@
-/** The client of a node's management endpoint, for `funkctl` and for programs that watch or manage a cluster. */
+/** The client for a node's management endpoint, used by `funkctl` and by programs that watch or manage a cluster. */
 import type { Metadata, ServiceError } from '@grpc/grpc-js';
 import type { AuditEntry__Output } from '../gen/funk/v1/AuditEntry.ts';
 import type { GetShardMapResponse__Output } from '../gen/funk/v1/GetShardMapResponse.ts';
@@ -62,12 +62,14 @@ import { CallRefusedError, InvalidEndpointError } from './client-errors.ts';
 import type { Protos } from '../api/management/protos.ts';
 import { type CallableMethod, callUnary } from '../api/management/unary-call.ts';
 
-/** The port of a management endpoint unless its address names another. */
+/** The default port of a management endpoint. */
 export const MANAGEMENT_PORT: number = 7948;
 
 /**
- * Connects to the management endpoint of a node, `host:port` or a host alone for port 7948.
- * Rejects with InvalidEndpointError, UnreachableError, CallRefusedError if a secured cluster does not take the credentials, or the signal's reason.
+ * Connects to a node's management endpoint, given as `host:port`, or as a host alone to use port 7948.
+ *
+ * Rejects with InvalidEndpointError, UnreachableError or the signal's reason, or with CallRefusedError if a secured
+ * cluster does not accept the credentials.
  */
 export async function connectManagement(
   endpoint: string | Endpoint,
@@ -80,8 +82,9 @@ export async function connectManagement(
 }
 
 /**
- * Every call rejects with CallRefusedError, TimedOutError, UnreachableError or the reason of an aborted signal.
- * Integers are safe integers; instants are ages in milliseconds, by the clock of the node.
+ * A client for a node's management endpoint. Any call can reject with CallRefusedError, TimedOutError, UnreachableError
+ * or the reason of an aborted signal. All integers are safe integers. Points in time are given as ages in milliseconds,
+ * measured by the node's clock.
  */
 export class ManagementClient implements Disposable {
   static {
@@ -90,22 +93,22 @@ export class ManagementClient implements Disposable {
 
   readonly #connection: ClientConnection;
 
-  /** Use {@link connectManagement}. */
+  /** Use {@link connectManagement} to create a client. */
   constructor(connection: ClientConnection) {
     this.#connection = connection;
   }
 
-  /** The address that it is connected to, `host:port`. */
+  /** The address of the connected node, as `host:port`. */
   get address(): string {
     return this.#connection.address;
   }
 
-  /** Those that it shows, for other clients of the same cluster. */
+  /** The credentials that this client presents. They can be passed to other clients of the same cluster. */
   get credentials(): ClusterCredentials | undefined {
     return this.#connection.credentials;
   }
 
-  /** The status of the node, in any state. */
+  /** Returns the node's status. This works in any state. */
   async status(
     options?: ManagementCallOptions,
   ): Promise<{ readonly status: NodeStatus; readonly yourAddress: string }> {
@@ -115,15 +118,19 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * The members as this node sees them, including Raft members that gossip no longer knows. Regular expressions (RE2) in `filter` must match
-   * the whole name, status or tag. Refused when one is invalid.
+   * Lists the members as this node sees them, including Raft members that gossip no longer knows. The regular
+   * expressions (RE2) in `filter` must match the whole name, status or tag value. The call is rejected if one of them
+   * is invalid.
    */
   async members(filter: MemberFilter = {}, options?: ManagementCallOptions): Promise<MemberList> {
     const { nodeId, leaderId, members } = await this.#call(this.#node.ListMembers, memberQuestion(filter), options);
     return { nodeId, leaderId, members: members.map(memberOf) };
   }
 
-  /** The nodes as the leader sees them, by clusterfunk's call. Refused with reason `NO_LEADER` unless Operational. */
+  /**
+   * Lists the nodes as the leader sees them, using clusterfunk's API. The call is rejected with reason `NO_LEADER`
+   * unless the node is Operational.
+   */
   async nodes(options?: ManagementCallOptions): Promise<ListNodesResponse__Output> {
     const answer = await this.#call(this.#connection.protos.management.ListNodes, {}, options);
     if (answer.error !== null) {
@@ -133,7 +140,9 @@ export class ManagementClient implements Disposable {
     return answer;
   }
 
-  /** Endpoints whose name contains `filter`, of alive members unless `includeInactive`. */
+  /**
+   * Lists the endpoints whose name contains `filter`. Only live members are included unless `includeInactive` is set.
+   */
   endpoints(
     query: {
       /** Lists only endpoints whose name contains this string. Default: all endpoints. */
@@ -146,7 +155,7 @@ export class ManagementClient implements Disposable {
     return this.#call(this.#node.ListEndpoints, query, options);
   }
 
-  /** The active shard map; `map` is null before the first one. `ownersOnly` leaves out the list of shards. */
+  /** Returns the active shard map. `map` is null until the first map exists. `ownersOnly` omits the list of shards. */
   shardMap(
     query: {
       /** Returns only the owners, without the list of shards. Default: false. */
@@ -157,19 +166,22 @@ export class ManagementClient implements Disposable {
     return this.#call(this.#node.GetShardMap, query, options);
   }
 
-  /** Whether this node held the lease on `shard` when it answered. That may have changed since. */
+  /** Reports whether this node held the lease on `shard` when it responded. Ownership may have changed since then. */
   owns(shard: number, options?: ManagementCallOptions): Promise<ShardAnswer> {
     return this.#call(this.#node.Owns, { shard }, options);
   }
 
-  /** The shards that would move under these conditions, where and why; nothing changes. Refused with a reason when there is no such plan. */
+  /**
+   * Reports which shards would move under the given conditions, where and why, without changing anything. The call is
+   * rejected with a reason if no such plan exists.
+   */
   planShards(question: PlanShardsOptions = {}, options?: ManagementCallOptions): Promise<ShardPlan> {
     return this.#call(this.#node.PlanShards, shardQuestion(question), options);
   }
 
   /**
-   * Changes settings of shard placement; the nodes begin to move shards at once. Resolves with all settings. Refused with a reason: nothing changed.
-   * After a timeout the change may still take effect.
+   * Changes the shard placement settings, and resolves with all settings. The nodes start moving shards immediately. If
+   * the call is rejected with a reason, nothing was changed. After a timeout, the change may still take effect.
    */
   async configureShards(
     change: ShardSettingsChange,
@@ -181,43 +193,50 @@ export class ManagementClient implements Disposable {
     return { leaderId, settings };
   }
 
-  /** The active map as an encoded `shardpb.ShardDistribution`, the format of clusterfunk; empty before the first one. */
+  /**
+   * Returns the active shard map as an encoded `shardpb.ShardDistribution`, which is clusterfunk's format. The result
+   * is empty until the first map exists.
+   */
   async shardDistribution(options?: ManagementCallOptions): Promise<Uint8Array> {
     return (await this.#call(this.#node.GetShardDistribution, {}, options)).distribution;
   }
 
-  /** Makes a node a voter. Resolves with the leader's id. After a timeout it may still take effect. */
+  /** Makes a node a voter, and resolves with the leader's ID. After a timeout, the change may still take effect. */
   async addNode(node: string, options?: ManagementCallOptions): Promise<string> {
     return (await this.#call(this.#node.AddNode, { nodeId: node }, options)).leaderId;
   }
 
-  /** Takes a node out of the Raft group and off the shard map, alive or not. Resolves with the leader's id. After a timeout it may still take effect. */
+  /**
+   * Removes a node from the Raft group and the shard map, whether or not it is alive, and resolves with the leader's
+   * ID. After a timeout, the change may still take effect.
+   */
   async removeNode(node: string, options?: ManagementCallOptions): Promise<string> {
     return (await this.#call(this.#node.RemoveNode, { nodeId: node }, options)).leaderId;
   }
 
-  /** Makes the leader hand over leadership. Resolves with the ids of both leaders. */
+  /** Makes the leader transfer leadership, and resolves with the IDs of the old and the new leader. */
   stepDown(options?: ManagementCallOptions): Promise<StepDownResponse__Output> {
     return this.#call(this.#node.StepDown, {}, options);
   }
 
   /**
-   * Moves the shards of this node, or of `node`, to others. Resolves with its id when they are gone, which may take long: set `timeoutMs`. The node
-   * gets no shards until `undrain` or its next start, also when the call is aborted or times out.
+   * Moves all shards off the connected node, or off `node`, and resolves with the node's ID when they have moved. This
+   * can take a long time, so set `timeoutMs`. The node gets no shards until `undrain` is called or it restarts, even if
+   * this call is aborted or times out.
    */
   async drain(
     options: ManagementCallOptions & {
-      /** The id of the node. Default: the node to which the client is connected. */
+      /** The ID of the node. Default: the node to which the client is connected. */
       readonly node?: string;
     } = {},
   ): Promise<string> {
     return (await this.#call(this.#node.Drain, { nodeId: options.node ?? '' }, options)).nodeId;
   }
 
-  /** Takes a drain back. Resolves with the id of the node. */
+  /** Lets a drained node own shards again, and resolves with the node's ID. */
   async undrain(
     options: ManagementCallOptions & {
-      /** The id of the node. Default: the node to which the client is connected. */
+      /** The ID of the node. Default: the node to which the client is connected. */
       readonly node?: string;
     } = {},
   ): Promise<string> {
@@ -225,15 +244,17 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * Takes the permit to restart a node, of which the cluster has one; taken again by its holder, its lease begins anew. Refused with reason
-   * FUNK_REFUSED while another holds it, a voter is missing, or shards are moving: the message says which; retry later. The permit ends
-   * when the node is back and healthy, or when its lease (`leaseMs`, 300,000 unless given) is over.
+   * Acquires the cluster's single permit to restart a node. If the holder acquires it again, its lease is renewed. The
+   * permit is released when the node is back and healthy, or when its lease (`leaseMs`, 300,000 by default) expires.
+   *
+   * The call is rejected with reason FUNK_REFUSED while someone else holds the permit, a voter is missing, or shards
+   * are moving. The message states the cause, and you can retry later.
    */
   takeRestartPermit(
     permit: {
-      /** A name of 1 to 64 bytes, which is also needed to release the permit. Default: the id of `node`. */
+      /** A name of 1 to 64 bytes, which is also needed to release the permit. Default: the ID of `node`. */
       readonly holder?: string;
-      /** The id of the node to restart. Default: the node to which the client is connected. */
+      /** The ID of the node to restart. Default: the node to which the client is connected. */
       readonly node?: string;
       /** How long the permit is valid, in milliseconds, from 1 second to 24 hours. Default: 300,000. */
       readonly leaseMs?: number;
@@ -244,7 +265,10 @@ export class ManagementClient implements Disposable {
     return this.#call(this.#node.TakeRestartPermit, { holder, nodeId: node, leaseMs }, options);
   }
 
-  /** Gives the permit back; does nothing when nobody holds it. Refused when another holds it. Resolves with the leader's id. */
+  /**
+   * Releases the restart permit, and resolves with the leader's ID. The call has no effect if the permit is not held,
+   * and is rejected if someone else holds it.
+   */
   async releaseRestartPermit(holder = '', options?: ManagementCallOptions): Promise<string> {
     return (await this.#call(this.#node.GiveRestartPermit, { holder }, options)).leaderId;
   }
@@ -255,21 +279,22 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * The round trip between two members, estimated from their network coordinates; `to` is this node unless given. Refused
-   * while the coordinate of one is not known, or when the node has coordinates disabled.
+   * Estimates the round-trip time between two members from their network coordinates. `to` defaults to the connected
+   * node. The call is rejected if either coordinate is not yet known, or if the node has coordinates disabled.
    */
   roundTrip(from: string, to = '', options?: ManagementCallOptions): Promise<RoundTripEstimate> {
     return this.#call(this.#node.RoundTrip, { from, to }, options);
   }
 
-  /** Makes this node gossip with `addresses`. Resolves with how many answered. */
+  /** Makes this node join the members at `addresses` by gossip, and resolves with the number that responded. */
   async join(addresses: readonly string[], options?: ManagementCallOptions): Promise<number> {
     return (await this.#call(this.#node.Join, { addresses: [...addresses] }, options)).answered;
   }
 
   /**
-   * Installs, uses, removes or lists gossip keys on all members at once. Resolves when all have answered or time is up, also when single members
-   * failed: compare `failures` with 0 and `responses` with `members`. Refused when the key is not base64.
+   * Installs, uses, removes or lists gossip keys on all members. Resolves when all members have responded or the query
+   * times out, even if some members failed, so check that `failures` is 0 and that `responses` equals `members`. The
+   * call is rejected if the key is not valid base64.
    */
   keys(
     operation: KeyOperation,
@@ -285,8 +310,9 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * Yields the whole state, then `synced`, then every change, until the loop is left, the signal is aborted or the node stops. Changes that happen
-   * while the loop is busy are merged into one. There is no timeout; throws UnreachableError when the node stops or the connection is lost.
+   * Yields the full state, then `synced`, and then every change, until you exit the loop, the signal is aborted or the
+   * node stops. Changes that occur while the loop body is busy are merged. There is no timeout. Throws UnreachableError
+   * if the node stops or the connection is lost.
    */
   async *watch(options: WatchOptions = {}): AsyncGenerator<WatchChange, void, undefined> {
     const { deltas = false, since } = options;
@@ -302,7 +328,7 @@ export class ManagementClient implements Disposable {
     }
   }
 
-  /** Sends a user event to every member. Resolves when it is queued. */
+  /** Sends a user event to every member, and resolves once the event is queued. */
   async sendEvent(
     name: string,
     {
@@ -319,7 +345,7 @@ export class ManagementClient implements Disposable {
     await this.#call(this.#node.SendEvent, { name, payload: payloadOf(payload), coalesce }, options);
   }
 
-  /** Declares a failed member to have left; with `prune` it is removed from the member lists. */
+  /** Marks a failed member as left. With `prune`, it is also removed from the member lists. */
   async forceLeave(
     name: string,
     {
@@ -334,13 +360,14 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * Sends a query: yields acks and responses as they come, then `end` when its time is up. Ends early when the loop is left or the signal is aborted.
-   * Throws CallRefusedError when nothing was sent.
+   * Sends a query and yields acks and responses as they arrive, followed by `end` when the query times out. The
+   * iteration ends early if you exit the loop or the signal is aborted. Throws CallRefusedError if the query was not
+   * sent.
    */
   async *query(
     question: ClusterQuery,
     options: {
-      /** Ends the iteration, which then throws the reason of the signal. */
+      /** Ends the iteration, which then throws the signal's reason. */
       readonly signal?: AbortSignal;
     } = {},
   ): AsyncGenerator<QueryMessage, void, undefined> {
@@ -351,19 +378,20 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * The bytes of a backup file in order: the replicated state as this node has applied it. Complete only when the loop ends by itself;
-   * `verifyBackup` of `funknode/offline` checks the file. Throws CallRefusedError when the node has no state.
+   * Yields the chunks of a backup file, which contains the replicated state as this node has applied it. The backup is
+   * complete only if the iteration finishes normally. Use `verifyBackup` from `funknode/offline` to check the file.
+   * Throws CallRefusedError if the node has no state.
    */
   async *backup(
     options: {
-      /** Ends the iteration, which then throws the reason of the signal. */
+      /** Ends the iteration, which then throws the signal's reason. */
       readonly signal?: AbortSignal;
     } = {},
   ): AsyncGenerator<Uint8Array, void, undefined> {
     for await (const { piece } of this.#stream(this.#node.Backup, {}, options)) yield piece;
   }
 
-  /** Whom the node takes the caller for, and what it may do. */
+  /** Returns the caller's identity and permissions, as the node sees them. */
   whoAmI(options?: ManagementCallOptions): Promise<WhoAmIResponse__Output> {
     return this.#call(this.#security.WhoAmI, {}, options);
   }
@@ -381,30 +409,33 @@ export class ManagementClient implements Disposable {
     return { ...created, token: text };
   }
 
-  /** Tokens that have not ended, without their secrets. */
+  /** Lists the tokens that are still valid, without their secrets. */
   async tokens(options?: ManagementCallOptions): Promise<readonly Token__Output[]> {
     return (await this.#call(this.#security.ListTokens, {}, options)).tokens;
   }
 
-  /** Who has a certificate by this token keeps that. */
+  /** Revokes a token. Certificates that were already issued for it remain valid. */
   async revokeToken(id: string, options?: ManagementCallOptions): Promise<void> {
-    // The node would end all of them.
+    // The node would interpret an empty ID as a request to revoke all tokens.
     if (id === '')
       throw new CallRefusedError({ message: 'no token was specified', status: 'INVALID_ARGUMENT', reason: '' });
     await this.#call(this.#security.RevokeTokens, { id }, options);
   }
 
-  /** Nobody can join or log in by a token of before. */
+  /** Revokes all existing tokens, so that they can no longer be used to join or log in. */
   async revokeAllTokens(options?: ManagementCallOptions): Promise<void> {
     await this.#call(this.#security.RevokeTokens, { id: '' }, options);
   }
 
-  /** Users with their roles, and roles with the keys that they open. */
+  /** Lists the users with their roles, and the roles with the keys to which they grant access. */
   users(options?: ManagementCallOptions): Promise<ListUsersResponse__Output> {
     return this.#call(this.#security.ListUsers, {}, options);
   }
 
-  /** Who is deleted loses tokens, credentials and open streams at once. */
+  /**
+   * Adds, changes or deletes a user. Deleting a user immediately invalidates their tokens and credentials, and closes
+   * their streams.
+   */
   async changeUser(user: string, change: UserChange, options?: ManagementCallOptions): Promise<void> {
     await this.#call(this.#security.ChangeUser, { ...change, user, roles: [...(change.roles ?? [])] }, options);
   }
@@ -414,23 +445,23 @@ export class ManagementClient implements Disposable {
   }
 
   /**
-   * Ends the changeover of a running cluster: all its nodes refuse connections without TLS, and everybody needs a credential. Rejects with CallRefusedError,
-   * which names the nodes that have no certificate yet.
+   * Finishes securing a running cluster. Afterward, all nodes reject connections without TLS, and every caller needs a
+   * credential. If some nodes have no certificate yet, rejects with a CallRefusedError that lists them.
    */
   async finishSecuring(options?: ManagementCallOptions): Promise<void> {
     await this.#call(this.#security.FinishSecuring, {}, options);
   }
 
   /**
-   * One step of the exchange of the certificate authority, if all living nodes are ready for it. `exchange`: of the first answer. Repeat it until the phase is
-   * the wanted one, and nobody is waited for.
+   * Performs one step of a CA rotation, if all live nodes are ready for it. Pass the `exchange` from the first response
+   * to later calls. Repeat the call until the rotation reaches the desired phase and is not waiting for any node.
    */
   rotateCa(
     {
       exchange = '',
       dropsFormer = false,
     }: {
-      /** The id of the rotation, from the response to the first call. Default: none, for the first call. */
+      /** The ID of the rotation, from the response to the first call. Default: none, for the first call. */
       readonly exchange?: string;
       /** Stops trusting the former CA as soon as every live node has a certificate from the new one. Default: false. */
       readonly dropsFormer?: boolean;
@@ -443,7 +474,7 @@ export class ManagementClient implements Disposable {
   /** @deprecated Use {@link rotateCa}. */
   exchangeAuthority(
     step?: {
-      /** The id of the rotation, from the response to the first call. Default: none, for the first call. */
+      /** The ID of the rotation, from the response to the first call. Default: none, for the first call. */
       readonly exchange?: string;
       /** Stops trusting the former CA as soon as every live node has a certificate from the new one. Default: false. */
       readonly dropsFormer?: boolean;
@@ -453,19 +484,19 @@ export class ManagementClient implements Disposable {
     return this.rotateCa(step, options);
   }
 
-  /** The newest requests that this node has allowed or refused, the oldest first. */
+  /** Returns the most recent requests that this node has allowed or denied, oldest first. */
   async audit(limit = 0, options?: ManagementCallOptions): Promise<readonly AuditEntry__Output[]> {
     return (await this.#call(this.#security.ReadAudit, { limit }, options)).entries;
   }
 
-  /** For the operation of a running cluster. */
+  /** The calls for operating a running cluster. */
   get operations(): OperationsClient {
     return new OperationsClient(this.#connection.protos.operations, (method, request, options) =>
       this.#call(method, request, options),
     );
   }
 
-  /** Closes the connection; calls under way end first. */
+  /** Closes the connection after pending calls have finished. */
   close(): void {
     this.#connection.close();
   }

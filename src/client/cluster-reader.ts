@@ -1,4 +1,4 @@
-/** Reads the state of a cluster, from outside or from a node: values, streams, observers. */
+/** Reads a cluster's state, either from outside the cluster or from a node, as values, streams and observers. */
 import { type ArgumentChecks, callback, checkCall, fields, optional, signal, text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { checkShard, endpointName, signalOptions } from '../api/shared-checks.ts';
@@ -34,7 +34,7 @@ import type { ShardMap } from '../model/shard-map.ts';
 import { callGuarded } from '../api/guarded-calls.ts';
 import { SystemRandom } from '../io/system-random.ts';
 
-/** The reader was closed, or its node has stopped, during the wait. */
+/** The reader was closed, or its node stopped, while a call was waiting. */
 export class ReaderClosedError extends FunkError {
   readonly code = 'FUNK_READER_CLOSED';
 }
@@ -51,27 +51,31 @@ export interface ReaderOptions {
   readonly credentials?: ClusterCredentials;
 }
 
-/** An endpoint and who publishes it. */
+/** An endpoint and the node that publishes it. */
 export interface NamedEndpoint {
   readonly node: string;
   readonly endpoint: Endpoint;
 }
 
-/** What a reader is made of. */
+/** A reader's dependencies. */
 export interface ReaderParts {
   readonly source: ClusterSource;
   readonly close: () => Promise<void>;
-  /** `host:port` of the node that it reads from; undefined while there is none, and for the node of this process. */
+  /**
+   * Returns the `host:port` of the node being read from. It is undefined while there is none, and for a node in this
+   * process.
+   */
   readonly watched: () => string | undefined;
-  /** Why no node takes the credentials; undefined if that is not the cause. */
+  /** Returns the error if no node accepts the credentials, and undefined otherwise. */
   readonly refusal?: () => Error | undefined;
 }
 
 const following: ArgumentChecks = { options: signalOptions };
 
 /**
- * Members, endpoints, leader and shard map of a cluster, as values and as streams, kept up to date from any node that answers. The reader is no
- * member of the cluster. While no node answers, it keeps the last known values.
+ * Provides a cluster's members, endpoints, leader and shard map, both as values and as streams. The reader keeps them
+ * up to date from any node that responds, without being a member of the cluster. While no node responds, it keeps the
+ * last known values.
  *
  * ```ts
  * const reader = openClusterReader(['10.0.0.1:7948', '10.0.0.2:7948']);
@@ -103,13 +107,16 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   readonly #unsubscribe: () => void;
   #closing: Promise<void> | undefined;
 
-  /** Use {@link openClusterReader}, or `FunkNode.openReader`. */
+  /** To create a reader, use {@link openClusterReader} or `FunkNode.openReader`. */
   constructor(parts: ReaderParts) {
     this.#parts = parts;
     this.#unsubscribe = parts.source.subscribe(() => this.#notify());
   }
 
-  /** The newest state of the cluster; the same object until something changes. Undefined before the first node has answered. */
+  /**
+   * Returns the latest state of the cluster, or undefined until the first node has responded. The same object is
+   * returned until something changes.
+   */
   clusterState(): ClusterState | undefined {
     return this.#parts.source.picture();
   }
@@ -119,7 +126,10 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     return this.clusterState();
   }
 
-  /** Called after changes; it must be quick and must not throw. For the changes themselves see the streams. Returns the function that ends it. */
+  /**
+   * Calls `listener` after changes. The listener must return quickly and must not throw. To receive the changes
+   * themselves, use the streams. Returns a function that unsubscribes.
+   */
   subscribe(listener: () => void): () => void {
     return this.#listeners.add(listener);
   }
@@ -133,45 +143,55 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     return this.#closing !== undefined;
   }
 
-  /** `host:port` of the node that it reads from; undefined while it looks for one, and for a node's own reader. */
+  /**
+   * The `host:port` of the node that the reader is connected to. It is undefined while the reader is searching for a
+   * node, and for a node's own reader.
+   */
   get watched(): string | undefined {
     return this.#parts.watched();
   }
 
-  /** Undefined before the first picture. */
+  /** The cluster's name, or undefined until the first node has responded. */
   get clusterName(): string | undefined {
     return this.clusterState()?.clusterName;
   }
 
-  /** Every gossip member, sorted by name; empty before the first picture. */
+  /** All gossip members, sorted by name. The list is empty until the first node has responded. */
   get members(): readonly SeenMember[] {
     return this.clusterState()?.members ?? [];
   }
 
-  /** Undefined while nobody is known to lead. */
+  /** The leader, or undefined while no leader is known. */
   get leader(): NodeId | undefined {
     return this.clusterState()?.leader;
   }
 
-  /** The active map; undefined before the first one. */
+  /** The active shard map, or undefined if there is none yet. */
   get shardMap(): ShardMap | undefined {
     return this.clusterState()?.shardMap;
   }
 
-  /** The owner of `shard` by the active map; undefined when there is no map or no such shard. The shard may have moved since. */
+  /**
+   * Returns the owner of `shard` according to the active map, or undefined if there is no map or no such shard. The
+   * shard may have moved since the map was received.
+   */
   ownerOf(shard: number): NodeId | undefined {
     checkShard(shard);
     return ownerOf(this.clusterState(), shard);
   }
 
-  /** Live endpoints of a name (`ep.` may be left out), by node. No promise that they answer. */
+  /**
+   * Returns the endpoints that live members publish under `name`, keyed by node. The `ep.` prefix is optional. The
+   * endpoints are not guaranteed to respond.
+   */
   endpoints(name: string): ReadonlyMap<string, Endpoint> {
     return liveEndpoints(this.members, name);
   }
 
   /**
-   * The streams are async iterators. Each yields the present value as soon as it is known, then every change; changes during the body of the loop
-   * are merged into one. They end when the reader is closed, and throw the reason of an aborted signal.
+   * Streams the cluster's state. Like the reader's other streams, this is an async iterator that yields the current
+   * value as soon as it is known, and then every change. Changes that occur while the loop body is running are merged
+   * into one. A stream ends when the reader is closed, and throws the abort reason if its signal is aborted.
    */
   clusterStates(options?: FollowOptions): AsyncGenerator<ClusterState, void, undefined> {
     return pictures(this, options);
@@ -194,14 +214,15 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     return readings(this, (picture) => picture.shardMap, options);
   }
 
-  /** Every present endpoint as `added`, then every change. */
+  /** Yields every current endpoint as `added`, and then every change. */
   endpointChanges(options?: EndpointFollowOptions): AsyncGenerator<EndpointChange, void, undefined> {
     return endpointChanges(this, options);
   }
 
   /**
-   * The same for a listener, which is never called synchronously. Returns the function that ends it at once, also from within the listener.
-   * What a listener throws becomes an uncaught exception.
+   * Works like `endpointChanges`, but calls a listener, and never does so synchronously. Returns a function that
+   * unsubscribes immediately, even when it is called from the listener. An error thrown by the listener becomes an
+   * uncaught exception.
    */
   observeEndpoints(
     listener: (change: EndpointChange) => void,
@@ -214,8 +235,9 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   }
 
   /**
-   * Resolves with the first picture. Waits for as long as it takes: give a signal. Rejects with its reason, {@link ReaderClosedError}, or
-   * {@link CallRefusedError} if the cluster does not take the credentials.
+   * Resolves with the cluster's state once the first node has responded. It waits indefinitely, so pass a signal to
+   * limit the wait. Rejects with the signal's abort reason, with {@link ReaderClosedError}, or with
+   * {@link CallRefusedError} if the cluster rejects the credentials.
    */
   async ready(options: FollowOptions = {}): Promise<ClusterState> {
     using waiting = this.#untilRefused(options);
@@ -224,8 +246,8 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   }
 
   /**
-   * Resolves with a live endpoint of this name (`ep.` may be left out), as soon as there is one. Waits for as long as it takes: give a signal.
-   * Rejects as `ready` does.
+   * Resolves with a live endpoint of this name as soon as there is one. The `ep.` prefix is optional. It waits
+   * indefinitely, so pass a signal to limit the wait. Rejects with the same errors as `ready`.
    */
   async waitForEndpoint(name: string, options: FollowOptions = {}): Promise<NamedEndpoint> {
     using waiting = this.#untilRefused(options);
@@ -235,7 +257,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     throw new ReaderClosedError(`the reader was closed before any node published ${endpointTag(name)}`);
   }
 
-  /** Ends streams and observers, and closes its connection. Readings stay. */
+  /** Ends all streams and observers, and closes the connection. The last known values remain readable. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -245,7 +267,10 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     await this.close();
   }
 
-  /** Whoever waits for a cluster that refuses him would wait for ever. */
+  /**
+   * Returns a signal that also aborts when the cluster rejects the credentials. Otherwise, the caller would wait
+   * forever.
+   */
   #untilRefused({ signal: given }: FollowOptions): { readonly signal: AbortSignal } & Disposable {
     const stop = new AbortController();
     const onAbort = (): void => stop.abort(given?.reason);
@@ -266,7 +291,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     };
   }
 
-  /** What a listener throws becomes an uncaught exception; the source goes on. */
+  /** An error thrown by a listener becomes an uncaught exception, and the source keeps running. */
   #notify(): void {
     callGuarded(() => this.#listeners.call());
   }
@@ -274,7 +299,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
   async #close(): Promise<void> {
     this.#unsubscribe();
     await Promise.resolve();
-    // `hasEnded` is true now: this wakes the streams, which end.
+    // `hasEnded` is true at this point, so waking the streams ends them.
     this.#notify();
     this.#listeners.clear();
     await this.#parts.close();
@@ -282,9 +307,12 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
 }
 
 /**
- * Reads a cluster through the management endpoints of some of its nodes (`host:port`, or a host for port 7948); it learns the others from them.
- * Returns at once and connects in the background; `ready` waits for that. When the node that it reads from fails, it changes to another within
- * milliseconds. @throws {InvalidEndpointError} when an address cannot be parsed.
+ * Opens a reader that connects to the management endpoints of some of a cluster's nodes, and discovers the other nodes
+ * from them. Each address is `host:port`, or a host alone for port 7948.
+ *
+ * The function returns immediately and connects in the background. Use `ready` to wait for the connection. If the node
+ * that the reader is connected to fails, the reader switches to another one within milliseconds.
+ * @throws {InvalidEndpointError} if an address cannot be parsed.
  */
 export function openClusterReader(addresses: string | readonly string[], options: ReaderOptions = {}): ClusterReader {
   const checks = fields({ clusterName: optional(text), credentials: optional(CREDENTIALS) });

@@ -1,6 +1,7 @@
 /**
- * Follows the state of a cluster from outside by watching one of its nodes. When that node fails, or knows no leader, it changes to another. The last
- * known state stays until the new node has sent all of its own, so subscribers see no gap.
+ * Follows a cluster's state from outside by watching one of its nodes. If that node fails or knows of no leader, the
+ * watch switches to another node. The last known state is kept until the new node has sent its full state, so
+ * subscribers see no gap.
  */
 import { backoffMs } from '../base/backoff.ts';
 import { Listeners } from '../base/listeners.ts';
@@ -12,47 +13,51 @@ import { CallRefusedError, WrongClusterError } from './client-errors.ts';
 import { WatchedCluster } from './watched-cluster.ts';
 
 export interface ClusterWatchOptions {
-  /** Addresses to begin with, and to return to when no known node answers. Called for each attempt. */
+  /**
+   * Returns the addresses to start with, and to fall back to if no known node responds. It is called for each attempt.
+   */
   readonly contacts: () => readonly string[];
   readonly random: Random;
-  /** Asked before each connection: those of a node are renewed. */
+  /** Returns the credentials. It is called before each connection, because a node's credentials get renewed. */
   readonly credentials?: () => ClusterCredentials | undefined;
-  /** Nodes of other clusters are ignored; the name of the first node that answers unless given. */
+  /** Nodes of clusters with another name are ignored. Default: the cluster name of the first node that responds. */
   readonly clusterName?: string | undefined;
 }
 
 export interface ClusterWatchStats {
-  /** The watched node, `host:port`; undefined while it looks for one. */
+  /** The watched node as `host:port`, or undefined while the watch is searching for one. */
   readonly watched: string | undefined;
-  /** Why the last attempt or watch ended. */
+  /** The error that ended the last attempt or watch. */
   readonly lastError: Error | undefined;
-  /** Number of watches that reached `synced`. */
+  /** The number of watches that reached `synced`. */
   readonly watches: number;
 }
 
-/** A node nearby answers in milliseconds; there are others to try. */
+/** This timeout is short, because a nearby node responds within milliseconds and there are other nodes to try. */
 const CONNECT_TIMEOUT_MS = 1_000;
-/** From the connection to `synced`. */
+/** The time allowed between connecting and receiving `synced`. */
 const SYNC_TIMEOUT_MS = 3_000;
-/** A lost host is detected after the sum of both. */
+/** A lost host is detected after the sum of these two times. */
 const KEEPALIVE = { timeMs: 2_000, timeoutMs: 1_000 };
-/** Pause between rounds in which no node answered; doubles, with jitter. */
+/** The back-off between rounds in which no node responded. It doubles each round, with jitter. */
 const ROUND_BACKOFF_MS_MIN = 100;
 const ROUND_BACKOFF_MS_MAX = 2_000;
-/** Longer than an election. A node that knows no leader for this long may be cut off. */
+/** A node that has no leader for this long, which is longer than an election takes, may be partitioned. */
 const LEADERLESS_MS = 3_000;
-/** The most node addresses to keep. */
+/** The maximum number of node addresses to keep. */
 const KNOWN_MAX = 1_000;
 
 export class ClusterWatch implements ClusterSource {
   readonly #options: ClusterWatchOptions;
   readonly #listeners: Listeners = new Listeners();
-  /** Management addresses of members that were alive when last seen, those with a map before those without. */
+  /**
+   * The management addresses of members that were alive when last seen. Members that keep a shard map are preferred.
+   */
   #known: readonly string[] = [];
   #picture: ClusterState | undefined;
   #running: Promise<void> | undefined;
   #isClosed = false;
-  /** Ends the present watch. (AbortSignal.any leaks on Node 20.) */
+  /** Aborts the current watch. AbortSignal.any is avoided because it leaks on Node.js 20. */
   #ending: AbortController | undefined;
   #endPause: () => void = () => undefined;
   #watched: string | undefined;
@@ -63,12 +68,12 @@ export class ClusterWatch implements ClusterSource {
     this.#options = options;
   }
 
-  /** Begins in the background. */
+  /** Starts watching in the background. */
   start(): void {
     this.#running ??= this.#run();
   }
 
-  /** Ends the watch and closes its connection. The last known state stays readable. */
+  /** Stops the watch and closes its connection. The last known state remains readable. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#ending?.abort();
@@ -85,7 +90,10 @@ export class ClusterWatch implements ClusterSource {
     return this.#listeners.add(listener);
   }
 
-  /** Why no node that answers takes the credentials; undefined if one does, or none answers. */
+  /**
+   * The error with which the responding nodes reject the credentials. Undefined if a node accepts them or no node
+   * responds.
+   */
   get refusal(): Error | undefined {
     return this.#watched === undefined && this.#lastError instanceof CallRefusedError ? this.#lastError : undefined;
   }
@@ -102,7 +110,7 @@ export class ClusterWatch implements ClusterSource {
       for (const address of this.#candidates(last)) {
         hasSynced = await this.#follow(address);
         last = address;
-        // A synced watch has renewed the list of candidates.
+        // A synced watch has refreshed the list of candidates, so start over.
         if (hasSynced || this.#isClosed) break;
       }
       if (hasSynced) {
@@ -117,7 +125,10 @@ export class ClusterWatch implements ClusterSource {
     }
   }
 
-  /** Known nodes in random order, so that the watchers of a lost node spread; then the contacts; last the node that was just lost. */
+  /**
+   * Returns the addresses to try: the known nodes, then the contacts, and finally the node that was just lost. The
+   * known nodes are shuffled, so that the watchers of a lost node spread out.
+   */
   #candidates(last: string | undefined): string[] {
     const heard = [...this.#known];
     shuffle(this.#options.random, heard);
@@ -125,7 +136,10 @@ export class ClusterWatch implements ClusterSource {
     return all.length < 2 || last === undefined ? all : [...all.filter((one) => one !== last), last];
   }
 
-  /** Resolves with whether the watch reached `synced`. Never rejects: after any error another node is tried. */
+  /**
+   * Watches one node, and resolves with whether the watch reached `synced`. It never rejects, because another node is
+   * tried after any error.
+   */
   async #follow(address: string): Promise<boolean> {
     const ending = new AbortController();
     const { signal } = ending;
@@ -170,13 +184,13 @@ export class ClusterWatch implements ClusterSource {
     this.#picture = cluster.picture(this.#picture);
     const alive = cluster.members.filter((member) => member.serfState === 'alive' && member.managementAddress !== '');
     const keepsMap = alive.filter((member) => member.kind === 'voter' || member.kind === 'non-voter');
-    // Seeds and service nodes know the members, but keep no shard map.
+    // Seeds and service nodes know the members, but do not keep a shard map.
     const useful = keepsMap.length > 0 ? keepsMap : alive;
     this.#known = useful.slice(0, KNOWN_MAX).map((member) => member.managementAddress);
     this.#listeners.call();
   }
 
-  /** After a round without an answer: members and map stay, the leader is unknown. */
+  /** Marks the leader as unknown after a round in which no node responded. The members and the shard map are kept. */
   #forgetLeader(): void {
     if (this.#picture?.leader === undefined) return;
     this.#picture = { ...this.#picture, leader: undefined };
@@ -200,12 +214,12 @@ export class ClusterWatch implements ClusterSource {
   }
 }
 
-/** The node keeps no shard map or knows no leader: another node may know more. */
+/** Returns true if the node keeps no shard map or knows of no leader, in which case another node may know more. */
 function isUseless({ status }: WatchedCluster): boolean {
   return status === undefined || status.kind === 'non-member' || status.leaderId === '';
 }
 
-/** Timeouts that end a watch. */
+/** The timeouts that end a watch. */
 class WatchTimers {
   readonly #end: (error: Error) => void;
   #sync: NodeJS.Timeout | undefined;
@@ -223,7 +237,7 @@ class WatchTimers {
     clearTimeout(this.#sync);
   }
 
-  /** A node that knows little is kept when there is no other. */
+  /** Schedules a switch away from a node with incomplete information, unless there is no other node. */
   onStatus({ isUseless: useless, hasOthers }: { readonly isUseless: boolean; readonly hasOthers: boolean }): void {
     if (useless && hasOthers) {
       this.#useless ??= setTimeout(() => this.#end(new Error('the node has no leader or no shard map')), LEADERLESS_MS);

@@ -1,4 +1,4 @@
-/** Why a secured cluster does not take the credentials of a client, in words that say what to do. */
+/** Explains why a secured cluster rejects a client's credentials, and what to do about it. */
 import { X509Certificate } from 'node:crypto';
 import { SystemClock } from '../io/system-clock.ts';
 import { signerOf } from '../io/tls/authority-exchange.ts';
@@ -10,7 +10,10 @@ import { shellWord } from '../model/text/printed-text.ts';
 
 const LOOK_MS = 2_000;
 
-/** After a connection has failed, or was refused. Undefined if the credentials are not the cause, as far as can be told. Never rejects. */
+/**
+ * Diagnoses a connection that failed or was rejected. Returns undefined if the credentials do not appear to be the
+ * cause. Never rejects.
+ */
 export async function credentialProblem(
   at: Endpoint,
   credentials: ClusterCredentials | undefined,

@@ -1,6 +1,6 @@
 /**
- * The credentials of a client, as they are at present: those of a file of `funkctl login` are read again when it changes, and renewed while the client is in
- * use. So a program that runs for years has to be given them once.
+ * Tracks a client's current credentials. Credentials from a `funkctl login` file are reloaded when the file changes,
+ * and renewed while the client is in use. A program that runs for years therefore needs to be given them only once.
  */
 import { statSync } from 'node:fs';
 import { type Credential, readCredential, type StoredCredential, writeCredential } from '../io/tls/credential-file.ts';
@@ -8,7 +8,7 @@ import { SecureConnect } from '../io/tls/secure-connect.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { ClusterCredentials } from './client-options.ts';
 
-/** Between two looks at the file, and after a renewal that has failed. */
+/** The minimum intervals between checks of the file and between renewal attempts. */
 const LOOK_EVERY_MS = 100;
 const RENEW_EVERY_MS = 600_000;
 const RENEWAL_MS = 10_000;
@@ -33,7 +33,7 @@ export class CurrentCredentials {
     this.connect = new SecureConnect(isPlain ? undefined : identity);
   }
 
-  /** Another object after a change. */
+  /** The current credentials. After a change, this returns a new object. */
   get value(): ClusterCredentials | undefined {
     const held = this.#current;
     if (held === undefined || !isStored(held) || performance.now() < this.#lookAt) return held;
@@ -46,12 +46,15 @@ export class CurrentCredentials {
     return this.#current;
   }
 
-  /** Somebody uses them at this node, which renews them once half of their time is over, or another authority signs. */
+  /**
+   * Records that the credentials were used with the node at `at`. They are renewed there once half of their lifetime
+   * has passed, or if a new CA has started signing.
+   */
   onUse(at: Endpoint): void {
     const held = this.#current;
     if (held === undefined || !isStored(held) || performance.now() < this.#renewAt) return;
     this.#renewAt = performance.now() + RENEW_EVERY_MS;
-    // Until its end there are many other attempts.
+    // Ignore failures, because there will be many more attempts before the certificate expires.
     this.#renew(at, held).catch(() => undefined);
   }
 
@@ -61,7 +64,7 @@ export class CurrentCredentials {
     if (!endOf(held).isHalfOver && !(await isExchanging(at, held, signal))) return;
     const renewed = { ...held, ...(await renewLogin(at, held, { signal })) };
     this.#current = renewed;
-    // The program may have no right to write there: then it keeps the new one to itself.
+    // If the program may not write the file, it keeps the renewed credential in memory only.
     writeCredential(renewed, held.path);
   }
 }
@@ -70,13 +73,13 @@ function isStored(credentials: ClusterCredentials): credentials is ClusterCreden
   return 'path' in credentials && 'user' in credentials && credentials.certificate !== undefined;
 }
 
-/** Undefined if there is no such file, as after `funkctl logout`. */
+/** Returns a fingerprint of the file, or undefined if it does not exist, as after `funkctl logout`. */
 function stampOf(path: string): string | undefined {
   const found = statSync(path, { throwIfNoEntry: false });
   return found && `${found.ino} ${found.mtimeMs} ${found.size}`;
 }
 
-/** Nothing if the file is damaged, or has the credential of somebody else by now. */
+/** Reads the stored credential. Returns an empty object if the file is corrupt or now holds a different identity. */
 function renewedIn({ path, user, domain }: StoredCredential): Partial<Credential> {
   try {
     const found = readCredential(path);

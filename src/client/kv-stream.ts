@@ -1,6 +1,7 @@
 /**
- * Requests to the key-value store over gRPC: one `Exchange` stream to one of several nodes; requests of one turn share a message. When the stream
- * breaks or the node does not answer, the next node is used. Open requests fail then; their writes may have taken effect.
+ * Sends key-value requests over one gRPC `Exchange` stream to one of several nodes. Requests made in the same event
+ * loop turn share a message. If the stream breaks or the node does not respond, the client moves on to the next node.
+ * Pending requests then fail, although their writes may have taken effect.
  */
 import { type Client, type ClientDuplexStream, type ServiceError, status as Status } from '@grpc/grpc-js';
 import { checkCall, fields, optional } from '../base/arguments.ts';
@@ -26,7 +27,7 @@ import { askOf } from '../api/management/kv-requests.ts';
 import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import { loadProtos, type Protos } from '../api/management/protos.ts';
 
-/** The tag of a protobuf field and its longest number. */
+/** The maximum size of a protobuf field's tag plus its longest number. */
 const FIELD_BYTES_MAX = 12;
 
 export interface ConnectKvOptions {
@@ -52,7 +53,7 @@ interface Connection {
   readonly stream: Stream;
   readonly waiting: Map<number, Waiting>;
   asks: AskMessage[];
-  /** It has failed, and is about to be left. */
+  /** Whether the connection has failed and is about to be abandoned. */
   hasFailed: boolean;
 }
 
@@ -66,7 +67,7 @@ class KvStream implements Disposable {
 
   readonly #credentials: CurrentCredentials;
 
-  /** Connects at the first request. */
+  /** The connection is opened on the first request. */
   constructor(endpoints: readonly Endpoint[], credentials: ClusterCredentials | undefined) {
     this.#endpoints = endpoints;
     this.#credentials = new CurrentCredentials(credentials);
@@ -120,12 +121,15 @@ class KvStream implements Disposable {
         else onAnswer(connection, answer);
     });
     stream.on('error', (error: ServiceError) => void this.#onError(connection, error));
-    // It follows an error, too.
+    // The `end` event is also emitted after an error.
     stream.on('end', () => connection.hasFailed || this.#leave(connection, 'the node closed the stream'));
     return connection;
   }
 
-  /** Never rejects. Who is refused for his certificate hears why at once, and does not try again until his time is up. */
+  /**
+   * Handles a stream error, and never rejects. If the certificate was rejected, callers get the cause immediately
+   * instead of retrying until they time out.
+   */
   async #onError(connection: Connection, error: ServiceError): Promise<void> {
     if (connection.hasFailed) return;
     connection.hasFailed = true;
@@ -135,7 +139,7 @@ class KvStream implements Disposable {
     this.#leave(connection, error.message, problem ?? refusal);
   }
 
-  /** The next request goes to the next node. */
+  /** Abandons the connection, so that the next request goes to the next node. */
   #leave(connection: Connection, why: string, refusal?: CallRefusedError): void {
     if (this.#connection === connection) {
       this.#connection = undefined;
@@ -153,7 +157,9 @@ class KvStream implements Disposable {
   }
 }
 
-/** Every node would refuse these credentials: to try again is of no use. */
+/**
+ * Returns an error if the credentials were rejected. Retrying is pointless then, because every node would reject them.
+ */
 function refusalOf({ code, details: message, metadata }: ServiceError): CallRefusedError | undefined {
   if (code !== Status.UNAUTHENTICATED && code !== Status.PERMISSION_DENIED) return undefined;
   return new CallRefusedError({ message, status: Status[code], reason: String(metadata?.get(FUNK_CODE_KEY)[0] ?? '') });
@@ -166,7 +172,9 @@ function flush(connection: Connection): void {
   writeAsks(connection.stream, asks);
 }
 
-/** Halves a batch until each message is well below the server's limit. Several large values in one tick would exceed it. */
+/**
+ * Halves a batch until each message is well below the server's limit. Several large values in one tick would exceed it.
+ */
 function writeAsks(stream: Stream, asks: AskMessage[]): void {
   const half = asks.length >> 1;
   if (half === 0 || asks.reduce((sum, ask) => sum + estimateBytes(ask), 0) <= REQUEST_BYTES_MAX / 2) {
@@ -177,7 +185,7 @@ function writeAsks(stream: Stream, asks: AskMessage[]): void {
   writeAsks(stream, asks.slice(half));
 }
 
-/** An upper bound of the encoded size of a message or field. */
+/** Returns an upper bound on the encoded size of a message or field. */
 function estimateBytes(value: unknown): number {
   if (value instanceof Uint8Array || typeof value === 'string') return FIELD_BYTES_MAX + value.length;
   if (typeof value !== 'object' || value === null) return FIELD_BYTES_MAX;
@@ -200,9 +208,10 @@ function errorOf(code: string, message: string): Error {
 }
 
 /**
- * A client of the key-value store for programs that are no node. `endpoints`: management endpoints (`host:port`, or a host for port 7948). The
- * first is used until it does not answer, then the next, in a circle. Connects at the first call.
- * @throws {InvalidEndpointError} which names the invalid endpoint.
+ * Creates a key-value client for programs that are not nodes. `endpoints` are management endpoints, each given as
+ * `host:port`, or as a host alone to use port 7948. The client uses the first one until it stops responding, and then
+ * rotates to the next. It connects on the first call.
+ * @throws {InvalidEndpointError} if an endpoint is invalid. The message names it.
  */
 export function connectKv(
   endpoints: string | Endpoint | readonly (string | Endpoint)[],

@@ -1,4 +1,7 @@
-/** The credential of a person: made by a token, renewed by itself, and found by the certificate that a node shows. */
+/**
+ * Manages a user's credential, which is obtained with a token, renewed using the credential itself, and selected by the
+ * certificate that a node presents.
+ */
 import { X509Certificate } from 'node:crypto';
 import { checkCall, text } from '../base/arguments.ts';
 import { address as addressCheck, signalOptions } from '../api/shared-checks.ts';
@@ -15,7 +18,7 @@ import { InvalidEndpointError } from './client-errors.ts';
 const A_PERSON = { nodeId: '', hosts: [], clusterName: '' };
 
 export interface LoginOptions {
-  /** Aborts the call, which then rejects with the reason of the signal. */
+  /** Aborts the call, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
@@ -42,7 +45,7 @@ export async function logIn(
   return { ...material, clusterName, user: named?.kind === 'user' ? named.user : '', endpoints: [formatEndpoint(at)] };
 }
 
-/** The same credential with a new certificate and key. Rejects as {@link logIn} does. */
+/** Returns the credential with a new certificate and key. Rejects with the same errors as {@link logIn}. */
 export async function renewLogin(
   endpoint: Endpoint,
   credential: Credential,
@@ -53,7 +56,10 @@ export async function renewLogin(
   return { ...credential, ...material };
 }
 
-/** When the certificate of the credential ends, in milliseconds since 1970, and whether half of its time is over. */
+/**
+ * Returns when the credential's certificate expires, in milliseconds since the Unix epoch, and whether half of its
+ * lifetime has passed.
+ */
 export function endOf({ certificate }: Pick<Credential, 'certificate'>): {
   readonly endsAt: number;
   readonly isHalfOver: boolean;
@@ -64,21 +70,24 @@ export function endOf({ certificate }: Pick<Credential, 'certificate'>): {
 }
 
 export type SeenCluster =
-  /** `silence`: why nobody answers; undefined when somebody does, without TLS. */
+  /** `silence` explains why nothing responded. It is undefined if something responded without TLS. */
   | { readonly kind: 'notSecured'; readonly silence: string | undefined }
-  /** `credential`: the one in the user's folder, if there is one for this cluster. `hasOwnAuthority`: by certificates of an authority of the user's own. */
+  /**
+   * `credential` is the user's stored credential for this cluster, if there is one. `hasOwnAuthority` is true if the
+   * cluster uses certificates from the user's own CA.
+   */
   | {
       readonly kind: 'secured';
       readonly credential: StoredCredential | undefined;
       readonly hasOwnAuthority: boolean;
       /**
-       * Whether the authority of the credential still counts there. `exchanging`: another one is about to take its place, so the credential should be renewed.
-       * `exchanged`: it no longer counts.
+       * Whether the cluster still trusts the credential's CA. `exchanging` means that a rotation is in progress, so the
+       * credential should be renewed. `exchanged` means that the CA is no longer trusted.
        */
       readonly authority: 'valid' | 'exchanging' | 'exchanged';
     };
 
-/** Which of the user's credentials is for the node there. Nothing is shown to it. */
+/** Finds the user's credential for the node at `endpoint`, without presenting any credential to it. */
 export async function findCredential(endpoint: string | Endpoint, options: LoginOptions = {}): Promise<SeenCluster> {
   try {
     const { domain, chain } = await shownNode(endpointOf(endpoint), options.signal);
@@ -93,18 +102,21 @@ export async function findCredential(endpoint: string | Endpoint, options: Login
   }
 }
 
-/** Another authority is about to take the place of that of the credential, as the node there shows. */
+/** Returns true if the node's certificate chain shows that the credential's CA is being rotated out. */
 export async function isExchanging(at: Endpoint, credential: Credential, signal: AbortSignal): Promise<boolean> {
   const { domain, chain } = await shownNode(at, signal);
   return domain === credential.domain && standingOf(credential, chain) === 'exchanging';
 }
 
-/** `chain`: of a node, which leads to the former authority as long as that counts. */
+/**
+ * Determines the status of the credential's CA from a node's `chain`, which leads to the old CA for as long as that CA
+ * is trusted.
+ */
 function standingOf(
   { certificate, authorities }: Credential,
   chain: readonly string[],
 ): Extract<SeenCluster, { kind: 'secured' }>['authority'] {
-  // The oldest comes first.
+  // The CAs are listed oldest first.
   const [own, shown] = [certificate, chain[0] ?? ''].map((one) =>
     authorities.indexOf(signerOf(one, authorities) ?? ''),
   );

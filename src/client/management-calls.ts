@@ -52,7 +52,7 @@ export async function* readStream<Request, Response>(
     request,
     shownMetadata(connection.credentials),
   );
-  // Leaving the loop cancels the call, which then emits an error that nobody reads.
+  // Exiting the loop cancels the call, which then emits an error that would otherwise be unhandled.
   stream.on('error', () => undefined);
   const onAbort = (): void => stream.cancel();
   signal?.addEventListener('abort', onAbort, { once: true });

@@ -1,4 +1,4 @@
-/** What operators ask of the nodes of a running cluster: `client.operations`. */
+/** The calls that operators make to the nodes of a running cluster, available as `client.operations`. */
 import type { ReadEventsResponse__Output } from '../gen/funk/v1/ReadEventsResponse.ts';
 import type { ReloadResponse__Output } from '../gen/funk/v1/ReloadResponse.ts';
 import { fields, listOf, optional, text } from '../base/arguments.ts';
@@ -30,7 +30,9 @@ type Call = <Request, Response>(
   options?: ManagementCallOptions,
 ) => Promise<Response>;
 
-/** Calls reject as those of the client do. */
+/**
+ * A client for operating a running cluster. Its calls reject with the same errors as those of the management client.
+ */
 export class OperationsClient {
   static {
     checkArguments(OperationsClient, {
@@ -52,15 +54,15 @@ export class OperationsClient {
   readonly #methods: Protos['operations'];
   readonly #call: Call;
 
-  /** Use `operations` of a management client. */
+  /** Use the `operations` property of a management client instead of calling this constructor. */
   constructor(methods: Protos['operations'], call: Call) {
     this.#methods = methods;
     this.#call = call;
   }
 
   /**
-   * Pauses voluntary moves of shards and votes for `forMs`, one second to seven days; shards of dead nodes move all the same. Again by the same holder, it
-   * replaces its pause. Resolves with the leader's id.
+   * Pauses voluntary moves of shards and votes for `forMs`, which can range from one second to seven days. The shards
+   * of dead nodes still move. A new pause by the same holder replaces the previous one. Resolves with the leader's ID.
    */
   async pause(
     {
@@ -70,7 +72,7 @@ export class OperationsClient {
     }: {
       /** A name of 1 to 64 bytes, which is also needed to resume. */
       readonly holder: string;
-      /** Why moves are paused, for other operators. */
+      /** The reason for the pause, which is shown to other operators. */
       readonly reason: string;
       /** How long the pause lasts, in milliseconds, from 1 second to 7 days. */
       readonly forMs: number;
@@ -80,17 +82,17 @@ export class OperationsClient {
     return (await this.#call(this.#methods.Pause, { holder, reason, forMs }, options)).leaderId;
   }
 
-  /** Ends the pause of a holder. Moves go on when the last one has ended. Resolves with the leader's id. */
+  /** Ends a holder's pause, and resolves with the leader's ID. Moves resume when the last pause has ended. */
   async resume(holder: string, options?: ManagementCallOptions): Promise<string> {
     return (await this.#call(this.#methods.Resume, { holder }, options)).leaderId;
   }
 
-  /** Makes this node, or `node`, read its settings, keys and certificates again. */
+  /** Makes the connected node, or `node`, reload its settings, keys and certificates. */
   reload(node = '', options?: ManagementCallOptions): Promise<ReloadResponse__Output> {
     return this.#call(this.#methods.Reload, { nodeId: node }, options);
   }
 
-  /** What this node has seen happen in its cluster, the oldest first. */
+  /** Returns the cluster events that this node has observed, oldest first. */
   events(question: EventFilter = {}, options?: ManagementCallOptions): Promise<ReadEventsResponse__Output> {
     const { sinceMs = 0, kinds = [], limit = 0 } = question;
     return this.#call(this.#methods.ReadEvents, { sinceMs, kinds: [...kinds], limit }, options);

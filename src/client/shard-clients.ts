@@ -1,4 +1,4 @@
-/** Public constructors of the clients in `client/routing/`. */
+/** The public factory functions for the clients in `client/routing/`. */
 import { checkCall } from '../base/arguments.ts';
 import { SystemRandom } from '../io/system-random.ts';
 import { ShardCalls, type ShardCallsOptions } from './routing/shard-calls.ts';
@@ -6,7 +6,7 @@ import { SHARD_CALLS, SHARD_FETCH } from './routing/routing-arguments.ts';
 import { ShardFetch, type ShardFetchOptions } from './routing/shard-fetch.ts';
 
 /**
- * Makes any client class of grpc-js send each call to the owner of its shard:
+ * Makes any grpc-js client class send each call to the owner of its shard:
  *
  * ```ts
  * const calls = shardCalls({
@@ -16,14 +16,15 @@ import { ShardFetch, type ShardFetchOptions } from './routing/shard-fetch.ts';
  * const shop = new ShopClient('unused', credentials.createInsecure(), calls.clientOptions());
  * ```
  *
- * While no owner can be reached, a call waits within its deadline. It is sent again only when no application has seen it.
+ * While no owner is reachable, a call waits, but not beyond its deadline. It is retried only if no application has seen
+ * it, or if its method is listed in `idempotent`.
  */
 export function shardCalls(options: Omit<ShardCallsOptions, 'random'>): ShardCalls {
   checkCall(SHARD_CALLS, options);
   return new ShardCalls({ ...options, random: new SystemRandom() });
 }
 
-/** `fetch` of a path at the owner of a request's shard: see {@link ShardFetch.fetch}. */
+/** Creates a client that sends each HTTP request to the owner of its shard. See {@link ShardFetch.fetch}. */
 export function shardFetch(options: Omit<ShardFetchOptions, 'random'>): ShardFetch {
   checkCall(SHARD_FETCH, options);
   return new ShardFetch({ ...options, random: new SystemRandom() });

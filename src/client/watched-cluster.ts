@@ -9,7 +9,7 @@ import type { ClusterMember, ClusterShardMap, NodeStatus, WatchChange } from './
 const STATUSES: readonly MemberStatus[] = ['none', 'alive', 'leaving', 'left', 'failed'];
 const NOWHERE = { host: '0.0.0.0', port: 0 };
 
-/** Incomplete until `isSynced`. */
+/** The accumulated state, which is incomplete until `isSynced` is true. */
 export class WatchedCluster {
   readonly #members: Map<string, ClusterMember> = new Map();
   #status: NodeStatus | undefined;
@@ -20,7 +20,7 @@ export class WatchedCluster {
     return this.#isSynced;
   }
 
-  /** Of the watched node; undefined before its first message. */
+  /** The status of the watched node, or undefined before its first message. */
   get status(): NodeStatus | undefined {
     return this.#status;
   }
@@ -50,7 +50,7 @@ export class WatchedCluster {
       case 'synced':
         this.#isSynced = true;
         return;
-      // Deltas were not requested; settings and notices are no part of the state.
+      // Deltas were not requested, and settings and notices are not part of the state.
       case 'shardMapDelta':
       case 'shardSettings':
       case 'notice':
@@ -58,7 +58,10 @@ export class WatchedCluster {
     }
   }
 
-  /** The same from whichever node it comes. `before`: the last known state, from another node. */
+  /**
+   * Returns the cluster's state in a form that does not depend on which node reported it. `before` is the last known
+   * state, which may come from another node.
+   */
   picture(before: ClusterState | undefined): ClusterState | undefined {
     const status = this.#status;
     if (status === undefined) return undefined;
@@ -74,7 +77,7 @@ export class WatchedCluster {
   }
 }
 
-/** Keeps the known map when a node of the same cluster has an older one, or none. */
+/** Keeps the known map if a node of the same cluster has an older map or none. */
 function newestMap({
   clusterId,
   map,
@@ -90,14 +93,14 @@ function newestMap({
   return map.committedAt >= held.committedAt ? map : held;
 }
 
-/** Undefined for a Raft member that gossip no longer knows. */
+/** Returns undefined for a Raft member that gossip no longer knows. */
 function seenMember({ name, serfState, address, tags }: ClusterMember): SeenMember | undefined {
   const status = STATUSES.find((one) => one === serfState);
   if (status === undefined) return undefined;
   return { name, status, address: parseEndpoint(address) ?? NOWHERE, tags: new Map(Object.entries(tags)) };
 }
 
-/** Undefined when the map is inconsistent or lists only owners. */
+/** Returns undefined if the map is inconsistent or lists only the owners. */
 export function shardMapOf(message: ClusterShardMap): ShardMapModel | undefined {
   const { version, committedAt, shardCount, nextShardCount, owners, ownerOf, epochs, standbys } = message;
   const slots = shardCount + nextShardCount;

@@ -1,4 +1,7 @@
-/** Chooses the address of a node at its start. A machine that boots may have none yet; then the node waits for one. */
+/**
+ * Chooses a node's address at startup. A machine that is still booting may not have one yet, in which case the node
+ * waits.
+ */
 import { isIP } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeConfig } from './node-config.ts';
@@ -17,23 +20,26 @@ import {
 } from './host-interface.ts';
 import { formatExactDuration } from '../model/text/durations.ts';
 
-/** Wait this long for a card without an address before using a tunnel or loopback. */
+/** How long to wait for a network interface to get an address before falling back to a tunnel or loopback. */
 export const ADDRESS_PATIENCE_MS = 60_000;
 const LOOK_EVERY_MS = 500;
-/** Between two log lines about the wait. */
+/** The interval between log lines about the wait. */
 const LOG_EVERY_MS = 60_000;
 
 export interface AddressWait {
-  /** Ends the wait, with the signal's reason. */
+  /** Aborts the wait with the signal's reason. */
   readonly signal: AbortSignal;
-  /** A line for the log. */
+  /** Writes a line to the log. */
   readonly tell: (text: string) => void;
   readonly host?: () => Host;
   readonly lookEveryMs?: number;
   readonly patienceMs?: number;
 }
 
-/** The address to use by the current state of the machine; a text when `option` names nothing that it has or may still get. */
+/**
+ * Returns the address to use given the machine's current state. Returns an error message if `option` names something
+ * that the machine neither has nor can still get.
+ */
 export function firstInterface(
   option: string | undefined,
   host: Host,
@@ -51,8 +57,9 @@ export function firstInterface(
 }
 
 /**
- * The settings with the address to use. Resolves at once when the machine has one that other machines can be expected to reach. Rejects with
- * {@link ConfigError} when the address given with `--interface` does not appear in time.
+ * Resolves with the settings, completed with the address to use. It resolves immediately if the machine has an address
+ * that other machines can probably reach. Rejects with {@link ConfigError} if the address given by `--interface` does
+ * not appear in time.
  */
 export async function withAddress(config: NodeConfig, wait: AddressWait): Promise<NodeConfig> {
   const { signal, tell, host = thisHost, lookEveryMs = LOOK_EVERY_MS, patienceMs = ADDRESS_PATIENCE_MS } = wait;
@@ -80,12 +87,15 @@ export async function withAddress(config: NodeConfig, wait: AddressWait): Promis
 }
 
 interface Look {
-  /** Undefined: wait. */
+  /** The chosen interface, or undefined to keep waiting. */
   readonly chosen?: HostInterface;
   readonly lacks: string;
-  /** What the node does if nothing changes in so many seconds; undefined: it goes on waiting. */
+  /**
+   * Describes what the node will do if nothing changes within the given number of seconds. If undefined, the node keeps
+   * waiting.
+   */
   readonly plan?: (leftS: number) => string;
-  /** What an operator can do about an address of loopback. */
+  /** Advice for the operator if the node falls back to loopback. */
   readonly advice?: string;
 }
 
@@ -119,7 +129,7 @@ function isAllowed(address: string, networks: readonly IpNetwork[]): boolean {
   return networks.length === 0 || isHostIn(address, networks);
 }
 
-/** Whether an interface can have this address. */
+/** Returns true if the text is an address that an interface can have. */
 function isAddress(text: string): boolean {
   return isIP(text) > 0 && !/^(?:0\.0\.0\.0|::|255\.255\.255\.255)$/.test(text);
 }

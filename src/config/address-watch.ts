@@ -1,10 +1,12 @@
 /**
- * Watches the addresses of the machine while a node runs, and moves the node to another one when it must.
+ * Watches the machine's addresses while a node runs, and moves the node to another address when necessary.
  *
- * An address given with `--interface` is never replaced. Any other is kept as long as the machine has it, with these exceptions:
- * - loopback, chosen for lack of anything else, is left as soon as there is another address;
- * - in the first minute, and while the node is on another interface than its first one, it takes a better address (IPv4 over IPv6, a card over a tunnel);
- * - a node that finds no cluster moves once to the interface on which mDNS finds one.
+ * An address given with `--interface` is never replaced. Any other address is kept for as long as the machine has it,
+ * with these exceptions:
+ * - If loopback was chosen as a last resort, the node leaves it as soon as another address appears.
+ * - During the first minute, and while the node is not on its original interface, it switches to a better address (IPv4
+ *   over IPv6, a physical interface over a tunnel).
+ * - A node that finds no cluster moves once to the interface on which mDNS finds one.
  */
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
@@ -24,17 +26,20 @@ import {
 } from './host-interface.ts';
 
 const LOOK_EVERY_MS = 1_000;
-/** After its start a node takes better addresses for this long: a booting machine gets its addresses one after the other. */
+/**
+ * How long after startup a node still switches to better addresses. A booting machine acquires its addresses one at a
+ * time.
+ */
 const SETTLING_MS = 60_000;
-/** Wait this long for an interface that has lost its address before taking another interface. */
+/** How long to wait for an interface to regain an address before switching to another interface. */
 const ELSEWHERE_AFTER_MS = 10_000;
 
 export interface AddressWatchHost {
-  /** Moves the node. If it rejects, the watch tries again. */
+  /** Moves the node. If this rejects, the watch retries. */
   readonly move: (to: HostInterface) => Promise<void>;
-  /** Why no other node can reach this one; undefined: it can be reached again. */
+  /** Reports why other nodes cannot reach this one, or undefined once it is reachable again. */
   readonly cutOff: (why: string | undefined) => void;
-  /** A line for the log. */
+  /** Writes a line to the log. */
   readonly tell: (text: string) => void;
   readonly now: () => number;
   readonly host?: () => Host;
@@ -45,12 +50,12 @@ export class AddressWatch implements AsyncDisposable {
   readonly #host: AddressWatchHost;
   readonly #startedAt: number;
   readonly #timer: NodeJS.Timeout;
-  /** The interface to return to: the first one, or the one where the cluster was found. */
+  /** The interface to return to, which is the original one or the one on which the cluster was found. */
   #home: string | undefined;
-  /** It has moved to the interface of its cluster, and takes no better address any more. */
+  /** Whether the node has moved to its cluster's interface, after which it stops switching to better addresses. */
   #isSettled = false;
   #current: HostInterface;
-  /** When the machine lost the address of the node. */
+  /** The time at which the machine lost the node's address. */
   #lostAt: number | undefined;
   #isLossTold = false;
   #seen = '';
@@ -67,8 +72,8 @@ export class AddressWatch implements AsyncDisposable {
   }
 
   /**
-   * Moves the node for good to the address of this machine on whose network mDNS has found the cluster. False when `--interface` is set, or the
-   * address cannot be used.
+   * Permanently moves the node to the local address on whose network mDNS found the cluster. Returns false if
+   * `--interface` is set or the address cannot be used.
    */
   async goTo(address: string): Promise<boolean> {
     await this.#looking;
@@ -96,7 +101,7 @@ export class AddressWatch implements AsyncDisposable {
     return await ended;
   }
 
-  /** Resolves when no move is under way. */
+  /** Stops watching, and resolves once no move is in progress. */
   async [Symbol.asyncDispose](): Promise<void> {
     clearInterval(this.#timer);
     await this.#looking;
@@ -169,7 +174,7 @@ export class AddressWatch implements AsyncDisposable {
     this.#host.tell(`${why}: this node has moved there`);
   }
 
-  /** The address to use in place of the lost one. */
+  /** Returns the address that should replace the lost one. */
   #next(host: Host, lostMs: number): HostInterface | undefined {
     const { wantedInterface: option } = this.#config;
     const { name, address } = this.#current;
@@ -195,7 +200,7 @@ export class AddressWatch implements AsyncDisposable {
     return best !== undefined && Math.floor(best.rank) < Math.floor(rank) ? best : undefined;
   }
 
-  /** All addresses that the node may use, without loopback. */
+  /** Returns all addresses that the node may use, excluding loopback. */
   #open(host: Host): readonly Candidate[] {
     const { networksAllowed } = this.#config;
     const isAllowed = (address: string): boolean => networksAllowed.length === 0 || isHostIn(address, networksAllowed);
@@ -203,7 +208,7 @@ export class AddressWatch implements AsyncDisposable {
   }
 }
 
-/** The address of the interface named by `--interface`; none if the option is an address. */
+/** Returns the address of the interface that `--interface` names, or an empty list if the option is an address. */
 function namedAddress(option: string, host: Host): readonly HostInterface[] {
   const chosen = isIP(option) > 0 ? '' : chooseInterface(option, host);
   return typeof chosen === 'string' || isZoned(chosen.address) ? [] : [chosen];

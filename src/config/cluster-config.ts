@@ -1,4 +1,4 @@
-/** Derives the settings of `core/` from those of the node. */
+/** Derives the settings for `core/` from the node's settings. */
 import { getHeapStatistics } from 'node:v8';
 import type { ClusterConfig } from '../core/cluster/config.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../core/liveness/config.ts';
@@ -15,10 +15,12 @@ import { declaredVotersMin, foundersOf } from './options/founding.ts';
 import { readGossipKeys } from './gossip-keys.ts';
 import { mayRunStandIns } from './stand-in-config.ts';
 
-/** The heap that is reserved for each key of a result, which exists in several forms on its way to the caller. */
+/**
+ * The heap space reserved for each key in a result, which exists in several representations on its way to the caller.
+ */
 const HEAP_BYTES_PER_KEY = 2_048;
 
-/** @throws {ConfigError} when the keyring file cannot be used any more. */
+/** @throws {ConfigError} if the keyring file has become unusable. */
 export function clusterConfigOf(
   config: NodeConfig,
   identity: {
@@ -37,7 +39,7 @@ export function clusterConfigOf(
     readonly followed?: ClusterId | undefined;
     readonly yielded?: Yielded | undefined;
     readonly dataDir?: string | undefined;
-    /** In place of those of the settings. */
+    /** Overrides the gossip keys from the settings. */
     readonly gossipKeys?: readonly Uint8Array[] | undefined;
   },
 ): ClusterConfig {
@@ -101,7 +103,7 @@ export function clusterConfigOf(
 function creationOf(config: NodeConfig): ClusterConfig['creation'] {
   const { initialClusterState, initialCluster, zeroconf, bootstrap, bootstrapExpect = 0 } = config;
   if (initialClusterState === 'existing') return { isZeroconf: false, isBootstrap: false, expect: 0 };
-  // With founders, whoever is not named creates nothing.
+  // If the initial members are listed, a node that is not among them never creates a cluster.
   const isZeroconf = zeroconf && initialCluster.size === 0;
   return { isZeroconf, isBootstrap: bootstrap, expect: bootstrapExpect, founders: foundersOf(config) };
 }

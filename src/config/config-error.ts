@@ -1,11 +1,14 @@
-/** Errors in settings. In a file of its own, so that code which catches them does not load the option table. */
+/**
+ * Errors in the settings. They have their own file, so that code that catches them does not have to load the option
+ * table.
+ */
 import { FunkError } from '../base/errors.ts';
 import type { NodeConfig } from './node-config.ts';
 
-/** Invalid settings. The node was not started. */
+/** The settings are invalid. The node was not started. */
 export class ConfigError extends FunkError {
   readonly code = 'FUNK_BAD_CONFIG';
-  /** One sentence each: the option, its value, and what is accepted. */
+  /** One sentence per problem, which names the option, its value and the accepted values. */
   readonly problems: readonly string[];
   readonly exitCode = 78;
 
@@ -19,7 +22,10 @@ export class ConfigError extends FunkError {
   }
 }
 
-/** A node with an empty data directory needs an option that says which cluster to join or to create; undefined when there is one. */
+/**
+ * Returns an error message if no option specifies which cluster to join or create, which a node with an empty data
+ * directory requires.
+ */
 export function emptyDirectoryProblem(config: NodeConfig, dataDir?: string): string | undefined {
   if (config.zeroconf || config.join.length > 0 || config.isSeed || config.etcd !== undefined) return undefined;
   if (config.secure || config.initialCluster.size > 0) return undefined;
@@ -37,13 +43,19 @@ export function emptyDirectoryProblem(config: NodeConfig, dataDir?: string): str
   );
 }
 
-/** In a secured cluster the RPC of the Serf agent asks for its key on loopback, too; undefined when it does, or is off. */
+/**
+ * Returns an error message if the Serf agent RPC is enabled without a key. A secured cluster requires the key even on
+ * loopback.
+ */
 export function openRpcProblem({ serfRpc }: NodeConfig): string | undefined {
   if (serfRpc === undefined || serfRpc.authKey !== undefined) return undefined;
   return 'serf-rpc-addr: anyone who can reach it controls the node, and this cluster is secured: set serf-rpc-auth, or remove serf-rpc-addr';
 }
 
-/** A node that has been part of a Raft cluster cannot continue it in etcd; undefined when log and settings agree. */
+/**
+ * Returns an error message if the node has a Raft log but is configured to use etcd, which cannot continue a Raft
+ * cluster.
+ */
 export function ownLogProblem(config: NodeConfig, bound: string | undefined): string | undefined {
   if (config.etcd === undefined || bound === undefined) return undefined;
   return `the data directory holds the Raft log of cluster ${bound}, which etcd (etcd-endpoints) cannot continue: use an empty directory`;

@@ -1,9 +1,9 @@
-/** Initial keys for gossip: that of the option `encrypt`, or those of the keyring file. */
+/** Reads the initial gossip keys from the `encrypt` option or the keyring file. */
 import { decodeBase64 } from '../base/base64.ts';
 import { readUserFile } from '../io/user-file.ts';
 import { keyProblem } from '../wire/memberlist/sealing.ts';
 
-/** 64 keys take about 3 kB. */
+/** The size limit for a keyring file. A file with 64 keys is about 3 kB. */
 const FILE_BYTES_MAX = 65_536;
 const KEYS_MAX = 64;
 
@@ -13,7 +13,9 @@ export interface GossipKeySettings {
   readonly isReload?: boolean;
 }
 
-/** The keys, the primary first; none: no encryption. A text says what is wrong with the file. */
+/**
+ * Returns the keys, primary key first, or an error message if the file is invalid. An empty list means no encryption.
+ */
 export function readGossipKeys({
   encrypt,
   keyringFile,
@@ -25,13 +27,13 @@ export function readGossipKeys({
   return parseKeyring(text, keyringFile);
 }
 
-/** Serf's form: a JSON array of keys in base64, the primary first. */
+/** Parses Serf's keyring format, a JSON array of base64 keys with the primary key first. */
 export function parseKeyring(text: string, path: string): readonly Uint8Array[] | string {
   let listed: unknown;
   try {
     listed = JSON.parse(text);
   } catch {
-    // The message of JSON.parse quotes the text, which is secret.
+    // Do not use the message from JSON.parse, because it quotes the text, which is secret.
     return `${path} is not JSON; expected a list of keys such as ["<base64>"], the primary one first`;
   }
   if (!Array.isArray(listed)) return `${path} is not a list of keys such as ["<base64>"], the primary one first`;

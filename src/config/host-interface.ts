@@ -1,4 +1,4 @@
-/** The addresses of the machine, and which of them a node uses. */
+/** Lists the machine's addresses and chooses the one that a node uses. */
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { isIPv6Address } from '../base/ip-family.ts';
@@ -8,33 +8,36 @@ import { type InterfaceKind, interfaceKinds, kindOfName } from './interface-kind
 import { defaultRouteAddresses } from '../io/platform/default-route.ts';
 import { stateDirectory } from '../io/platform/user.ts';
 
-/** Facts of the machine that defaults depend on. */
+/** The properties of the machine on which defaults depend. */
 export interface Host {
   readonly interfaces: Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
-  /** Linux's table of IPv4 routes, as `/proc/net/route` shows it; empty where there is none. */
+  /** The Linux IPv4 routing table in the format of `/proc/net/route`, or an empty string if it is unavailable. */
   readonly routes: string;
-  /** The same of IPv6: `/proc/net/ipv6_route`. */
+  /** The Linux IPv6 routing table in the format of `/proc/net/ipv6_route`. */
   readonly routes6?: string;
-  /** The source addresses of the default routes, where there are no such tables. */
+  /** The source addresses of the default routes, on systems without these tables. */
   readonly routedAddresses?: readonly string[];
-  /** Kinds by the kernel, also of interfaces without an address. Others are judged by their names. */
+  /**
+   * The interface kinds according to the kernel, including interfaces without an address. Unlisted interfaces are
+   * classified by name.
+   */
   readonly kinds?: Readonly<Record<string, InterfaceKind>>;
-  /** The parent of default data directories. */
+  /** The parent directory of the default data directories. */
   readonly stateHome: string;
 }
 
 export interface HostInterface {
-  /** The kernel's name; undefined when the address is on no interface that the kernel lists. */
+  /** The kernel's name for the interface, or undefined if the address is not on any interface that the kernel lists. */
   readonly name: string | undefined;
   readonly address: string;
-  /** How it was found. */
+  /** How the address was chosen. */
   readonly chosenBy: 'option' | 'default route' | 'first address' | 'loopback';
 }
 
-/** Placeholder until the node starts, while the interface has no address. */
+/** A placeholder that is used until the node starts, if the interface has no address yet. */
 export const NOWHERE: HostInterface = { name: undefined, address: '127.0.0.1', chosenBy: 'loopback' };
 
-/** An address that a node may choose by itself; a lower rank is better. */
+/** An address that a node may choose automatically. A lower rank is better. */
 export interface Candidate extends HostInterface {
   readonly rank: number;
 }
@@ -53,14 +56,17 @@ export function thisHost(): Host {
   };
 }
 
-/** The interface that `option` names (an address or an interface), or the best one; a text says what the machine has instead. */
+/**
+ * Returns the interface that `option` specifies by address or name, or the best one by default. If there is no match,
+ * returns a message that lists what the machine has.
+ */
 export function chooseInterface(option: string | undefined, host: Host): HostInterface | string {
   if (option !== undefined) return namedInterface(option === 'localhost' ? '127.0.0.1' : option, host);
   const { name, address, chosenBy } = candidates(host)[0] as Candidate;
   return { name, address, chosenBy };
 }
 
-/** The addresses among which a node chooses without `--interface`, the best first; loopback is always included. */
+/** Returns the addresses from which a node chooses without `--interface`, best first. Loopback is always included. */
 export function candidates(host: Host): readonly Candidate[] {
   const sources = addressesOf(host).filter(({ entry }) => host.routedAddresses?.includes(entry.address));
   const named = (family: string): string[] =>
@@ -72,7 +78,7 @@ export function candidates(host: Host): readonly Candidate[] {
     const routes = isV6 ? routed6 : routed;
     const place = routes.indexOf(name);
     const kind = kindIn(host, name);
-    // A link-local IPv6 address needs a zone, which is different on every machine.
+    // A link-local IPv6 address needs a zone, which differs from machine to machine.
     if (entry.internal || isZoned(entry.address) || (kind === 'virtual' && place === -1)) return [];
     const chosenBy = place === -1 ? 'first address' : 'default route';
     const [ofRoute, ofCard] = isV6 ? [RANK.routed6, RANK.card6] : [RANK.routed, RANK.card];
@@ -86,12 +92,17 @@ export function candidates(host: Host): readonly Candidate[] {
   return found.sort((a, b) => a.rank - b.rank);
 }
 
-/** Whether other machines can be expected to reach this address: it is neither of a tunnel nor link-local. */
+/**
+ * Returns true if other machines can probably reach the address, because it is neither a tunnel address nor link-local.
+ */
 export function isOnCard(candidate: Candidate): boolean {
   return candidate.rank < RANK.tunnel;
 }
 
-/** One text for each card without a usable address; with `option`, only for the interface that it names. */
+/**
+ * Returns a message for each physical interface that has no usable address. If `option` names an interface, only that
+ * one is checked.
+ */
 export function waitingCards(host: Host, option?: string): readonly string[] {
   const names = option === undefined || isIP(option) > 0 ? Object.keys(host.kinds ?? {}) : [option];
   return names.flatMap((name) => {
@@ -105,17 +116,19 @@ export function waitingCards(host: Host, option?: string): readonly string[] {
   });
 }
 
-/** Whether the machine has this address now. */
+/** Returns true if the machine currently has this address. */
 export function isOnMachine(address: string, host: Host = thisHost()): boolean {
   return typeof namedInterface(address, host) !== 'string';
 }
 
-/** The interface of the IPv4 default route, the one with the lowest metric; undefined without one. */
+/**
+ * Returns the interface of the IPv4 default route with the lowest metric, or undefined if there is no default route.
+ */
 export function defaultRouteInterface(routes: string): string | undefined {
   return defaultRouteInterfaces(routes)[0];
 }
 
-/** Interfaces of all default routes, the lowest metric first. */
+/** Returns the interfaces of all default routes, lowest metric first. */
 function defaultRouteInterfaces(routes: string): string[] {
   const RTF_UP = 1;
   const candidateRoutes = routes
@@ -130,7 +143,10 @@ function defaultRouteInterfaces(routes: string): string[] {
   return candidateRoutes.sort((a, b) => a.metric - b.metric).map(({ name }) => name);
 }
 
-/** `/proc/net/ipv6_route`: destination, its length, source, its length, next hop, metric, two counters, flags, interface. */
+/**
+ * Parses `/proc/net/ipv6_route`, whose columns are destination, prefix length, source, prefix length, next hop, metric,
+ * two counters, flags and interface.
+ */
 function defaultRouteInterfaces6(routes: string): string[] {
   const RTF_UP = 1;
   const RTF_REJECT = 0x200;
@@ -157,11 +173,11 @@ function addressesOf(host: Host): Address[] {
 
 function namedInterface(option: string, host: Host): HostInterface | string {
   const addresses = addressesOf(host);
-  // IPv4 first, link-local IPv6 last.
+  // Prefer IPv4, and use link-local IPv6 only as a last resort.
   const onName = addresses.filter(({ name }) => name === option).sort((a, b) => orderOf(a) - orderOf(b));
   const found = addresses.find(({ entry }) => entry.address === option) ?? onName[0];
   if (found !== undefined) return { name: found.name, address: found.entry.address, chosenBy: 'option' };
-  // The kernel lists only one address of 127.0.0.0/8, but all of them can be used.
+  // The kernel lists only one address in 127.0.0.0/8, but all of them are usable.
   const loopback = addresses.find(({ entry }) => entry.internal && !isIPv6Address(entry.address));
   if (/^127(?:\.\d{1,3}){3}$/.test(option) && loopback !== undefined) {
     return { name: loopback.name, address: option, chosenBy: 'option' };
@@ -177,15 +193,15 @@ function orderOf({ entry }: Address): number {
   return isIPv6Address(entry.address) ? 1 : 0;
 }
 
-/** `eth0:1` is an alias of `eth0`. */
+/** Returns the interface's kind. An alias such as `eth0:1` has the kind of `eth0`. */
 function kindIn(host: Host, name: string): InterfaceKind {
   const whole = name.split(':')[0] as string;
   return host.kinds?.[whole] ?? kindOfName(whole);
 }
 
 /**
- * Leaves out IPv6 addresses that cannot be bound: tentative ones, which the kernel still checks for duplicates, and duplicates. Temporary ones (privacy
- * extensions) come last.
+ * Omits IPv6 addresses that cannot be bound, which are duplicates and tentative addresses that the kernel is still
+ * checking for duplicates. Temporary addresses (privacy extensions) are sorted last.
  */
 export function settledAddresses(
   interfaces: Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>,
@@ -211,7 +227,7 @@ export function settledAddresses(
   );
 }
 
-/** 32 hex digits, as in `/proc/net/if_inet6`. */
+/** Formats an IPv6 address as 32 hex digits, as in `/proc/net/if_inet6`. */
 function hexOf(address: string): string {
   const [head = '', tail] = address.split('::');
   const groups = (text: string): string[] => (text === '' ? [] : text.split(':').map((part) => part.padStart(4, '0')));
@@ -223,7 +239,7 @@ function textOf(path: string): string {
   try {
     return readFileSync(path, 'latin1');
   } catch {
-    // Not Linux, or no /proc.
+    // This is not Linux, or /proc is not mounted.
     return '';
   }
 }

@@ -1,24 +1,30 @@
-/** Kinds of network interfaces, by what the kernel says of them, otherwise by their names. */
+/** Classifies network interfaces using information from the kernel, or by name if there is none. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 
-/** `virtual`: it connects containers or virtual machines of this host, or nothing at all. */
+/**
+ * A `card` is a physical interface. A `virtual` interface connects this host's containers or virtual machines, or
+ * nothing at all.
+ */
 export type InterfaceKind = 'card' | 'tunnel' | 'virtual';
 
 const VIRTUAL_NAMES =
   /^(?:docker|br-[0-9a-f]{12}$|virbr|veth|vnet|cni|flannel|cali|cilium|lxc|lxd|incusbr|podman|nerdctl|weave|kube-|vxlan\.|nodelocaldns|dummy|ifb|vmnet|vboxnet|bridge\d|awdl|llw|vEthernet|VirtualBox|VMware)/;
 const TUNNEL_NAMES =
   /^(?:tun|tap|wg|utun|ppp|tailscale|zt|nordlynx|proton|ipsec|gre|erspan|sit|ip6|ip_vti|gif|stf|Tailscale|WireGuard|OpenVPN|ZeroTier|NordLynx|Teredo)/;
-/** ARPHRD_…: PPP, none, IP in IP, IPv6 in IP, GRE and the like. */
+/** The ARPHRD_… types of tunnels, such as PPP, none, IP-in-IP, IPv6-in-IP and GRE. */
 const TUNNEL_TYPES: ReadonlySet<number> = new Set([512, 768, 769, 776, 778, 823, 65_534]);
 const SYSFS = '/sys/class/net';
 
-/** By the name alone, for systems without `/sys`. */
+/** Classifies an interface by name alone, for systems without `/sys`. */
 export function kindOfName(name: string): InterfaceKind {
   if (VIRTUAL_NAMES.test(name)) return 'virtual';
   return TUNNEL_NAMES.test(name) ? 'tunnel' : 'card';
 }
 
-/** Every interface of this machine, also those without an address. Empty where the kernel does not list them. */
+/**
+ * Returns the kind of every interface on this machine, including those without an address. The result is empty if the
+ * kernel does not list them.
+ */
 export function interfaceKinds(sysfs: string = SYSFS): Readonly<Record<string, InterfaceKind>> {
   const names = entriesOf(sysfs).filter((name) => name !== 'lo' && existsSync(`${sysfs}/${name}/type`));
   return Object.fromEntries(names.map((name) => [name, kindOf(sysfs, name)]));
@@ -26,7 +32,7 @@ export function interfaceKinds(sysfs: string = SYSFS): Readonly<Record<string, I
 
 function kindOf(sysfs: string, name: string): InterfaceKind {
   const about = `${sysfs}/${name}`;
-  // Hardware.
+  // The interface is backed by hardware.
   if (existsSync(`${about}/device`)) return 'card';
   if (existsSync(`${about}/bridge`)) {
     const ports = entriesOf(`${about}/brif`);
@@ -39,7 +45,10 @@ function kindOf(sysfs: string, name: string): InterfaceKind {
   return isTunnel ? 'tunnel' : kindOfName(name);
 }
 
-/** A bridge leads out of the machine if one of its ports is a card, a bond or a VLAN. */
+/**
+ * Classifies a bridge port. A bridge leads out of the machine if one of its ports is a physical interface, a bond or a
+ * VLAN.
+ */
 function kindOfPort(sysfs: string, port: string): InterfaceKind {
   const isMadeOfCards = /DEVTYPE=(?:bond|vlan)/.test(textOf(`${sysfs}/${port}/uevent`));
   return isMadeOfCards || existsSync(`${sysfs}/${port}/device`) ? 'card' : 'virtual';
@@ -49,7 +58,7 @@ function entriesOf(folder: string): readonly string[] {
   try {
     return readdirSync(folder);
   } catch {
-    // Not Linux, or hidden in a container.
+    // This is not Linux, or a container hides the directory.
     return [];
   }
 }
@@ -58,7 +67,7 @@ function textOf(path: string): string {
   try {
     return readFileSync(path, 'latin1');
   } catch {
-    // The interface has disappeared meanwhile.
+    // The interface has disappeared in the meantime.
     return '';
   }
 }

@@ -1,17 +1,17 @@
-/** What is printed for the next node of a secured cluster. */
+/** Formats the options that are printed for joining another node to a secured cluster. */
 import { isLoopback, parseEndpoint } from '../model/endpoint.ts';
 import { GOSSIP_PORT } from './option-values.ts';
 import { shellWord } from '../model/text/printed-text.ts';
 import { DEFAULT_CLUSTER_NAME } from './options/cluster.ts';
 
 export interface JoinOptions {
-  /** The options of `funknode`, to paste. */
+  /** The `funknode` options, ready to paste. */
   readonly text: string;
-  /** Other machines cannot reach the node that is joined: what to do about it. */
+  /** Advice for the case that other machines cannot reach the node to be joined. */
   readonly onlyHere: string | undefined;
 }
 
-/** `gossip`: address of the node that is joined, `host:port`; undefined if nobody knows it. */
+/** `gossip` is the `host:port` of the node to be joined, or undefined if it is unknown. */
 export function joinOptions(gossip: string | undefined, token: string, clusterName: string): JoinOptions {
   const host = parseEndpoint(gossip ?? '', GOSSIP_PORT)?.host ?? '';
   const name = clusterName === DEFAULT_CLUSTER_NAME ? '' : ` --cluster-name ${shellWord(clusterName)}`;

@@ -1,19 +1,24 @@
-/** Which options a running node takes when its settings are read again. All others need a restart. */
+/** Defines the options that a running node applies on a reload. All others require a restart. */
 import { isDeepStrictEqual } from 'node:util';
 import type { NodeConfig } from './node-config.ts';
 import { OPTION_KEYS, type OptionKey, optionMeta, optionName } from './option-table.ts';
 
-/** The key rings and certificates behind these names are read again, too; other names need a restart. */
+/**
+ * The options that take effect on a reload. Keyring and certificate files are also reread, but changing their paths
+ * requires a restart.
+ */
 const LIVE = ['logLevel', 'tag', 'shardWeight', 'leaderPriority', 'eventHandler'] as const satisfies OptionKey[];
 
-/** `before` with the options of `next` that a running node takes. */
+/** Returns `before`, updated with the options in `next` that a running node can apply. */
 export function withLiveOptions(before: NodeConfig, next: NodeConfig): NodeConfig {
   const { tags, eventHandlers } = next;
   const values = Object.fromEntries(LIVE.map((key) => [key, valueOf(next, key)]));
   return { ...before, ...values, tags, eventHandlers };
 }
 
-/** The options that differ, in the order of the table: those in effect at once, and those that are not. */
+/**
+ * Returns the options that differ, in table order, split into those that take effect immediately and those that do not.
+ */
 export function changedOptions(
   before: NodeConfig,
   next: NodeConfig,
@@ -23,14 +28,14 @@ export function changedOptions(
   return { live: changed.filter(isLive), fixed: changed.filter((key) => !isLive(key)).map(optionName) };
 }
 
-/** `log-level debug`; without the value where that is secret or long. */
+/** Formats an option as in `log-level debug`. Secret and long values are omitted. */
 export function optionText(key: OptionKey, config: NodeConfig): string {
   const value = valueOf(config, key);
   const isPlain = typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
   return isPlain && optionMeta(key).isSecret !== true ? `${optionName(key)} ${value}` : optionName(key);
 }
 
-/** A config has the values of all options under their keys, and what follows from them. */
+/** Returns an option's value. A config stores every option under its key, alongside the values derived from them. */
 function valueOf(config: NodeConfig, key: OptionKey): unknown {
   if (key === 'interface') return config.wantedInterface;
   return (config as unknown as Readonly<Record<OptionKey, unknown>>)[key];

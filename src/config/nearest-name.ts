@@ -1,6 +1,6 @@
-/** Finds the option that a mistyped or foreign name probably means. */
+/** Suggests the option that was probably meant by a misspelled name or a name from another tool. */
 
-/** Names that Serf, Consul, etcd, Kubernetes and Docker have for the same options. */
+/** The names that Serf, Consul, etcd, Kubernetes and Docker use for the same options. */
 const FOREIGN_NAMES: ReadonlyMap<string, string> = new Map(
   Object.entries({
     tag: ['tags', 'node-label', 'node-labels', 'meta', 'node-meta'],
@@ -73,10 +73,10 @@ const FOREIGN_NAMES: ReadonlyMap<string, string> = new Map(
   }).flatMap(([ours, theirs]) => theirs.map((name): [string, string] => [name, ours])),
 );
 
-/** No option has a name near this long, and comparing takes time. */
+/** Longer names are not compared, because no option comes close to this length and comparisons are slow. */
 const NAME_CHARS_MAX = 100;
 
-/** The name in `known` that is probably meant; undefined when none is near enough. */
+/** Returns the name in `known` that was probably meant, or undefined if none is close enough. */
 export function nearestName(given: string, known: Iterable<string>): string | undefined {
   if (given.length > NAME_CHARS_MAX) return undefined;
   const words = wordsOf(given);
@@ -90,16 +90,16 @@ export function nearestName(given: string, known: Iterable<string>): string | un
   return ranked[0]?.name;
 }
 
-/** The same words for `clusterName`, `cluster-name` and `CLUSTER_NAME`. */
+/** Splits a name into words, with the same result for `clusterName`, `cluster-name` and `CLUSTER_NAME`. */
 function wordsOf(name: string): string[] {
   const parted = /[a-z]/.test(name) ? name.replace(/(?<=[a-z0-9])(?=[A-Z])/g, '-') : name;
   return parted.toLowerCase().split(/[-_]/);
 }
 
-/** Infinite when one of the words has too many typing errors. */
+/** Returns Infinity if any word has too many typos. */
 function distanceOf(given: readonly string[], known: readonly string[]): number {
   const pairs = given.length === known.length ? given.map((word, at) => [word, known[at] as string] as const) : [];
-  // Another number of dashes counts as one error.
+  // A different number of dashes counts as one error.
   let sum = pairs.length === 0 ? 1 : 0;
   if (pairs.length === 0) pairs.push([given.join(''), known.join('')]);
   for (const [a, b] of pairs) {
@@ -110,13 +110,16 @@ function distanceOf(given: readonly string[], known: readonly string[]): number 
   return sum;
 }
 
-/** Typing errors that are tolerated in a word of this length. */
+/** Returns the number of typos that are tolerated in a word of this length. */
 function errorsIn(length: number): number {
   if (length <= 2) return 0;
   return length <= 5 ? 1 : 2;
 }
 
-/** Insertions, deletions, changes and swaps of neighbours (optimal string alignment). */
+/**
+ * Counts insertions, deletions, substitutions and transpositions of adjacent characters (optimal string alignment
+ * distance).
+ */
 function editDistance(a: string, b: string): number {
   const rows: number[][] = [Array.from({ length: b.length + 1 }, (_, j) => j)];
   for (let i = 1; i <= a.length; i++) {

@@ -1,4 +1,4 @@
-/** Validates the options of a node, and completes them to its configuration (`NodeConfig`). */
+/** Validates a node's options and resolves them into its full configuration (`NodeConfig`). */
 import { checkCall, fields } from '../base/arguments.ts';
 import { RAFT_PROFILES } from '../core/raft/config.ts';
 import { validateShardingConfig, warnShardingConfig } from '../core/sharding/config.ts';
@@ -66,41 +66,46 @@ type HiddenKey =
   | `${EndpointName}Endpoint${'' | 'Advertise'}`
   | keyof (EtcdValues & GossipTuningValues & CoalescingValues & Omit<ProgramValues, 'logDir'>);
 
-/** Complete and valid settings: the values of the plain options, and what follows from the others. */
+/** A node's complete, validated settings: the values of the plain options, and the values derived from the others. */
 export interface NodeConfig extends Omit<OptionValues, HiddenKey> {
   readonly kind: NodeKind;
-  /** Whether it may start alone, with nobody to join. */
+  /** Whether the node may start on its own, without any node to join. */
   readonly isSeed: boolean;
-  /** The endpoints that are opened, gossip always among them. The name is that of released versions. */
+  /**
+   * The endpoints that the node opens, which always include gossip. The property keeps this name for compatibility with
+   * released versions.
+   */
   readonly doors: ReadonlySet<EndpointName>;
-  /** The address that the node uses; while the interface has none yet, 127.0.0.1 until the node starts. */
+  /** The address that the node uses. If the interface has no address yet, this is 127.0.0.1 until the node starts. */
   readonly interface: HostInterface;
-  /** The option `interface` as it was given; undefined: chosen by the routes of the machine. */
+  /** The `interface` option as it was given, or undefined if the interface is chosen from the machine's routes. */
   readonly wantedInterface?: string | undefined;
   readonly wantsShards: boolean;
-  /** The parent of default data directories: `$XDG_STATE_HOME` or `~/.local/state`. */
+  /** The parent directory of the default data directories: `$XDG_STATE_HOME` or `~/.local/state`. */
   readonly dataRoot: string;
   readonly leaseMs: number;
   readonly ackTimeoutMs: number;
   readonly flapHoldMs: number;
   readonly restartGraceMs: number;
-  /** Undefined: the nodes run Raft themselves. */
+  /** The standalone etcd, or undefined if the nodes run Raft themselves. */
   readonly etcd: EtcdConfig | undefined;
   readonly livenessIntervalMs: number;
   readonly tags: ReadonlyMap<string, string>;
-  /** Empty for none. */
+  /** The gossip label, or an empty string for none. */
   readonly label: string;
-  /** Empty for any. */
+  /** The networks that may take part in gossip. An empty list allows any address. */
   readonly networksAllowed: readonly IpNetwork[];
   readonly tuning: GossipTuning;
   readonly coalescing: AgentTiming;
   readonly endpoints: Readonly<Record<EndpointName, EndpointConfig>>;
-  /** Undefined: the Serf agent's RPC is off. */
+  /** The Serf agent RPC settings, or undefined if it is disabled. */
   readonly serfRpc: SerfRpcConfig | undefined;
   readonly eventHandlers: readonly HandlerSpec[];
 }
 
-/** For programs that read options from flags, environment and files: where each came from. */
+/**
+ * Context for programs that read options from flags, the environment and files, such as where each option came from.
+ */
 export interface ResolveContext {
   /** The interfaces, routes and state directory from which defaults are derived. Default: those of this machine. */
   readonly host?: Host;
@@ -113,8 +118,8 @@ export interface ResolveContext {
 }
 
 /**
- * Checks options and completes them.
- * @throws {ConfigError} with all problems at once.
+ * Validates the options and fills in the defaults.
+ * @throws {ConfigError} with a list of all problems.
  */
 export function resolveNodeConfig(options: NodeOptions, context: ResolveContext = {}): NodeConfig {
   checkCall({ options: fields({}) }, options);
@@ -147,7 +152,10 @@ export function resolveNodeConfig(options: NodeOptions, context: ResolveContext 
   return config;
 }
 
-/** Warnings about settings that work but are risky, one sentence each. `isSecured`: the node has a certificate of its cluster. */
+/**
+ * Returns warnings about settings that work but are risky, one sentence each. Set `isSecured` if the node has a
+ * certificate from its cluster.
+ */
 export function configWarnings(
   config: NodeConfig,
   { isSecured = false }: { readonly isSecured?: boolean } = {},
@@ -213,7 +221,7 @@ function complete(
   };
 }
 
-/** Options that contradict each other. */
+/** Reports options that conflict with each other. */
 function crossProblems(
   config: NodeConfig,
   values: OptionValues,

@@ -48,7 +48,7 @@ export interface NodeOptions
     CoalescingOptions,
     MonitoringOptions {}
 
-/** The values of all options. Durations are milliseconds. */
+/** The values of all options. Durations are in milliseconds. */
 export interface OptionValues
   extends ClusterValues,
     FoundingValues,
@@ -99,12 +99,12 @@ export function optionMeta(key: OptionKey): OptionMeta {
   return TABLE[key].meta;
 }
 
-/** `clusterName` → `cluster-name`: the flag, and the key in YAML. */
+/** Returns the name of an option's flag and YAML key, such as `cluster-name` for `clusterName`. */
 export function optionName(key: OptionKey): string {
   return optionMeta(key).renamedTo ?? releasedName(key);
 }
 
-/** The name under which an option was first released. `funknode config --json` always has it. */
+/** Returns the name under which an option was first released. `funknode config --json` always includes this name. */
 export function releasedName(key: OptionKey): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
@@ -114,19 +114,25 @@ export function propertyName(key: OptionKey): string {
   return optionMeta(key).renamedTo?.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase()) ?? key;
 }
 
-/** `cluster-name` → `FUNKNODE_CLUSTER_NAME`. */
+/** Returns the name of an option's environment variable, such as `FUNKNODE_CLUSTER_NAME` for `cluster-name`. */
 export function environmentName(name: string): string {
   return `FUNKNODE_${name.toUpperCase().replaceAll('-', '_')}`;
 }
 
-/** Control characters, unusual blanks and marks without width: errors print their code. */
+/**
+ * Matches control characters, unusual whitespace and zero-width characters, which error messages print as escape
+ * sequences.
+ */
 const UNSEEN = /[\u0000-\u001f\u007f-\u00a0\u00ad\u2000-\u200f\u2028-\u202f\u2060-\u2069\u3000\ufeff]/g;
 
 function escaped(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }
 
-/** Reads one value; undefined gives the default. `problem` says what is wrong and what would be accepted. */
+/**
+ * Parses one value, or returns the default if it is undefined. On failure, `problem` explains what is wrong and what is
+ * accepted.
+ */
 export function readOption<Key extends OptionKey>(
   key: Key,
   value: unknown,

@@ -1,4 +1,4 @@
-/** Schemas for the kinds of option values. Flags, environment, YAML and the library use the same ones. */
+/** The schemas for each type of option value. Flags, the environment, YAML and the library all use the same schemas. */
 import { type HandlerSpec, parseHandlerSpec } from '../model/handler-spec.ts';
 import { decodeBase64 } from '../base/base64.ts';
 import { type Endpoint, endpointFault, parseEndpoint } from '../model/endpoint.ts';
@@ -7,12 +7,12 @@ import { type IpNetwork, parseNetwork } from '../wire/memberlist/network.ts';
 import { keyProblem } from '../wire/memberlist/sealing.ts';
 import { Refusal, Schema } from './schema.ts';
 
-/** Default port of gossip. */
+/** The default gossip port. */
 export const GOSSIP_PORT = 7946;
 
 const SRV_NAME = /^_[A-Za-z0-9-]+\._(?:tcp|udp)\.[A-Za-z0-9._-]+$/;
 const URL_TEXT = /^https?:\/\/(.*?)\/?$/;
-/** With at least one letter: addresses are no names. */
+/** Matches a host name. At least one letter is required, so that IP addresses do not match. */
 const HOST_NAME =
   /^(?=.{1,253}$)(?=.*[a-z])(?:[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9])?\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 const HOST = /^[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?$|^[0-9A-Fa-f:.]+$/;
@@ -39,7 +39,7 @@ export function matching(pattern: RegExp): Schema<string> {
   });
 }
 
-/** A path; an empty text is as good as none. */
+/** Accepts a path. An empty string counts as not set. */
 export function pathOrNone(): Schema<string | undefined> {
   return new Schema<string | undefined>((value) => {
     if (value === undefined || value === '') return undefined;
@@ -47,7 +47,7 @@ export function pathOrNone(): Schema<string | undefined> {
   });
 }
 
-/** Several, as a list or separated by commas. */
+/** Accepts several paths, as a list or separated by commas. */
 export function paths(): Schema<readonly string[]> {
   return new Schema<readonly string[]>((value) => {
     const parts: readonly unknown[] = Array.isArray(value) ? value : [value ?? ''];
@@ -57,7 +57,7 @@ export function paths(): Schema<readonly string[]> {
   });
 }
 
-/** A key of 16, 24 or 32 bytes in base64. */
+/** Accepts a base64 key of 16, 24 or 32 bytes. */
 export function gossipKey(): Schema<Uint8Array> {
   return new Schema<Uint8Array>((value) => {
     const key = typeof value === 'string' ? decodeBase64(value.trim()) : undefined;
@@ -67,7 +67,7 @@ export function gossipKey(): Schema<Uint8Array> {
   });
 }
 
-/** `true` or `false`; also yes/no, on/off and 1/0, which are common in environment variables. */
+/** Accepts `true` and `false`, and also yes/no, on/off and 1/0, which are common in environment variables. */
 export function toggle(): Schema<boolean> {
   return new Schema<boolean>((value) => {
     if (typeof value === 'boolean') return value;
@@ -77,7 +77,7 @@ export function toggle(): Schema<boolean> {
   });
 }
 
-/** One of `names` or of its `aliases`, in any letter case. */
+/** Accepts one of `names` or `aliases`, ignoring case. */
 export function choice<Name extends string>(
   names: readonly Name[],
   aliases: Readonly<Record<string, Name>> = {},
@@ -91,7 +91,7 @@ export function choice<Name extends string>(
   });
 }
 
-/** Milliseconds as a number, or a text such as `150ms`, `2s`, `5m`. */
+/** Accepts a number of milliseconds, or a string such as `150ms`, `2s` or `5m`. */
 export function duration(lowMs: number, highMs: number): Schema<number> {
   return new Schema<number>((value) => {
     const ms = typeof value === 'number' ? value : parseDuration(plainText(value));
@@ -101,7 +101,7 @@ export function duration(lowMs: number, highMs: number): Schema<number> {
   });
 }
 
-/** A fraction such as `0.02`, or `2%`. */
+/** Accepts a fraction such as `0.02`, or a percentage such as `2%`. */
 export function ratio(low: number, high: number): Schema<number> {
   return new Schema<number>((value) => {
     const match = /^(\d+(?:\.\d+)?)(%?)$/.exec(plainText(value));
@@ -111,7 +111,10 @@ export function ratio(low: number, high: number): Schema<number> {
   });
 }
 
-/** `host:port`, or `:port` on the interface of the node (`host` is empty then). Port 0: any free one. */
+/**
+ * Accepts `host:port`, or `:port` for the node's interface, in which case `host` is empty. Port 0 selects any free
+ * port.
+ */
 export function bindEndpoint(): Schema<Endpoint> {
   return endpoint((text) => {
     const onInterface = /^:(\d{1,5})$/.exec(text);
@@ -121,14 +124,14 @@ export function bindEndpoint(): Schema<Endpoint> {
   });
 }
 
-/** `host:port`, or `host` with the port of the listen address (`port` is 0 then). */
+/** Accepts `host:port`, or `host` alone to use the port of the listen address, in which case `port` is 0. */
 export function advertisedEndpoint(): Schema<Endpoint> {
   return endpoint((text) => parseEndpoint(text, 0));
 }
 
 /**
- * Also a URL, and a list with one entry, as etcd and Easegress have endpoints. The scheme is passed over: whether there is TLS follows from the
- * cluster.
+ * Extends `parse` to accept a URL and a list with one entry, which is how etcd and Easegress specify endpoints. The
+ * scheme is ignored, because the cluster determines whether TLS is used.
  */
 function endpoint(parse: (text: string) => Endpoint | undefined): Schema<Endpoint> {
   return new Schema<Endpoint>((value) => {
@@ -153,8 +156,8 @@ function bracketed(host: string): string {
 }
 
 /**
- * Addresses to join, as a list or separated by commas: `host`, `host:port`, the name of an SRV record, or `http://host:port` of a Raft endpoint, which
- * knows where its node gossips.
+ * Accepts the addresses to join, as a list or separated by commas. Each is `host`, `host:port`, the name of an SRV
+ * record, or the `http://host:port` URL of a Raft endpoint, which reports its node's gossip address.
  */
 export function joinAddresses(): Schema<readonly string[]> {
   return new Schema<readonly string[]>((value) => {
@@ -167,7 +170,7 @@ export function joinAddresses(): Schema<readonly string[]> {
   });
 }
 
-/** URLs, as a list or separated by commas: `http://host:port` or `https://host:port`. */
+/** Accepts URLs of the form `http://host:port` or `https://host:port`, as a list or separated by commas. */
 export function httpAddresses(): Schema<readonly string[]> {
   return new Schema<readonly string[]>((value) => {
     const parts = wordsIn(value);
@@ -179,7 +182,7 @@ export function httpAddresses(): Schema<readonly string[]> {
   });
 }
 
-/** Splits a string, or each string of a list, at commas and white space. */
+/** Splits a string, or each string in a list, at commas and whitespace. */
 function wordsIn(value: unknown): readonly string[] | Refusal {
   const items: readonly unknown[] = Array.isArray(value) ? value : [value];
   if (items.some(isRecord)) return new Refusal('expected a list, not a map');
@@ -190,7 +193,7 @@ function isRecord(value: unknown): value is object {
   return typeof value === 'object' && value !== null;
 }
 
-/** Among several addresses, names the bad one. */
+/** Describes an invalid address, and quotes it if several were given. */
 function faultOf(bad: string, given: readonly string[]): string {
   const fault = endpointFault(bad);
   if (given.length === 1) return fault ?? '';
@@ -203,7 +206,7 @@ function isHttpAddress(text: string): boolean {
   return endpoint !== undefined && endpoint.port > 0;
 }
 
-/** Networks such as `10.0.0.0/8`, as a list or separated by commas. */
+/** Accepts networks such as `10.0.0.0/8`, as a list or separated by commas. */
 export function networks(): Schema<readonly IpNetwork[]> {
   return new Schema<readonly IpNetwork[]>((value) => {
     const parts = wordsIn(value);
@@ -218,7 +221,7 @@ export function networks(): Schema<readonly IpNetwork[]> {
   });
 }
 
-/** Names of hosts, as a list or separated by commas: in lower case, without a dot at the end. */
+/** Accepts host names, as a list or separated by commas, and normalizes them to lowercase without a trailing dot. */
 export function hostNames(): Schema<readonly string[]> {
   return new Schema<readonly string[]>((value) => {
     const parts = wordsIn(value);
@@ -229,7 +232,7 @@ export function hostNames(): Schema<readonly string[]> {
   });
 }
 
-/** One script per value, since scripts may contain commas. */
+/** Accepts one script per value, because scripts may contain commas. */
 export function handlerSpecs(): Schema<readonly HandlerSpec[]> {
   return new Schema<readonly HandlerSpec[]>((value) => {
     const specs: HandlerSpec[] = [];
@@ -253,7 +256,10 @@ function isJoinAddress(text: string): boolean {
   return isSrvName(text) || (parsed !== undefined && parsed.port > 0 && HOST.test(parsed.host));
 }
 
-/** `key=value` texts, as a list or separated by commas, an object, or a list of objects. The last value of a key wins. */
+/**
+ * Accepts `key=value` strings (as a list or separated by commas), an object, or a list of objects. The last value for a
+ * key wins.
+ */
 export function tagMap(): Schema<ReadonlyMap<string, string>> {
   return new Schema<ReadonlyMap<string, string>>((value) => {
     const keys = (Array.isArray(value) ? value : [value]).filter(isRecord).flatMap((part) => Object.keys(part));
@@ -266,7 +272,7 @@ export function tagMap(): Schema<ReadonlyMap<string, string>> {
   });
 }
 
-/** `name=http://host:port`, in the forms that tags have. */
+/** Accepts `name=http://host:port` entries, in the same forms as tags. */
 export function namedUrls(name: RegExp): Schema<ReadonlyMap<string, string>> {
   return new Schema<ReadonlyMap<string, string>>((value) => {
     const pairs = pairsIn(value).map((pair): [string, string] => {
@@ -288,7 +294,7 @@ export function namedUrls(name: RegExp): Schema<ReadonlyMap<string, string>> {
   });
 }
 
-/** A text `key=value` for each entry. */
+/** Returns a `key=value` string for each entry. */
 function pairsIn(value: unknown): readonly string[] {
   return (Array.isArray(value) ? value : [value]).flatMap((part: unknown) =>
     typeof part === 'object' && part !== null
@@ -297,12 +303,12 @@ function pairsIn(value: unknown): readonly string[] {
   );
 }
 
-/** Splits only at commas before a `key=`, since values may contain commas. */
+/** Splits only at commas that precede a `key=`, because values may contain commas. */
 function splitPairs(text: string): string[] {
   return text.split(/,(?=[^,=\s]+=)/).filter((pair) => pair !== '');
 }
 
-/** Empty for objects and functions: `String()` may throw for them. */
+/** Returns an empty string for objects and functions, for which `String()` may throw. */
 function plainText(value: unknown): string {
   return ['string', 'number', 'boolean', 'bigint'].includes(typeof value) ? String(value) : '';
 }

@@ -1,4 +1,7 @@
-/** What one row of the option table says, and makers for the usual kinds of rows, which write bounds and default only once. */
+/**
+ * The type of a row in the option table, and factories for the common kinds of row, so that bounds and defaults are
+ * written only once.
+ */
 import type { Endpoint } from '../model/endpoint.ts';
 import { formatExactDuration } from '../model/text/durations.ts';
 import { duration, toggle, whole } from './option-values.ts';
@@ -9,11 +12,14 @@ export type DurationOption = number | string;
 /** `'host:port'`, or an object with both parts. */
 export type EndpointOption = string | Endpoint;
 
-/** Another spelling. Without `gives` it takes the option's own values; with it, it is a switch that stands for one of them. */
+/**
+ * An alternative name for an option. Without `gives`, it accepts the option's own values. With `gives`, it is a switch
+ * that stands for that value.
+ */
 export interface OptionAlias {
   readonly name: string;
   readonly gives?: string;
-  /** The option's value that a value under this name means, if it is another one. */
+  /** Converts a value given under this name to the option's value, if the two differ. */
   readonly meaning?: (given: string) => string;
 }
 
@@ -29,23 +35,23 @@ export interface OptionMeta {
     | 'Endpoints'
     | 'Monitoring';
   readonly text: string;
-  /** The values that are accepted; errors print it after "is not". */
+  /** Describes the accepted values. Error messages print it after "is not". */
   readonly expected: string;
-  /** Name of the value in help; undefined for a switch. */
+  /** The name of the value in the help text, or undefined for a switch. */
   readonly valueName: string | undefined;
-  /** The default as help and documentation print it. */
+  /** The default as it appears in the help text and documentation. */
   readonly fallback: string;
   readonly isRepeatable?: boolean;
-  /** `--help-all` lists it at the end of its group. */
+  /** If true, `--help-all` lists the option at the end of its group. */
   readonly isAdvanced?: boolean;
-  /** `funknode config` and errors never print the value. */
+  /** If true, `funknode config` and error messages never print the value. */
   readonly isSecret?: boolean;
-  /** In a settings file an empty value is as good as none. */
+  /** If true, an empty value in a settings file counts as not set. */
   readonly mayBeEmpty?: boolean;
-  /** The option is accepted for compatibility and changes nothing: why. */
+  /** The reason why the option has no effect, if it is accepted only for compatibility. */
   readonly idle?: string;
   readonly aliases?: readonly OptionAlias[];
-  /** The documented name, if the option was renamed after a release. The name that its key gives stays valid. */
+  /** The documented name, if the option was renamed after a release. The name derived from its key remains valid. */
   readonly renamedTo?: string;
 }
 
@@ -56,7 +62,7 @@ export interface Option<Value> {
 
 export type OptionTable<Values> = { readonly [Key in keyof Values]: Option<Values[Key]> };
 
-/** The lowest and the highest value. */
+/** The minimum and maximum value. */
 type Range = readonly [low: number, high: number];
 type Described = Pick<OptionMeta, 'group' | 'text' | 'isAdvanced' | 'aliases' | 'renamedTo'>;
 
@@ -74,7 +80,7 @@ export function countOption(range: Range, usual: number, described: Described): 
   return { schema: whole(...range).default(usual), meta };
 }
 
-/** Range and default in milliseconds. */
+/** Creates a duration option. The range and the default are in milliseconds. */
 export function durationOption(range: Range, usualMs: number, described: Described): Option<number> {
   const meta = {
     ...described,

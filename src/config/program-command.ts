@@ -1,16 +1,23 @@
-/** How a printed command starts `funknode` or `funkctl`. No such command may install a package: anyone could publish one under these names. */
+/**
+ * Determines how a printed command invokes `funknode` or `funkctl`. Such a command must never install a package,
+ * because anyone could publish one under these names.
+ */
 import { existsSync } from 'node:fs';
 import { delimiter, isAbsolute, join } from 'node:path';
 
 /**
- * `--no` makes npx fail when the program is not installed. The `--` is required: without it, npx takes the program's name as the value of `--no`,
- * and npm consumes the options that follow. PowerShell drops it from the arguments of a script such as `npx.ps1`, unless it is quoted.
+ * `--no` makes npx fail if the program is not installed. Without the `--`, npx would take the program's name as the
+ * value of `--no`, and npm would consume the options that follow. PowerShell drops an unquoted `--` from the arguments
+ * of a script such as `npx.ps1`.
  */
 const NPX: string = process.platform === 'win32' ? 'npx --no "--"' : 'npx --no --';
 /** npm adds these directories to the PATH of the programs that it runs; the user's shell does not have them. */
 const ADDED_BY_NPM = /[\\/]node_modules[\\/]\.bin[\\/]?$/;
 
-/** Returns the plain name if the program is installed globally, and otherwise the command that runs it from the current project. */
+/**
+ * Returns the plain name if the program is installed globally, and otherwise the command that runs it from the current
+ * project.
+ */
 export function programCommand(
   program: 'funknode' | 'funkctl',
   searchPath: string = process.env['PATH'] ?? '',

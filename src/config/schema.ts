@@ -1,6 +1,6 @@
-/** What turns a value that was given for an option, of any type, into one of the option's type. */
+/** A schema converts the value given for an option, which may have any type, to the option's type. */
 
-/** A value is not accepted. `hint` is added to the error message, unless it is empty. */
+/** Indicates that a value is invalid. A non-empty `hint` is appended to the error message. */
 export class Refusal {
   readonly hint: string;
 
@@ -20,7 +20,7 @@ export class Schema<Value> {
     return new Schema<Value | undefined>((given) => (given === undefined ? undefined : this.read(given)));
   }
 
-  /** Lists and maps are copied for each reader. */
+  /** Adds a default value. Lists and maps are copied each time they are returned. */
   default(usual: Value): Schema<Value> {
     return new Schema((given) => {
       if (given !== undefined) return this.read(given);
@@ -28,7 +28,7 @@ export class Schema<Value> {
     });
   }
 
-  /** Refuses what is not `isFit` as well. */
+  /** Returns a schema that also rejects values for which `isFit` returns false. */
   refine(isFit: (value: Value) => boolean, hint = ''): Schema<Value> {
     return new Schema((given) => {
       const value = this.read(given);

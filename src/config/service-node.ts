@@ -1,12 +1,15 @@
-/** Nodes that only gossip: service nodes, which publish the endpoints of a service, and seeds, through which others join. */
+/**
+ * The settings of nodes that only take part in gossip: service nodes, which publish a service's endpoints, and seeds,
+ * through which other nodes join.
+ */
 import type { EndpointName, NodeConfig, NodeOptions } from './node-config.ts';
 import type { OptionKey, OptionValues } from './option-table.ts';
 import type { NodeKind } from '../model/node-state.ts';
 
-/** Service name of seeds, the same as in clusterfunk. */
+/** The service name of seeds, which is the same as in clusterfunk. */
 export const SEED_SERVICE = 'seed';
 
-/** Options without effect on a seed; setting one is an error. */
+/** The options that have no effect on a seed. Setting one is an error. */
 const NOT_OF_A_SEED: readonly OptionKey[] = [
   'role',
   'serviceName',
@@ -37,12 +40,15 @@ const NOT_OF_A_SEED: readonly OptionKey[] = [
   'clientEndpointAdvertise',
 ];
 
-/** With a service name, the default role is `non-member`. */
+/** Returns the node's role, which defaults to `non-member` if a service name is set. */
 export function kindOf(values: OptionValues, given: NodeOptions): NodeKind {
   return values.serviceName !== undefined && given.role === undefined ? 'non-member' : values.role;
 }
 
-/** Service nodes need no endpoints for Raft and liveness: they neither vote nor own shards. Only nodes of a cluster can answer clients of etcd. */
+/**
+ * Returns the endpoints to open. Service nodes need no Raft or liveness endpoint, because they neither vote nor own
+ * shards. Non-members cannot serve etcd clients.
+ */
 export function openEndpoints({ serviceName }: OptionValues, kind: NodeKind): ReadonlySet<EndpointName> {
   const open = new Set<EndpointName>(['serf', 'management', 'http']);
   if (serviceName === undefined) open.add('raft').add('liveness');
@@ -56,14 +62,15 @@ export function serviceProblems(config: NodeConfig, placeOf: (key: OptionKey) =>
   return [`${service}: only a non-member can have a service name, and ${role} is ${config.kind}`];
 }
 
-/** Prefix of random node ids. */
+/** Returns the prefix for randomly generated node IDs. */
 export function idPrefixOf({ serviceName, isSeed }: Pick<NodeConfig, 'serviceName' | 'isSeed'>): string {
   return isSeed ? 'seed_' : serviceName === undefined ? '' : 'svc_';
 }
 
 /**
- * Settings of a seed: it gossips, and serves HTTP if that endpoint is set. `keepsSnapshot`: rejoin through the snapshot after an orderly stop, too, since a
- * restarted seed has no other list of members.
+ * Returns the settings of a seed, which takes part in gossip and serves HTTP if that endpoint is set. With
+ * `keepsSnapshot`, it also rejoins through the snapshot after a graceful stop, because a restarted seed has no other
+ * list of members.
  */
 export function seedConfig(config: NodeConfig, { keepsSnapshot }: { readonly keepsSnapshot: boolean }): NodeConfig {
   const open: readonly EndpointName[] = config.endpoints.http.isPortSet ? ['serf', 'http'] : ['serf'];
@@ -78,7 +85,7 @@ export function seedConfig(config: NodeConfig, { keepsSnapshot }: { readonly kee
   };
 }
 
-/** One sentence for each option that has no effect on a seed. */
+/** Returns an error message for each given option that has no effect on a seed. */
 export function seedProblems(places: ReadonlyMap<OptionKey, string>): string[] {
   return NOT_OF_A_SEED.flatMap((key) => {
     const place = places.get(key);

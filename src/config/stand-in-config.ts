@@ -1,10 +1,13 @@
-/** Which nodes may run stand-ins (`node/stand-ins.ts`), and the settings of a stand-in. */
+/** Determines which nodes may run stand-ins (`node/stand-ins.ts`), and derives a stand-in's settings. */
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { TAG_STAND_IN } from '../model/tags.ts';
 import { declaredVotersMin } from './options/founding.ts';
 import type { EndpointConfig, NodeConfig } from './node-config.ts';
 
-/** Stand-ins end with a shrink, so they need a cluster that may shrink. A directory that the user named has no known siblings. */
+/**
+ * Stand-ins finish by shrinking the cluster, so the cluster must be allowed to shrink. They also require a default data
+ * directory, because the siblings of a user-specified directory are unknown.
+ */
 export function mayRunStandIns(config: NodeConfig): boolean {
   const hasDefaultDirectory = config.kind === 'voter' && !config.inMemory && config.dataDir === undefined;
   return hasDefaultDirectory && config.etcd === undefined && config.autoJoin && (declaredVotersMin(config) ?? 1) <= 1;
@@ -17,7 +20,10 @@ export interface StandInPlace {
   readonly hostGossip: Endpoint;
 }
 
-/** A stand-in shares its host's timing, keys and interface. It only votes: it has no shards, clients or handlers, and never creates a cluster. */
+/**
+ * Returns the settings of a stand-in, which shares its host's timing, keys and interface. It only votes, so it has no
+ * shards, clients or handlers, and never creates a cluster.
+ */
 export function standInConfig(host: NodeConfig, { dataDir, hostId, hostGossip }: StandInPlace): NodeConfig {
   const endpoints = Object.entries(host.endpoints).map(([name, endpoint]) => [name, onFreePort(endpoint)]);
   return {
@@ -48,7 +54,7 @@ export function standInConfig(host: NodeConfig, { dataDir, hostId, hostGossip }:
   };
 }
 
-/** The default ports stay free for the nodes that return. */
+/** Uses an ephemeral port, so that the default ports stay free for nodes that come back. */
 function onFreePort(endpoint: EndpointConfig): EndpointConfig {
   const { bind, advertise } = endpoint;
   return { ...endpoint, bind: { ...bind, port: 0 }, advertise: { ...advertise, port: 0 }, isPortSet: false };

@@ -10,7 +10,7 @@ export function leftMsUntil(deadline: Date | number): number {
   return Math.max(0, Number(deadline) - Date.now());
 }
 
-/** The earlier of two deadlines; Infinity means none. */
+/** Returns the earlier of two deadlines. Infinity means no deadline. */
 export function earlierDeadline(a: Date | number, b: Date): Date {
   return Number(a) < b.getTime() ? new Date(a) : b;
 }

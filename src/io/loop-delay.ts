@@ -1,6 +1,6 @@
 /**
- * Measures how late the event loop of this process runs; while it is late, the core suspects itself before others (raft.md 12.3). It uses the timer
- * of the node, which fires many times a second anyway.
+ * Measures this process's event loop delay. While the delay is high, the core suspects its own node before it suspects
+ * others (raft.md 12.3). The measurement uses the node's timer, which fires many times per second anyway.
  */
 import type { SystemClock } from './system-clock.ts';
 

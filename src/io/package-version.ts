@@ -1,4 +1,7 @@
-/** The version in package.json, which is above both `src/` and `dist/`. The package has a generated module in its place: see `scripts/bundle-code.mjs`. */
+/**
+ * Reads the version from package.json, which is located above both `src/` and `dist/`. In the published package, a
+ * generated module replaces this one (see `test/tools/bundle-code.mjs`).
+ */
 import { readFileSync } from 'node:fs';
 
 const PLACES = ['../../package.json', '../../../package.json'];
@@ -9,7 +12,8 @@ export function packageVersion(): string {
       const found: unknown = JSON.parse(readFileSync(new URL(place, import.meta.url), 'utf8'));
       if (typeof found === 'object' && found !== null && 'version' in found) return String(found.version);
     } catch (error) {
-      // Built files are one folder deeper than sources. Other errors are real.
+      // Built files are one directory deeper than the sources, so a missing file is expected. Any other error is
+      // rethrown.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     }
   }

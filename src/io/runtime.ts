@@ -1,6 +1,6 @@
 /**
- * Identifies the JavaScript runtime. The package runs `assertSupportedRuntime` before it loads anything else, so this file imports nothing: an
- * unsupported runtime may not even parse the rest.
+ * Identifies the JavaScript runtime. The package runs `assertSupportedRuntime` before it loads anything else, so this
+ * file imports nothing: an unsupported runtime may not even parse the rest.
  */
 
 export type RuntimeName = 'Node.js' | 'Bun' | 'Deno';
@@ -8,8 +8,9 @@ export type RuntimeName = 'Node.js' | 'Bun' | 'Deno';
 type Versions = Readonly<Record<string, string | undefined>>;
 
 /**
- * The oldest versions that can run a node, and the client, recipes and routers. Bun and Deno come first, because they report a version of Node.js too.
- * Bun 1.4.0 cannot serve the management port, Deno 2.7.14 cannot run a secured cluster, and the client cannot connect in Deno 2.5.6.
+ * The minimum runtime versions for a node, and for the client, recipes and routers. Bun and Deno are listed first
+ * because they also report a Node.js version. Bun 1.4.0 cannot serve the management port, Deno 2.7.14 cannot run a
+ * secured cluster, and the client cannot connect in Deno 2.5.6.
  */
 const RUNTIMES = [
   { name: 'Bun', key: 'bun', node: '1.5.0', client: '1.2.23' },

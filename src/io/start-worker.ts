@@ -3,7 +3,7 @@ import { Worker, type WorkerOptions } from 'node:worker_threads';
 import type { WorkerSource } from './worker-source.ts';
 
 export function startWorker(source: WorkerSource, options: WorkerOptions): Worker {
-  // Flags of the embedding program, such as --input-type, can keep the worker from starting.
+  // The embedding program's flags, such as --input-type, can prevent the worker from starting.
   const own = { ...options, execArgv: [] };
   return 'file' in source ? new Worker(source.file, own) : new Worker(source.code, { ...own, eval: true });
 }

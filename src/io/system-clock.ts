@@ -1,4 +1,7 @@
-/** The clocks of this machine. In Node.js, `process.hrtime` has the same origin in all threads of a process; `performance.now` does not. */
+/**
+ * The system clocks. In Node.js, `process.hrtime` has the same origin in all threads of a process, whereas
+ * `performance.now` does not.
+ */
 import type { MonotonicMs } from '../base/machine.ts';
 import type { Clock } from '../model/ports/clock.ts';
 
@@ -29,26 +32,31 @@ export class SystemClock implements Clock {
       this.#disarm();
       return;
     }
-    // An earlier timer stays, and sets the next: Node.js would wake up for it also if it were cleared.
+    // Keep an earlier timer, which arms the next one when it fires. Node.js would wake up for it even if it were
+    // cleared.
     if (this.#timer !== undefined && this.#armedAt <= at) return;
     this.#disarm();
     const delay = Math.min(TIMER_MS_MAX, Math.max(0, at - this.monotonic()));
     this.#armedAt = at;
-    // Node.js counts from the start of this turn of the event loop, in whole milliseconds: without the additional one, the timer would fire early.
+    // Node.js measures the delay in whole milliseconds from the start of the current event loop turn. Without the extra
+    // millisecond, the timer would fire early.
     this.#timer = setTimeout(this.#fire, delay === 0 ? 0 : Math.ceil(delay) + 1);
   }
 
-  /** Runs a turn after the I/O that is ready now. */
+  /** Runs a turn after the pending I/O events have been handled. */
   soon(turn: () => void): void {
     setImmediate(turn);
   }
 
-  /** How late the current timer is. If it is very late, the loop reads the sockets first (raft.md 12.3). */
+  /** Returns how late the current timer fired. If it is very late, the loop reads the sockets first (raft.md 12.3). */
   lateness(): number {
     return this.#lateness;
   }
 
-  /** Delays of the timers since the last call, in milliseconds; only the newest if there are very many. */
+  /**
+   * Returns the timer delays since the last call, in milliseconds. If there are too many, only the most recent ones are
+   * kept.
+   */
   takeLateness(): number[] {
     return this.#latenesses.splice(0);
   }
@@ -76,8 +84,9 @@ export class SystemClock implements Clock {
 }
 
 /**
- * Measures how far the wall clock runs ahead of the monotonic clock. After a forward jump, time has passed that the monotonic clock did not count,
- * as in a suspended virtual machine: leases and deadlines end earlier by that time (raft.md 7.4 rule 4).
+ * Measures how far the wall clock is ahead of the monotonic clock. A forward jump means that time has passed that the
+ * monotonic clock did not count, as in a suspended virtual machine. Leases and deadlines then expire earlier by that
+ * amount (raft.md 7.4 rule 4).
  */
 export class ClockWatch {
   readonly #clock: Clock;
@@ -88,12 +97,15 @@ export class ClockWatch {
     this.#ahead = clock.wall() - clock.monotonic();
   }
 
-  /** The lead of the wall clock that counts as zero. Together with a lease, another thread can use it as `peek` does. */
+  /**
+   * The baseline offset of the wall clock, which counts as no jump. Another thread that receives it with a lease can
+   * use it as `peek` does.
+   */
   get ahead(): number {
     return this.#ahead;
   }
 
-  /** The jump since the last call, if it is at least 5 ms; else 0. Backward jumps are ignored. */
+  /** Returns the jump since the last call if it is at least 5 ms, and 0 otherwise. Backward jumps are ignored. */
   take(): number {
     const ahead = this.#clock.wall() - this.#clock.monotonic();
     const jump = ahead - this.#ahead;
@@ -103,16 +115,19 @@ export class ClockWatch {
     return jump;
   }
 
-  /** The result of `take`, without resetting it: for `owns()` between two turns. */
+  /** Returns the pending jump without resetting the baseline, as `take` would. `owns()` uses it between two turns. */
   peek(): number {
     return jumpBeyond(this.#clock, this.#ahead);
   }
 }
 
-/** How far the wall clock is ahead, beyond `ahead` and the threshold; else 0. */
+/** Returns the amount by which the wall clock's offset exceeds `ahead` plus the threshold, or 0 if it does not. */
 export function jumpBeyond(clock: ReadableClock, ahead: number): number {
   return Math.max(0, clock.wall() - clock.monotonic() - ahead - JUMP_MS);
 }
 
-/** Smaller jumps are noise, since the clocks are read one after the other. Leases end 5 ms early to compensate. */
+/**
+ * Smaller jumps are noise, because the two clocks are not read at the same instant. Leases expire 5 ms early to
+ * compensate.
+ */
 const JUMP_MS = 5;

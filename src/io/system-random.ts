@@ -1,4 +1,4 @@
-/** Random numbers from the operating system, read in blocks. */
+/** Generates random numbers, reading them from the operating system in blocks. */
 import { randomFillSync } from 'node:crypto';
 import type { Random } from '../base/random.ts';
 

@@ -1,4 +1,4 @@
-/** The timers of this process. */
+/** Implements `Timers` with the real timers of this process. */
 import type { Timer, Timers } from '../model/ports/timers.ts';
 
 class SystemTimer<Handle extends NodeJS.Timeout | NodeJS.Immediate> implements Timer {

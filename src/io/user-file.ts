@@ -1,20 +1,26 @@
-/** Reads every text file that a user supplies: settings, objects, tokens, passwords, keyrings, certificates, credentials and lists of nodes. */
+/**
+ * Reads every text file that a user supplies: settings, objects, tokens, passwords, keyrings, certificates, credentials
+ * and lists of nodes.
+ */
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { type NoText, readUserText } from '../base/user-text.ts';
 
 /** Several times the size of a system's CA bundle. */
 export const PEM_BYTES_MAX: number = 4 << 20;
-/** For a token or a password. */
+/** The maximum size of a file that contains a token or a password. */
 export const SECRET_BYTES_MAX = 65_536;
 const CHUNK_BYTES = 65_536;
 
 export interface UserFileOptions {
   readonly bytesMax: number;
-  /** A running node reads only regular files: a pipe would block it, or be empty the second time. */
+  /**
+   * Whether a running node is reloading the file. It then reads only regular files, because a pipe would block it or be
+   * empty the second time.
+   */
   readonly isReload?: boolean;
 }
 
-/** Returns the text with `\n` as the line ending, or the problem, which continues a sentence that begins with the file's name. */
+/** Returns the text with `\n` line endings, or a problem that is worded to follow the file's name in a sentence. */
 export function readUserFile(path: string, { bytesMax, isReload = false }: UserFileOptions): string | NoText {
   try {
     const fd = openSync(path, isReload ? constants.O_RDONLY | constants.O_NONBLOCK : 'r');
@@ -29,7 +35,7 @@ export function readUserFile(path: string, { bytesMax, isReload = false }: UserF
   }
 }
 
-/** Like {@link readUserFile}, for a file that is redirected or piped to standard input. */
+/** Works like {@link readUserFile}, for a file that is redirected or piped to standard input. */
 export async function readUserStream(stream: AsyncIterable<Uint8Array>, bytesMax: number): Promise<string | NoText> {
   const chunks: Uint8Array[] = [];
   let size = 0;
@@ -58,7 +64,10 @@ function readAtMost(fd: number, bytesMax: number): Uint8Array {
   return Buffer.concat(chunks);
 }
 
-/** What was given as a path may be a mistyped secret, so the caller decides whether to print it. */
+/**
+ * Omits the path from the error. It may be a secret that was passed by mistake, so the caller decides whether to print
+ * it.
+ */
 function reasonWithoutPath(error: unknown): string {
   const { code, errno, message } = error as NodeJS.ErrnoException;
   return errno === undefined ? `${code}: the path is not valid` : message.replace(/, \w+(?: '.*)?$/s, '');

@@ -1,6 +1,6 @@
-/** Waits with a time limit. */
+/** Waits for a promise with a timeout. */
 
-/** True when the promise was settled in time, resolved or rejected. */
+/** Resolves with true if the promise resolved or rejected in time. */
 export async function settledWithin(work: Promise<void>, limitMs: number): Promise<boolean> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<false>((resolve) => {

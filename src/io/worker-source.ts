@@ -1,4 +1,7 @@
-/** Locates the code of the worker threads in a checkout. The package has a generated module in its place: see `scripts/bundle-code.mjs`. */
+/**
+ * Locates the worker threads' code in a source checkout. In the published package, a generated module replaces this one
+ * (see `test/tools/bundle-code.mjs`).
+ */
 import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 

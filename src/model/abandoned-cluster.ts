@@ -1,15 +1,15 @@
-/** The record of a cluster that its only voter has abandoned to join another one. */
+/** The record of a cluster that its only voter abandoned in order to join another one. */
 import type { ClusterId, MemberId } from './ids.ts';
 
 /**
- * Written by the only voter, outside of any joint configuration, when it moved its data to quarantine. No other member can have committed anything
- * since: any change of the voters needs the disk of the only voter.
+ * The sole voter writes this record, outside any joint configuration, when it moves its data to quarantine. No other
+ * member can have committed anything since, because any change of voters requires a write to that voter's disk.
  */
 export interface AbandonedCluster {
   readonly clusterId: ClusterId;
-  /** Its only voter. That data id is never used again. */
+  /** The cluster's only voter. Its data ID is never reused. */
   readonly member: MemberId;
 }
 
-/** How many records a node keeps. Former members of older clusters need an operator. */
+/** The maximum number of records that a node keeps. Former members of older clusters require manual intervention. */
 export const ABANDONED_MAX = 8;

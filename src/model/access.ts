@@ -1,30 +1,33 @@
-/** Who asks something of a node, and what it needs for that. */
+/** Types that describe a node's callers and the permissions that their requests require. */
 import type { Identity } from './identity.ts';
 import type { KeyPermission } from './auth.ts';
 import type { NodeId } from './ids.ts';
 import type { KeyRange } from './kv.ts';
 import type { Removal } from './removal.ts';
 
-/** Who is at the other end of a connection. */
+/** The remote end of a connection. */
 export interface Peer {
-  /** `host:port` */
+  /** The peer's address, as `host:port`. */
   readonly address: string;
-  /** Of its certificate; undefined without one. */
+  /** The identity in the peer's certificate, or undefined if it has none. */
   readonly identity: Identity | undefined;
-  /** The certificate is that of a removed node, and counts for nothing. */
+  /** Set if the certificate belongs to a removed node, in which case it is not accepted. */
   readonly removed?: Removal;
 }
 
-/** What has been proven of a caller. */
+/** A peer, together with the credentials that it sent with a request. */
 export interface Caller extends Peer {
-  /** What it sent as `authorization` or `token`, not checked yet. */
+  /** The value that the caller sent as `authorization` or `token`. It has not been verified yet. */
   readonly token: string | undefined;
 }
 
-/** For management: each includes those before it. None of them includes keys. */
+/** The management permissions. Each one includes those before it, and none grants access to keys. */
 export type ManagementRight = 'read' | 'operate' | 'admin';
 
-/** The roles of users that give these rights. They may have permissions for keys like any other. Every user may have `root`, which need not be created. */
+/**
+ * The roles that grant the management permissions. Like any other role, they can also have key permissions. The `root`
+ * role can be granted to any user without being created first.
+ */
 export const MANAGEMENT_ROLES: Readonly<Record<ManagementRight, string>> = {
   read: 'funknode-read',
   operate: 'funknode-operate',
@@ -32,18 +35,18 @@ export const MANAGEMENT_ROLES: Readonly<Record<ManagementRight, string>> = {
 };
 
 export type Need =
-  /** Any user or node of the cluster. */
+  /** The caller may be any user or node of the cluster. */
   | { readonly kind: 'known' }
   | { readonly kind: 'manage'; readonly right: ManagementRight }
   | { readonly kind: 'readKeys' | 'writeKeys'; readonly range: KeyRange };
 
-/** Who counts for a caller, and why. */
+/** The authenticated user or node behind a caller, and its permissions. */
 export interface Standing {
   readonly user: string | undefined;
   readonly node: NodeId | undefined;
-  /** By what it is known. */
+  /** The authentication method. */
   readonly shown: 'certificate' | 'token' | 'password' | 'none';
-  /** When that ends, in milliseconds since 1970. */
+  /** The time at which the credential expires, in Unix milliseconds. */
   readonly endsAt: number | undefined;
   readonly rights: readonly ManagementRight[];
   readonly roles: readonly string[];
@@ -52,11 +55,14 @@ export interface Standing {
 
 export interface Refusal {
   /**
-   * `unknown`: no valid certificate, token or password. `forbidden`: it is known, and may not do this. `unready`: the node has just started, and does not know
-   * whether the cluster has users.
+   * The kind of rejection:
+   *
+   * - `unknown`: The caller has no valid certificate, token or password.
+   * - `forbidden`: The caller is authenticated, but lacks permission.
+   * - `unready`: The node has just started, and does not know yet whether the cluster has users.
    */
   readonly kind: 'unknown' | 'forbidden' | 'unready';
-  /** Names the caller and what is missing. */
+  /** A message that names the caller and what it lacks. */
   readonly reason: string;
   /** The caller presented a credential, but this node has not loaded any users to check it against. */
   readonly isUnverifiable?: true;

@@ -1,4 +1,7 @@
-/** The events of a Serf agent for its handlers and RPC clients, coalesced as by an agent. serf-wire.md 19.2. */
+/**
+ * The events that a Serf agent delivers to its handlers and RPC clients, coalesced as the agent does. See
+ * serf-wire.md 19.2.
+ */
 import type { Member } from './member.ts';
 
 export const MEMBER_EVENT_NAMES = [
@@ -24,12 +27,12 @@ export type AgentEvent =
       readonly name: string;
       readonly lamportTime: number;
       readonly payload: Uint8Array;
-      /** Answers it, until `deadline` (monotonic milliseconds). */
+      /** The token for responding to the query. It is valid until `deadline` (monotonic milliseconds). */
       readonly token: number;
       readonly deadline: number;
     };
 
-/** Subscribes to all later events. Returns the function that ends the subscription. */
+/** Subscribes to all future events. Returns a function that unsubscribes. */
 export type AgentEventSource = (listener: (event: AgentEvent) => void) => () => void;
 
 /** A batch is delivered `windowMs` after its first event, or after `quietMs` without a new event. */

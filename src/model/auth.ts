@@ -1,4 +1,7 @@
-/** Users, roles and tokens, as the store keeps them: one set for etcd's clients, for management and for nodes that join. */
+/**
+ * Users, roles and tokens, as they are kept in the store. The same set applies to etcd clients, management, and joining
+ * nodes.
+ */
 import type { Identity } from './identity.ts';
 import type { NodeId } from './ids.ts';
 import type { KeyRange } from './kv.ts';
@@ -7,17 +10,23 @@ import type { Removal } from './removal.ts';
 
 export interface AuthUser {
   readonly name: string;
-  /** In their order, without duplicates. */
+  /** The user's roles, sorted and without duplicates. */
   readonly roles: readonly string[];
-  /** Salted and slow, made before the request is written to the log. Empty for a user without a password. */
+  /**
+   * A slow, salted hash that is computed before the request is written to the log. It is empty for a user without a
+   * password.
+   */
   readonly passwordHash: string;
-  /** The revision that made this user: who has a certificate of a deleted user is not a later one of the same name. */
+  /**
+   * The revision that created this user. It prevents a deleted user's certificate from being accepted for a later user
+   * with the same name.
+   */
   readonly since: number;
 }
 
 export interface AuthRole {
   readonly name: string;
-  /** In the order of their keys; each range once. */
+  /** The permissions, sorted by key. Each range appears only once. */
   readonly permissions: readonly KeyPermission[];
 }
 
@@ -25,48 +34,61 @@ export interface KeyPermission extends KeyRange {
   readonly allows: 'read' | 'write' | 'readWrite';
 }
 
-/** Lets its bearer join the cluster as a node, or act as a user. The text that is given to people has the secret, which is not kept. */
+/**
+ * A token that lets its bearer join the cluster as a node, or act as a user. The secret appears only in the text that
+ * is handed out, and is not stored.
+ */
 export interface AccessToken {
-  /** No secret: it names the token in lists. */
+  /** The ID that identifies the token in lists. It is not secret. */
   readonly id: string;
-  /** SHA-256 of the secret, in hexadecimal digits: the secret is random and long. */
+  /** The hex-encoded SHA-256 hash of the secret. A fast hash is sufficient because the secret is long and random. */
   readonly secretHash: string;
   readonly use: { readonly kind: 'join'; readonly role: NodeKind } | { readonly kind: 'login'; readonly user: string };
-  /** In milliseconds since 1970. Whoever accepts tokens compares it with the clock. */
+  /** The expiry time, in Unix milliseconds. The node that accepts the token compares it with its clock. */
   readonly endsAt: number;
-  /** Whoever accepts it deletes it first: of two at the same time one is refused. */
+  /**
+   * Whether the token is single-use. A node deletes such a token before accepting it, so one of two concurrent uses is
+   * rejected.
+   */
   readonly isForOneUse: boolean;
-  /** Fingerprint of the authority that its text names: the token ends with that. */
+  /** The fingerprint of the CA that the token's text names. The token becomes invalid when that CA is retired. */
   readonly authority: string;
 }
 
 /**
- * Verifies the tokens that a node has signed for users who came with their password. The other half of the key stays in the memory of that node, so whoever
- * reads the store or a backup can make no token.
+ * The key that verifies the tokens which a node signs for users who log in with a password. The private key stays in
+ * that node's memory, so reading the store or a backup is not enough to forge a token.
  */
 export interface LoginKey {
-  /** Of Ed25519, in base64url. */
+  /** The Ed25519 public key, in base64url. */
   readonly publicKey: string;
-  /** In milliseconds since 1970: no token of it lasts longer. */
+  /** The expiry time, in Unix milliseconds. No token signed with this key is valid for longer. */
   readonly endsAt: number;
 }
 
 /**
- * The certificate authority of the cluster gives way to another one. First the nodes learn to believe both, while the former one signs; then the next one
- * signs, and every node gets a certificate by it. When the exchange is over, it is no longer in the store, and nodes believe the one that signed for them.
+ * A rotation of the cluster's CA. First, all nodes come to trust both CAs while the old one still signs. Then the new
+ * CA signs, and every node gets a certificate from it. When the rotation is complete, it is removed from the store, and
+ * each node trusts the CA that signed its own certificate.
  */
 export interface AuthorityExchange {
   readonly phase: 'trusting' | 'signing';
-  /** Certificates in PEM. */
+  /** The certificates of the old and the new CA, in PEM. */
   readonly former: string;
   readonly next: string;
-  /** SHA-256 of the key for gossip that is exchanged with it, in hexadecimal digits; empty if the keys stay. */
+  /**
+   * The hex-encoded SHA-256 hash of the new gossip key that is introduced with this rotation. It is empty if the gossip
+   * keys do not change.
+   */
   readonly gossipKey: string;
 }
 
-/** A node that was removed: certificates that it got before count for nothing. */
+/** A removed node. Certificates that were issued to it before the removal are not accepted. */
 export interface ShutOutNode extends Removal {
-  /** The revision of {@link AuthView} with which this began. A node that joins again by a token has a certificate of a later one. */
+  /**
+   * The {@link AuthView} revision at which the removal took effect. A node that rejoins with a token gets a certificate
+   * with a later revision.
+   */
   readonly before: number;
 }
 
@@ -78,52 +100,55 @@ export type AuthChange =
   | { readonly kind: 'revokeRole'; readonly user: string; readonly role: string }
   | { readonly kind: 'addRole'; readonly role: string }
   | { readonly kind: 'deleteRole'; readonly role: string }
-  /** Takes the place of what the role was allowed in the same range. */
+  /** Replaces any permission that the role has for the same range. */
   | { readonly kind: 'grantPermission'; readonly role: string; readonly permission: KeyPermission }
   | { readonly kind: 'revokePermission'; readonly role: string; readonly range: KeyRange }
-  /** From then on requests need a user. Refused without a user `root` who has the role `root`. */
+  /**
+   * Requires authentication for all later requests. It is rejected unless there is a `root` user with the `root` role.
+   */
   | { readonly kind: 'enable' }
   | { readonly kind: 'disable' }
   | { readonly kind: 'addToken'; readonly token: AccessToken }
   | { readonly kind: 'deleteToken'; readonly id: string }
-  /** Ends what login keys have signed, too. */
+  /** Also invalidates the tokens that were signed with login keys. */
   | { readonly kind: 'deleteAllTokens' }
-  /** Those that have ended by `now` are removed. */
+  /** Also removes the login keys that have expired as of `now`. */
   | { readonly kind: 'addLoginKey'; readonly key: LoginKey; readonly now: number }
-  /** Begins an exchange of the authority, or takes the place of one whose next authority never signed. */
+  /** Starts a CA rotation, or replaces a rotation whose new CA has not started signing. */
   | ({ readonly kind: 'exchangeAuthority' } & Omit<AuthorityExchange, 'phase'>)
-  /** `next`: of the exchange that is meant. */
+  /** `next` identifies the rotation that the change applies to. */
   | { readonly kind: 'signByNextAuthority' | 'endAuthorityExchange'; readonly next: string }
   | { readonly kind: 'shutOutNode'; readonly node: NodeId; readonly by: string }
   | { readonly kind: 'letInNode'; readonly node: NodeId };
 
-/** All of it, for the nodes of the cluster. */
+/** The complete authentication state, for use by the cluster's nodes. */
 export interface AuthView {
-  /** Rises by one with each change; 1 before the first. */
+  /** The revision, which starts at 1 and increases by one with each change. */
   readonly revision: number;
   readonly isEnabled: boolean;
-  /** By name. */
+  /** The users, sorted by name. */
   readonly users: readonly AuthUser[];
-  /** By name. */
+  /** The roles, sorted by name. */
   readonly roles: readonly AuthRole[];
-  /** By ID. */
+  /** The tokens, sorted by ID. */
   readonly tokens: readonly AccessToken[];
-  /** The oldest first. */
+  /** The login keys, oldest first. */
   readonly loginKeys: readonly LoginKey[];
-  /** Undefined while no authority is exchanged. */
+  /** The CA rotation in progress, if any. */
   readonly exchange: AuthorityExchange | undefined;
-  /** By ID. */
+  /** The removed nodes, sorted by ID. */
   readonly shutOut: readonly ShutOutNode[];
 }
 
-/** Whether a certificate is that of the user, and not of a deleted one with the same name. */
+/** Returns true if a certificate belongs to this user, rather than to a deleted user with the same name. */
 export function isOfUser(identity: Extract<Identity, { kind: 'user' }>, { name, since }: AuthUser): boolean {
   if (identity.user !== name) return false;
-  // The first credential of `root` is older than the user, who cannot be deleted. An authority of the user's own knows names alone.
+  // The first `root` credential predates the `root` user, which cannot be deleted. Certificates from the user's own CA
+  // contain only a name.
   return identity.since === undefined ? name === 'root' || identity.domain === '' : identity.since === since;
 }
 
-/** If a certificate is one that its node had when it was removed: that removal. */
+/** Returns the removal that applies to a certificate, if the certificate was issued before its node was removed. */
 export function removalOf(identity: Identity, shutOut: readonly ShutOutNode[]): Removal | undefined {
   if (identity.kind !== 'node') return undefined;
   const { nodeId, since = 0 } = identity;

@@ -1,28 +1,36 @@
-/** The replicated state of a cluster, as one node has it: enough to found a new cluster with it. raft.md 14, R-5. */
+/**
+ * One node's copy of a cluster's replicated state, which is sufficient to create a new cluster. See raft.md 14, R-5.
+ */
 import type { LogIndex, NodeId, Term } from './ids.ts';
 import type { SnapshotMeta } from './log.ts';
 
 export interface AgreedCopy {
   /** The cluster and the last included entry. */
   readonly meta: SnapshotMeta;
-  /** The state after that entry. */
+  /** The state after the last included entry has been applied. */
   readonly image: Uint8Array;
-  /** The term of the node; at least that of the last entry. */
+  /** The node's term. It is at least the term of the last entry. */
   readonly term: Term;
-  /** Empty if the node knew no leader: then other nodes may have newer entries. */
+  /**
+   * The leader when the copy was made. It is empty if the node knew of no leader, in which case other nodes may have
+   * newer entries.
+   */
   readonly ledBy: NodeId | '';
-  /** Included entries that are not known to be committed: 0, unless the copy was made of a stopped node. */
+  /**
+   * The number of included entries that are not known to be committed. It is 0 unless the copy was taken from a stopped
+   * node.
+   */
   readonly uncertain: number;
   readonly clusterName: string;
-  /** Unix milliseconds. */
+  /** The time at which the cluster was created, in Unix milliseconds. */
   readonly createdMs: number;
   readonly shardCount: number;
-  /** Of the active shard map; 0 before the first. */
+  /** The version of the active shard map, or 0 if there is none yet. */
   readonly mapVersion: LogIndex;
 }
 
 export interface Backup extends AgreedCopy {
   readonly takenBy: NodeId;
-  /** Unix milliseconds, by the clock of the node that was copied. */
+  /** The time at which the backup was taken, in Unix milliseconds according to the copied node's clock. */
   readonly takenAt: number;
 }

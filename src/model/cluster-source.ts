@@ -1,6 +1,7 @@
 /**
- * What clients need to know of a cluster, from a node in this process or from a watch of a remote node. A source has only the present state and
- * notifies of changes: a slow listener misses intermediate states, and nothing queues up for it.
+ * The cluster state that clients need, provided by a node in this process or by a watch on a remote node. A source
+ * holds only the current state and notifies listeners of changes. A slow listener misses intermediate states, and
+ * nothing is queued for it.
  */
 import { type Endpoint, parseEndpoint } from './endpoint.ts';
 import type { ClusterId, NodeId } from './ids.ts';
@@ -9,19 +10,19 @@ import type { Timers } from './ports/timers.ts';
 import type { ShardMap } from './shard-map.ts';
 import { ENDPOINT_ALIASES } from './tags.ts';
 
-/** The fields of a gossip member that clients outside of the cluster can see too. */
+/** The fields of a gossip member that are also visible to clients outside the cluster. */
 export type SeenMember = Pick<Member, 'name' | 'address' | 'status' | 'tags'>;
 
-/** The state of a cluster at one instant. Immutable. */
+/** An immutable snapshot of a cluster's state. */
 export interface ClusterState {
   readonly clusterName: string;
-  /** Undefined while the source's node belongs to no cluster. */
+  /** The cluster ID, or undefined while the source's node does not belong to a cluster. */
   readonly clusterId: ClusterId | undefined;
-  /** Undefined while no leader is known. */
+  /** The leader, or undefined while no leader is known. */
   readonly leader: NodeId | undefined;
-  /** Sorted by name. */
+  /** The gossip members, sorted by name. */
   readonly members: readonly SeenMember[];
-  /** The active map; undefined before the first one. */
+  /** The active shard map, or undefined if there is none yet. */
   readonly shardMap: ShardMap | undefined;
 }
 
@@ -29,20 +30,29 @@ export interface ClusterState {
 export interface ClusterPicture extends ClusterState {}
 
 export interface ClusterSource {
-  /** The timers for its listeners, if they are not those of the process. */
+  /** The timers that listeners should use, if they differ from the process's timers. */
   readonly timers?: Timers | undefined;
-  /** The newest picture, the same object until something changes; undefined before there is one. Cheap. */
+  /**
+   * Returns the latest state, or undefined if there is none yet. The call is cheap, and returns the same object until
+   * something changes.
+   */
   picture(): ClusterState | undefined;
-  /** Calls `listener` after changes, never from within `subscribe` or `picture`. It must be quick and must not throw. Returns the function that ends it. */
+  /**
+   * Calls `listener` after changes, but never from within `subscribe` or `picture`. The listener must return quickly
+   * and must not throw. Returns a function that unsubscribes.
+   */
   subscribe(listener: () => void): () => void;
 }
 
-/** Adds `ep.` unless the name begins with it. */
+/** Adds the `ep.` prefix, unless the name already has it. */
 export function endpointTag(name: string): string {
   return name.startsWith('ep.') ? name : `ep.${name}`;
 }
 
-/** The valid endpoints of a name (`ep.` is optional) of live members, by node, in the order of the members. */
+/**
+ * Returns the valid endpoints that live members publish under `name`, keyed by node and in member order. The `ep.`
+ * prefix is optional.
+ */
 export function liveEndpoints(members: readonly SeenMember[], name: string): Map<string, Endpoint> {
   const tag = endpointTag(name);
   const found = new Map<string, Endpoint>();
@@ -54,7 +64,10 @@ export function liveEndpoints(members: readonly SeenMember[], name: string): Map
   return found;
 }
 
-/** Who owns `shard` by the map of `picture`; undefined without a map, an owner or such a shard. */
+/**
+ * Returns the owner of `shard` according to the map in `picture`. Returns undefined if there is no map, no such shard,
+ * or no owner.
+ */
 export function ownerOf(picture: ClusterState | undefined, shard: number): NodeId | undefined {
   const map = picture?.shardMap;
   const index = map?.ownerOf[shard];

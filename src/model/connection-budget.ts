@@ -1,10 +1,10 @@
 /**
- * Divides the file descriptors of the process among the listeners of a node, so that connections to one port cannot take those that storage or
- * another port needs. Each listener has a guaranteed part, and they share the rest.
+ * Divides the process's file descriptors among a node's listeners, so that connections to one port cannot use up the
+ * descriptors that storage or another port needs. Each listener has a guaranteed share, and they all share the rest.
  */
 import type { Logger } from './ports/logger.ts';
 
-/** The values of the metric label `listener`. */
+/** The values of the `listener` metric label. */
 export type ListenerName = 'etcd' | 'management' | 'http' | 'serf_rpc' | 'gossip' | 'peer';
 
 /** The part of `net.Socket` that the budget uses. */
@@ -15,61 +15,68 @@ export interface BudgetedSocket {
   once(event: 'close', listener: () => void): unknown;
 }
 
-/** Call it for each accepted connection. If it returns false, it has closed the connection. */
+/** Decides whether to admit an accepted connection. If it returns false, it has already closed the connection. */
 export type AdmitConnection = (socket: BudgetedSocket) => boolean;
 
 export interface ListenerUsage {
   readonly listener: ListenerName;
   readonly open: number;
-  /** How many connections it can have while no other listener exceeds its guaranteed part. */
+  /** The number of connections that the listener can have as long as no other listener exceeds its guaranteed share. */
   readonly limit: number;
   readonly refused: number;
   readonly evicted: number;
 }
 
 interface Policy {
-  /** Connections, however many descriptors there are. */
+  /** The maximum number of connections, regardless of how many descriptors are available. */
   readonly max: number;
   /** The fraction of the listeners' descriptors that no other listener can take. */
   readonly guaranteed: number;
-  /** Descriptors per connection: 2 where this node also connects to the other side. */
+  /** The number of descriptors per connection. It is 2 if this node also connects to the other side. */
   readonly cost: number;
-  /** A connection that has received nothing for this long may be evicted. Without it, only one that has never received anything may be. */
+  /**
+   * A connection that has received nothing for this long may be evicted. If this is not set, only connections that have
+   * never received anything may be evicted.
+   */
   readonly quietMs?: number;
 }
 
 const POLICIES: Readonly<Record<ListenerName, Policy>> = {
   etcd: { max: 10_000, guaranteed: 1 / 8, cost: 1 },
   management: { max: 512, guaranteed: 1 / 32, cost: 1 },
-  // A health probe must get through; scrapers and the console reconnect.
+  // Health probes must get through, and scrapers and the console reconnect if they are evicted.
   http: { max: 128, guaranteed: 1 / 32, cost: 1, quietMs: 2_000 },
   serf_rpc: { max: 128, guaranteed: 1 / 64, cost: 1 },
-  // Below the 128 streams of the gossip core, which learns of an eviction only after the new connection.
+  // The maximum is below the gossip core's limit of 128 streams, because the core learns of an eviction only after the
+  // new connection.
   gossip: { max: 120, guaranteed: 1 / 16, cost: 2 },
-  // Links that are in use carry several frames a second, and a peer redials one that was closed.
+  // Active links carry several frames per second, and a peer reconnects if its link is closed.
   peer: { max: 4_096, guaranteed: 1 / 4, cost: 2, quietMs: 2_000 },
 };
 
-/** Kept for the log, snapshots, other files, event handlers and the runtime: an eighth of the limit, and at least this many. */
+/**
+ * The minimum number of descriptors reserved for the log, snapshots, other files, event handlers and the runtime. The
+ * reserve is otherwise an eighth of the limit.
+ */
 const RESERVE_MIN = 96;
-/** With less, some listener would have no connection at all. */
+/** With fewer descriptors, at least one listener would get no connections at all. */
 const LISTENER_DESCRIPTORS_MIN = 64;
-/** Per listener. */
+/** The minimum interval between warnings for each listener. */
 const LOG_EVERY_MS = 10_000;
 
 interface Activity {
   bytesRead: number;
-  /** When `bytesRead` was last seen to change. */
+  /** The time at which `bytesRead` was last seen to change. */
   at: number;
 }
 
 class Pool {
   readonly policy: Policy;
-  /** In connections. */
+  /** The number of guaranteed connections. */
   readonly guaranteed: number;
-  /** Oldest first. */
+  /** The open connections, oldest first. */
   readonly open: Map<BudgetedSocket, Activity> = new Map();
-  /** Those that had received nothing when they were last checked, oldest first. */
+  /** The connections that had received nothing when they were last checked, oldest first. */
   readonly silent: Set<BudgetedSocket> = new Set();
   refused = 0;
   evicted = 0;
@@ -80,7 +87,7 @@ class Pool {
     this.guaranteed = Math.min(policy.max, Math.floor((descriptors * policy.guaranteed) / policy.cost));
   }
 
-  /** The descriptors that it takes from the shared part. */
+  /** The number of descriptors that this pool takes from the shared part. */
   get borrowed(): number {
     return Math.max(0, this.open.size - this.guaranteed) * this.policy.cost;
   }
@@ -111,10 +118,10 @@ export class ConnectionBudget {
   readonly #now: () => number;
   readonly #pools: Readonly<Record<ListenerName, Pool>>;
   readonly #all: readonly Pool[];
-  /** Descriptors that are guaranteed to no listener. */
+  /** The number of descriptors that are not guaranteed to any listener. */
   readonly #shared: number;
 
-  /** `descriptorLimit`: of the process. `now` returns monotonic milliseconds. */
+  /** `descriptorLimit` is the process's file descriptor limit. `now` returns monotonic milliseconds. */
   constructor(descriptorLimit: number, logger: Logger, now: () => number) {
     this.#descriptorLimit = descriptorLimit;
     this.#logger = logger;
@@ -140,7 +147,8 @@ export class ConnectionBudget {
   }
 
   #admit(listener: ListenerName, socket: BudgetedSocket): boolean {
-    // The gossip port of a secured node hands connections to management.
+    // The socket may already be in another pool, because a secured node's gossip port hands connections over to the
+    // management server.
     for (const other of this.#all) other.remove(socket);
     if (socket.destroyed) return false;
     const pool = this.#pools[listener];

@@ -1,10 +1,11 @@
 /**
- * Unexpected errors that an entry point of a node caught while it handled one request or event. Only that request or event fails; the error is
- * logged and counted here. Expected refusals and malformed input are not reported here: every report is a bug to fix.
+ * Logs and counts the unexpected errors that a node's entry points catch while handling a single request or event. Only
+ * that request or event fails. Expected rejections and malformed input are not reported here, so every report indicates
+ * a bug.
  */
 import type { Logger } from './ports/logger.ts';
 
-/** The values of the metric label `entry_point`. */
+/** The values of the `entry_point` metric label. */
 export const ENTRY_POINTS = [
   'etcd_grpc',
   'etcd_http',
@@ -23,7 +24,10 @@ export const ENTRY_POINTS = [
 
 export type EntryPoint = (typeof ENTRY_POINTS)[number];
 
-/** Logs and counts an unexpected error, and never throws. `operation` names what failed, such as an RPC; it must not contain secrets. */
+/**
+ * Logs and counts an unexpected error, and never throws. `operation` names what failed, such as an RPC, and must not
+ * contain secrets.
+ */
 export type ReportFailure = (error: unknown, operation: string) => void;
 
 /** Each entry point logs this many failures per window. Further ones are only counted. */
@@ -36,7 +40,7 @@ interface Tally {
   count: number;
   windowEndsAt: number;
   linesLeft: number;
-  /** Failures since the last log line. */
+  /** The number of failures since the last log line. */
   suppressed: number;
 }
 
@@ -51,12 +55,12 @@ export class ContainedFailures {
     this.#now = now;
   }
 
-  /** Returns the function through which an entry point reports. */
+  /** Returns the function through which an entry point reports failures. */
   reporter(entryPoint: EntryPoint): ReportFailure {
     return (error, operation) => this.#report(entryPoint, error, operation);
   }
 
-  /** Includes entry points without failures, so that a rate over the metric shows the first one. */
+  /** Includes entry points without failures, so that a rate query on the metric shows the first failure. */
   counts(): readonly (readonly [EntryPoint, number])[] {
     return ENTRY_POINTS.map((entryPoint) => [entryPoint, this.#tallies.get(entryPoint)?.count ?? 0]);
   }
@@ -88,8 +92,8 @@ export class ContainedFailures {
 }
 
 /**
- * Wraps a synchronous callback of a socket, timer or emitter. If it throws, the error is reported and `onFailure` ends the affected request or
- * connection.
+ * Wraps a synchronous socket, timer or emitter callback. If the callback throws, the error is reported, and `onFailure`
+ * is called to terminate the affected request or connection.
  */
 export function contained<Args extends readonly unknown[]>(
   report: ReportFailure,
@@ -110,7 +114,7 @@ export function contained<Args extends readonly unknown[]>(
 function describeError(error: unknown): { readonly message: string; readonly stack?: string } {
   try {
     if (!(error instanceof Error)) return { message: String(error) };
-    // The frames are at the end of a stack.
+    // Keep the end of the stack trace, which contains the frames.
     return { message: String(error), ...(error.stack !== undefined && { stack: error.stack.slice(-TEXT_CHARS_MAX) }) };
   } catch {
     // Any value can be thrown, including one that cannot be converted to a string.

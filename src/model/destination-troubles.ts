@@ -1,20 +1,23 @@
-/** Waits, repeats and errors of routed requests, by the node that they were meant for. Routers count them, and the node adds up their reports. */
+/**
+ * The waits, retries and errors of routed requests, by destination node. Routers count them, and the node aggregates
+ * their reports.
+ */
 
 export interface DestinationTrouble {
   readonly service: string;
-  /** Empty for requests whose owner was not known. */
+  /** The destination node. It is empty for requests whose owner was unknown. */
   readonly destination: string;
   readonly waits: number;
-  /** Of all waits together. */
+  /** The total time spent waiting. */
   readonly waitedMs: number;
   readonly retries: number;
-  /** Requests that the router has ended without an answer of the owner. */
+  /** The number of requests that the router failed without a response from the owner. */
   readonly errors: number;
-  /** The reason of the newest of them; empty for none. */
+  /** The reason for the most recent error, or an empty string if there was none. */
   readonly lastError: string;
 }
 
-/** Further ones are counted under {@link OTHER}, so that sums stay true. */
+/** Rows beyond this limit are counted under {@link OTHER}, so that the totals remain correct. */
 const ROWS_MAX = 1_000;
 const OTHER = 'other';
 

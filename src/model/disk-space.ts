@@ -1,5 +1,6 @@
 /**
- * Free disk space of a voter. `low`: the present segment of the log has space left, but no further one can be created. `full`: the rest is reserved for
- * terms and votes; entries and snapshots are refused. raft.md 11.6.
+ * A voter's free disk space (raft.md 11.6). `low` means that the current log segment still has space, but no further
+ * segment can be created. `full` means that the remaining space is reserved for terms and votes, so entries and
+ * snapshots are rejected.
  */
 export type DiskSpace = 'enough' | 'low' | 'full';

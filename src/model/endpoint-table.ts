@@ -1,19 +1,22 @@
-/** The published endpoints of a cluster, as a table and as changes: a new subscriber first gets the present ones. */
+/**
+ * Tracks a cluster's published endpoints as a table and as a stream of changes. A new subscriber first receives the
+ * current endpoints.
+ */
 import type { SeenMember } from './cluster-source.ts';
 import { parseEndpoint, sameEndpoint, type Endpoint } from './endpoint.ts';
 import type { NodeEvent } from './node-event.ts';
 
 export interface EndpointChange {
   readonly change: 'added' | 'changed' | 'removed';
-  /** The node that publishes it. */
+  /** The node that publishes the endpoint. */
   readonly node: string;
-  /** `ep.<name>`. */
+  /** The endpoint's tag name, in the form `ep.<name>`. */
   readonly name: string;
-  /** The new value; for `removed`, the last one. */
+  /** The new value, or the last value if the endpoint was removed. */
   readonly endpoint: Endpoint;
 }
 
-/** The `ep.*` tags of all live members, as additions, sorted by member and name. */
+/** Returns the `ep.*` tags of all live members as additions, sorted by member and name. */
 export function endpointsNow(members: readonly SeenMember[]): EndpointChange[] {
   const found: EndpointChange[] = [];
   for (const member of members) {
@@ -26,12 +29,12 @@ export function endpointsNow(members: readonly SeenMember[]): EndpointChange[] {
   return found;
 }
 
-/** The node's own event, without its kind. */
+/** Converts a node's `endpointChanged` event by dropping its `kind`. */
 export function endpointChangeOf(event: Extract<NodeEvent, { kind: 'endpointChanged' }>): EndpointChange {
   return { change: event.change, node: event.node, name: event.name, endpoint: event.endpoint };
 }
 
-/** Applies changes, and drops those that change nothing. */
+/** Applies changes to a table of endpoints, and discards those that have no effect. */
 export class EndpointTable {
   readonly #known: Map<string, EndpointChange> = new Map();
 
@@ -39,12 +42,15 @@ export class EndpointTable {
     for (const one of present) this.#known.set(keyOf(one), one);
   }
 
-  /** Everything published now, as additions. */
+  /** Returns all currently published endpoints as additions. */
   present(): EndpointChange[] {
     return [...this.#known.values()].map((one) => ({ ...one, change: 'added' }));
   }
 
-  /** The change for subscribers that know the present table; undefined if it changes nothing. */
+  /**
+   * Applies a change, and returns it as subscribers that know the current table should see it. Returns undefined if it
+   * has no effect.
+   */
   apply(change: EndpointChange): EndpointChange | undefined {
     const key = keyOf(change);
     const held = this.#known.get(key);

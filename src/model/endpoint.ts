@@ -3,17 +3,20 @@ import { checkCall, fields, text } from '../base/arguments.ts';
 /** A host (IPv4, IPv6 or DNS name) and a port. */
 export interface Endpoint {
   readonly host: string;
-  /** 0 to 65535; 0 means "any free one" where a socket is about to be bound. */
+  /** The port, from 0 to 65535. When a socket is bound, 0 selects any free port. */
   readonly port: number;
 }
 
-/** `host:port`, with brackets around an IPv6 host. */
+/** Formats an endpoint as `host:port`, with brackets around an IPv6 host. */
 export function formatEndpoint(endpoint: Endpoint): string {
   if (typeof endpoint?.host !== 'string') checkCall({ endpoint: fields({ host: text }) }, endpoint);
   return endpoint.host.includes(':') ? `[${endpoint.host}]:${endpoint.port}` : `${endpoint.host}:${endpoint.port}`;
 }
 
-/** Parses `host:port`, `[v6]:port` or, with a `defaultPort`, only a host, also IPv6 without brackets. Undefined if it is none of these. */
+/**
+ * Parses `host:port` or `[v6]:port`. If `defaultPort` is given, it also accepts a host alone, including an IPv6 address
+ * without brackets. Returns undefined for anything else.
+ */
 export function parseEndpoint(text: string, defaultPort?: number): Endpoint | undefined {
   if (typeof text !== 'string') return undefined;
   if (defaultPort !== undefined && isIPv6(text)) return { host: text, port: defaultPort };
@@ -26,7 +29,7 @@ export function parseEndpoint(text: string, defaultPort?: number): Endpoint | un
   return { host, port };
 }
 
-/** Why an address is invalid or cannot be dialled; undefined if the reason is not known. */
+/** Explains why an address is invalid or cannot be dialed. Returns undefined if the reason is unknown. */
 export function endpointFault(text: string): string | undefined {
   if (/^[a-z][a-z0-9+.-]*:\/\//i.test(text)) return 'leave out the scheme, such as "http://"';
   const port = /:(\d+)$/.exec(text)?.[1];
@@ -35,14 +38,17 @@ export function endpointFault(text: string): string | undefined {
   return Number(port) === 0 ? 'cannot connect to port 0' : undefined;
 }
 
-/** The error text for an invalid address. */
+/** Returns the error message for an invalid address. */
 export function noEndpoint(given: string | Endpoint): string {
   const text = typeof given === 'string' ? given : formatEndpoint(given);
   const fault = endpointFault(text);
   return `"${text}" is not a valid host:port${fault === undefined ? '' : `: ${fault}`}`;
 }
 
-/** Eight groups of digits, or fewer around one `::`; the last two may be written as IPv4. */
+/**
+ * Accepts eight groups of hex digits, or fewer with a single `::`. The last two groups may be written as an IPv4
+ * address.
+ */
 function isIPv6(text: string): boolean {
   const [address = ''] = text.split('%');
   if (!/^[0-9A-Fa-f:]*:(?:[0-9A-Fa-f]{0,4}|\d{1,3}(?:\.\d{1,3}){3})$/.test(address)) return false;
@@ -53,18 +59,22 @@ function isIPv6(text: string): boolean {
   return areSound && (halves.length === 2 ? count < 8 : halves.length === 1 && count === 8);
 }
 
-/** An address for grpc-js. Without `dns:///` a host named `dns`, `unix` or `ipv4` would be taken for a scheme. */
+/**
+ * Returns a target for grpc-js. Without `dns:///`, a host named `dns`, `unix` or `ipv4` would be mistaken for a scheme.
+ */
 export function grpcTarget(endpoint: Endpoint): string {
   return `dns:///${formatEndpoint(endpoint)}`;
 }
 
-/** Only programs on the same machine reach it. */
+/** Returns true if only programs on the same machine can reach the host. */
 export function isLoopback(host: string): boolean {
   // A host name such as 127.example.com can resolve to any address.
   return host === 'localhost' || host === '::1' || /^127(?:\.\d+){1,3}$/.test(host);
 }
 
-/** Link-local IPv6 (fe80::/10), valid only together with a zone, the name of an interface. */
+/**
+ * Returns true for a link-local IPv6 address (fe80::/10), which is valid only together with a zone (an interface name).
+ */
 export function isZoned(address: string): boolean {
   return /^fe[89ab][0-9a-f]:/i.test(address);
 }

@@ -1,19 +1,20 @@
 /**
- * What may stand in the log of a cluster only once all its nodes read it. A node stops at an entry that it cannot read, so the leader turns a
- * feature on by an entry of its own, when every node is of a version that has it. Numbers are only ever added; a version reads all below its last.
+ * Features are entry types that may appear in a cluster's log only once all nodes can read them. A node stops at an
+ * entry that it cannot read, so the leader enables a feature with a dedicated entry when every node runs a version that
+ * supports it. Feature numbers are only ever added, and a version supports all features up to its latest one.
  */
 import type { NodeId } from './ids.ts';
 
 /**
- * `store`: the requests of etcd's clients in the key-value store: history, leases, transactions within transactions. `pause`: pauses of voluntary moves
- * (pause.ts).
+ * `store` covers etcd client requests to the key-value store, including history, leases and nested transactions.
+ * `pause` covers pauses of voluntary moves (pause.ts).
  */
 export type FeatureName = 'store' | 'pause';
 
 export interface Feature {
   readonly name: FeatureName;
   readonly number: number;
-  /** The first version that reads it. */
+  /** The first version that supports the feature. */
   readonly since: string;
 }
 
@@ -22,15 +23,18 @@ export const FEATURES: readonly Feature[] = [
   { name: 'pause', number: 2, since: '0.2.0' },
 ];
 
-/** This version reads the features up to this number. Version 0.1.0 reads none. */
+/** The highest feature number that this version supports. Version 0.1.0 supports none. */
 export const LAST_FEATURE: number = FEATURES.length;
 
-/** A feature as a node sees it in its cluster. */
+/** The state of a feature in a cluster, as one node sees it. */
 export interface FeatureState {
   readonly name: string;
-  /** The first version that reads it. */
+  /** The first version that supports the feature. */
   readonly since: string;
   readonly isOn: boolean;
-  /** Nodes of older versions. They hold back a feature that is off; once it is on they take no part in the cluster. */
+  /**
+   * The nodes that run older versions. They prevent a disabled feature from being enabled. Once it is enabled, they
+   * cannot take part in the cluster.
+   */
   readonly lagging: readonly NodeId[];
 }

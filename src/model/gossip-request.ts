@@ -1,12 +1,12 @@
 /**
- * Requests of applications and operators to the gossip layer, and their outcomes: plain values that can be sent to another thread or process. They
- * work as in Serf (serf-wire.md 14 to 18).
+ * Requests from applications and operators to the gossip layer, and their outcomes. They are plain values that can be
+ * sent to another thread or process, and they work as in Serf (serf-wire.md 14 to 18).
  */
 
 export interface QueryParameters {
   readonly name: string;
   readonly payload: Uint8Array;
-  /** The members that are to respond. Default: all. */
+  /** The members that should respond. Default: all. */
   readonly nodes?: readonly string[];
   /** Regular expressions (RE2) by tag name; only members whose tags match respond. Default: no filter. */
   readonly tags?: ReadonlyMap<string, string>;
@@ -24,23 +24,38 @@ export interface QueryParameters {
 export type KeyOperation = 'install' | 'use' | 'remove' | 'list';
 
 export type GossipRequest =
-  /** Changes a failed member to a left one, on all members; `prune` also removes it at once. A live member refutes it. */
+  /**
+   * Marks a failed member as left on all members. With `prune`, it is also removed immediately. A live member refutes
+   * this.
+   */
   | { readonly kind: 'forceLeave'; readonly node: string; readonly prune: boolean }
-  /** Spread to every member, and delivered once on each; on this node at once. */
+  /** Broadcasts an event, which each member delivers once. This node delivers it immediately. */
   | { readonly kind: 'userEvent'; readonly name: string; readonly payload: Uint8Array; readonly coalesce: boolean }
-  /** Acks and responses come as events with the number `query`; the outcome comes at the end of the query. */
+  /**
+   * Starts a query. Acks and responses arrive as events with the number `query`, and the outcome arrives when the query
+   * ends.
+   */
   | { readonly kind: 'query'; readonly query: number; readonly parameters: QueryParameters }
-  /** Ends a query of this node early. */
+  /** Ends one of this node's queries early. */
   | { readonly kind: 'closeQuery'; readonly query: number }
-  /** Responds to a query that came as an event, by its `token`. Refused after its deadline, if it is too long, and the second time. */
+  /**
+   * Responds to a received query, identified by its `token`. The response is rejected if the deadline has passed, if it
+   * is too large, or if the query has already been answered.
+   */
   | { readonly kind: 'respond'; readonly token: number; readonly payload: Uint8Array }
-  /** Changes or lists the keyrings of all members, by Serf's internal queries. `key` in base64; not for `list`. */
+  /**
+   * Changes or lists the keyrings of all members, using Serf's internal queries. `key` is in base64, and is not used
+   * for `list`.
+   */
   | { readonly kind: 'keys'; readonly operation: KeyOperation; readonly key?: string; readonly relayFactor?: number }
-  /** Estimated from network coordinates; `to` is this node by default. */
+  /** Estimates the round-trip time from network coordinates. `to` defaults to this node. */
   | { readonly kind: 'roundTrip'; readonly from: string; readonly to?: string }
   | { readonly kind: 'coordinate'; readonly node: string };
 
-/** Vivaldi with heights (Dabek et al. 2004; Ledlie et al. 2007), in seconds, as Serf computes and publishes it. */
+/**
+ * A Vivaldi coordinate with height (Dabek et al. 2004; Ledlie et al. 2007), in seconds, as Serf computes and publishes
+ * it.
+ */
 export interface NetworkCoordinate {
   readonly vec: readonly number[];
   readonly error: number;
@@ -53,9 +68,9 @@ export interface KeysOutcome {
   readonly members: number;
   readonly responses: number;
   readonly failures: number;
-  /** Errors and remarks of members, by name. */
+  /** The errors and other messages from members, keyed by member name. */
   readonly messages: ReadonlyMap<string, string>;
-  /** Number of members with each key (base64). */
+  /** The number of members that have each key, indexed by the key in base64. */
   readonly keys: ReadonlyMap<string, number>;
   readonly primaryKeys: ReadonlyMap<string, number>;
 }
@@ -66,10 +81,10 @@ export type GossipOutcome =
   | KeysOutcome
   | { readonly kind: 'roundTrip'; readonly seconds: number }
   | { readonly kind: 'coordinate'; readonly coordinate: NetworkCoordinate | undefined }
-  /** Nothing was done; `reason` is for people. */
+  /** The request had no effect. `reason` is a human-readable message. */
   | { readonly kind: 'refused'; readonly reason: string };
 
-/** Events for applications. Their origin may be any member, also a plain Serf agent. */
+/** Events for applications. They may originate from any member, including a plain Serf agent. */
 export type GossipEvent =
   | {
       readonly kind: 'userEvent';
@@ -78,7 +93,7 @@ export type GossipEvent =
       readonly payload: Uint8Array;
       readonly coalesce: boolean;
     }
-  /** A query for the application. Respond with `token` until `deadline` (monotonic ms). */
+  /** A query for the application. Respond with `token` before `deadline` (monotonic milliseconds). */
   | {
       readonly kind: 'queryAsked';
       readonly token: number;
@@ -88,7 +103,7 @@ export type GossipEvent =
       readonly source: string;
       readonly deadline: number;
     }
-  /** Answers to a query of this node. */
+  /** Acks and responses to one of this node's queries. */
   | { readonly kind: 'queryAck'; readonly query: number; readonly from: string }
   | { readonly kind: 'queryResponse'; readonly query: number; readonly from: string; readonly payload: Uint8Array }
   | { readonly kind: 'queryEnded'; readonly query: number };

@@ -1,25 +1,25 @@
-/** Parses `[event[,event…]=]script`, the format of Serf's option `-event-handler`. serf-wire.md 19.3. */
+/** Parses `[event[,event…]=]script`, the format of Serf's `-event-handler` option. See serf-wire.md 19.3. */
 import { MEMBER_EVENT_NAMES, type MemberEventName } from './agent-event.ts';
 
 export type HandlerEventName = MemberEventName | 'user' | 'query';
 
 export interface HandlerFilter {
   readonly event: HandlerEventName | '*';
-  /** Name of the user event or query; undefined: any. */
+  /** The name of the user event or query, or undefined to match any name. */
   readonly name: string | undefined;
 }
 
 export interface HandlerSpec {
-  /** As given in the option. */
+  /** The original value of the option. */
   readonly text: string;
   readonly filters: readonly HandlerFilter[];
-  /** For `/bin/sh -c`, or `cmd.exe` on Windows. */
+  /** The command for `/bin/sh -c`, or for `cmd.exe` on Windows. */
   readonly script: string;
 }
 
 const EVENTS: readonly string[] = [...MEMBER_EVENT_NAMES, 'user', 'query', '*'];
 
-/** A text says what is wrong. */
+/** Parses a handler specification. Returns an error message if it is invalid. */
 export function parseHandlerSpec(text: string): HandlerSpec | string {
   const at = text.indexOf('=');
   const script = at < 0 ? text : text.slice(at + 1);

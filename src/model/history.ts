@@ -1,10 +1,10 @@
-/** What has happened in a cluster, as one node has seen it. */
+/** The history of events in a cluster, as observed by one node. */
 
 export type HistoryKind = 'member' | 'leader' | 'map' | 'command' | 'refusal' | 'voters' | 'node' | 'warning';
 
-/** `proto/funk/v1/operations.proto` describes the fields. */
+/** A recorded event. The fields are described in `proto/funk/v1/operations.proto`. */
 export interface HistoryRecord {
-  /** In milliseconds since 1970. */
+  /** The time of the event, in Unix milliseconds. */
   readonly at: number;
   readonly kind: HistoryKind;
   readonly what?: string;

@@ -1,11 +1,12 @@
-/** Whom a certificate of the cluster names: a node or a user. Certificates have it as their URI, as SPIFFE does. */
+/** The node or user that a cluster certificate identifies. Certificates encode it as a URI, as SPIFFE does. */
 import { isNodeId, type NodeId } from './ids.ts';
 import type { NodeKind } from './node-state.ts';
 
 export type Identity =
   /**
-   * `domain`: the cluster's certificate authority, 16 hexadecimal digits, the same for all certificates of a cluster. `role`: the most that the node may be.
-   * `since`: the revision of `AuthView` at which it joined by a token, so that it can be told from a removed node of the same name.
+   * A node. `domain` is the trust domain of the cluster's CA: 16 hex digits that are the same in all of the cluster's
+   * certificates. `role` is the highest role that the node may take. `since` is the `AuthView` revision at which the
+   * node joined with a token, which distinguishes it from a removed node with the same name.
    */
   | {
       readonly kind: 'node';
@@ -14,21 +15,24 @@ export type Identity =
       readonly nodeId: NodeId;
       readonly since?: number;
     }
-  /** `since`: that of the user (`AuthUser`), so that a later user of the same name is another one; undefined for the first credential, of `root`. */
+  /**
+   * A user. `since` comes from the `AuthUser`, and distinguishes it from a later user with the same name. It is
+   * undefined in the first `root` credential.
+   */
   | { readonly kind: 'user'; readonly domain: string; readonly user: string; readonly since?: number };
 
-/** What the certificate of a node proves to other nodes. */
+/** The facts that a node's certificate proves to other nodes. */
 export interface NodeProof {
-  /** The most that it may be. */
+  /** The highest role that the node may take. */
   readonly role: NodeKind;
-  /** Undefined for certificates of an authority of the user's own, which need not name nodes. */
+  /** The node's ID. It is undefined for certificates from the user's own CA, which need not name a node. */
   readonly nodeId: NodeId | undefined;
 }
 
 const RANKS: Readonly<Record<NodeKind, number>> = { 'non-member': 0, 'non-voter': 1, voter: 2 };
 const FORM = /^spiffe:\/\/([0-9a-f]{16})\/(?:node\/(voter|non-voter|non-member)|(user))\/([^/?#]+?)(?:\/(\d{1,15}))?$/;
 
-/** Whether a node whose certificate is for `role` may be `wanted`. */
+/** Returns true if a node whose certificate was issued for `role` may take the role `wanted`. */
 export function mayBe(role: NodeKind, wanted: NodeKind): boolean {
   return RANKS[role] >= RANKS[wanted];
 }
@@ -44,7 +48,7 @@ function nodePath({ role, nodeId }: Extract<Identity, { kind: 'node' }>): string
   return `node/${role}/${encodeURIComponent(nodeId)}`;
 }
 
-/** Undefined for any other text. */
+/** Returns undefined if the text is not an identity URI. */
 export function parseIdentityUri(uri: string): Identity | undefined {
   const [, domain, role, isUser, encoded, since] = FORM.exec(uri) ?? [];
   if (domain === undefined || encoded === undefined) return undefined;

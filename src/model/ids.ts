@@ -3,25 +3,40 @@
 declare const brand: unique symbol;
 type Brand<Base, Name extends string> = Base & { readonly [brand]: Name };
 
-/** The name of a node, also in Serf: letters, digits, `-`, `.`, `_`; 1 to 64 bytes. */
+/**
+ * A node's name, which is also its name in Serf. It is 1 to 64 bytes long, and consists of letters, digits, `-`, `.`
+ * and `_`.
+ */
 export type NodeId = Brand<string, 'NodeId'>;
-/** Identifies the data of a node: 16 random hex digits, created with each empty data directory. Called `stamp` in files, tags and public fields. */
+/**
+ * Identifies a node's data. It consists of 16 random hex digits, and is generated whenever a node starts with an empty
+ * data directory. Files, tags and public fields call it `stamp`.
+ */
 export type DataId = Brand<string, 'Stamp'>;
-/** A Raft member: `node id@data id`. A node that returns with an empty data directory is another member. */
+/**
+ * Identifies a Raft member, as `<node ID>@<data ID>`. A node that returns with an empty data directory is a different
+ * member.
+ */
 export type MemberId = Brand<string, 'MemberId'>;
-/** Created when a cluster is created: 16 random bytes in base64url, 22 characters. */
+/**
+ * Identifies a cluster. It consists of 16 random bytes in base64url (22 characters), and is generated when the cluster
+ * is created.
+ */
 export type ClusterId = Brand<string, 'ClusterId'>;
-/** A random 53-bit number per start of a process; with the node id it identifies an owner of shards. */
+/**
+ * A random 53-bit number that is generated each time a process starts. Together with the node ID, it identifies a shard
+ * owner.
+ */
 export type Boot = Brand<number, 'Boot'>;
-/** Raft term; 0 means none. */
+/** A Raft term. 0 means none. */
 export type Term = Brand<number, 'Term'>;
-/** Raft log index; 0 means before the first entry. */
+/** A Raft log index. 0 is the position before the first entry. */
 export type LogIndex = Brand<number, 'LogIndex'>;
-/** 0 to shard count - 1. */
+/** A shard number, from 0 to the shard count minus 1. */
 export type ShardId = Brand<number, 'ShardId'>;
-/** Connects a request with its one reply. */
+/** Correlates a request with its single reply. */
 export type RequestId = Brand<number, 'RequestId'>;
-/** A TCP stream of gossip. Streams that we open have even numbers, streams that peers open odd ones. */
+/** Identifies a gossip TCP stream. Outgoing streams have even numbers, and incoming streams have odd numbers. */
 export type StreamId = Brand<number, 'StreamId'>;
 
 export const NO_TERM: Term = 0 as Term;
@@ -52,7 +67,7 @@ export function isMemberId(text: string): text is MemberId {
   return at > 0 && isNodeId(text.slice(0, at)) && isDataId(text.slice(at + 1));
 }
 
-/** The node id inside a member id. */
+/** Returns the node ID part of a member ID. */
 export function nodeIdOf(member: MemberId): NodeId {
   return member.slice(0, member.indexOf('@')) as NodeId;
 }

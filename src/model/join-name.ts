@@ -2,10 +2,10 @@
 import type { Endpoint } from './endpoint.ts';
 
 export interface JoinName {
-  /** As given: `db1`, `10.0.0.1:7946`. */
+  /** The name as it was specified, such as `db1` or `10.0.0.1:7946`. */
   readonly name: string;
-  /** Its present addresses. */
+  /** The addresses that the name currently resolves to. */
   readonly addresses: readonly Endpoint[];
-  /** Why it does not resolve. */
+  /** The reason why the name could not be resolved. */
   readonly problem?: string;
 }

@@ -1,53 +1,67 @@
-/** Types of the key-value store, for callers and the state machine. It works as in etcd. */
+/**
+ * The types of the key-value store, used by callers and by the state machine. The store has the same semantics as etcd.
+ */
 
-/** The revision of the whole store: rises by one with every write that changes something; 1 before the first. Below 2^53. */
+/**
+ * The revision of the whole store. It starts at 1, increases by one with every write that changes something, and stays
+ * below 2^53.
+ */
 export type Revision = number;
 
-/** A whole number of 64 bits with its sign, in decimal digits: a number of JavaScript holds 53. */
+/** A signed 64-bit integer as a decimal string, because a JavaScript number holds only 53 bits. */
 export type LeaseId = string;
 export const NO_LEASE: LeaseId = '0';
 
 export interface KeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** The revision at which the key was created, since it was last deleted. */
+  /** The revision at which the key was most recently created. */
   readonly createRevision: Revision;
-  /** The revision of its newest write. */
+  /** The revision at which the key was last modified. */
   readonly modRevision: Revision;
-  /** Number of writes since its creation, beginning with 1. */
+  /** The number of writes to the key since it was created, starting at 1. */
   readonly version: number;
-  /** The key is deleted when this lease ends. Absent without one. */
+  /** The lease that the key is attached to, if any. The key is deleted when the lease expires or is revoked. */
   readonly lease?: LeaseId;
 }
 
-/** One key if `rangeEnd` is empty; else all from `key` up to, but without, `rangeEnd`. A `rangeEnd` of a single zero byte means no end. */
+/**
+ * A single key if `rangeEnd` is empty, and otherwise all keys from `key` (inclusive) to `rangeEnd` (exclusive). A
+ * `rangeEnd` of a single zero byte means that there is no upper bound.
+ */
 export interface KeyRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
 }
 
 export interface RangeQuery extends KeyRange {
-  /** Most keys to return; 0 for no limit. */
+  /** The maximum number of keys to return, or 0 for no limit. */
   readonly limit: number;
   readonly keysOnly: boolean;
   readonly countOnly: boolean;
 }
 
 export type KvOperation =
-  /** `prevKv`: return the previous value. */
+  /** If `prevKv` is set, the previous value is returned. */
   | { readonly kind: 'put'; readonly key: Uint8Array; readonly value: Uint8Array; readonly prevKv: boolean }
   | ({ readonly kind: 'delete'; readonly prevKv: boolean } & KeyRange)
   | ({ readonly kind: 'range' } & RangeQuery);
 
 export type KvRelation = 'equal' | 'notEqual' | 'less' | 'greater';
 
-/** A missing key has revisions and version 0; a comparison of its value is false. */
+/**
+ * A condition in a transaction. For a missing key, the revisions and the version are 0, and any comparison of the value
+ * is false.
+ */
 export type KvCompare = { readonly key: Uint8Array; readonly relation: KvRelation } & (
   | { readonly target: 'version' | 'createRevision' | 'modRevision'; readonly operand: number }
   | { readonly target: 'value'; readonly operand: Uint8Array }
 );
 
-/** Executes `success` if all `compares` are true, else `failure`; as one write, at one revision. */
+/**
+ * Executes `success` if all `compares` are true, and `failure` otherwise. The operations are applied as a single write,
+ * at a single revision.
+ */
 export interface KvTransaction {
   readonly kind: 'txn';
   readonly compares: readonly KvCompare[];
@@ -57,21 +71,30 @@ export interface KvTransaction {
 
 export type KvMutation = Exclude<KvOperation, { kind: 'range' }> | KvTransaction;
 
-/** What clients of etcd may ask beyond a {@link RangeQuery}. Order and filters are applied before the limit. */
+/**
+ * Extends {@link RangeQuery} with the options that etcd clients can use. Sorting and filters are applied before the
+ * limit.
+ */
 export interface StoreQuery extends RangeQuery {
-  /** Reads as of then; 0 or absent: the newest. */
+  /** The revision to read at. If it is 0 or absent, the latest revision is read. */
   readonly revision?: Revision;
-  /** Absent: by key, or ascending if there is another target. */
+  /**
+   * The sort order. If it is absent, results are sorted by key, or in ascending order of `target` if that is something
+   * else.
+   */
   readonly order?: 'ascend' | 'descend' | undefined;
   readonly target?: 'key' | 'version' | 'createRevision' | 'modRevision' | 'value';
-  /** Filters; 0 or absent for none. */
+  /** The revision filters. A filter that is 0 or absent does not apply. */
   readonly minModRevision?: Revision;
   readonly maxModRevision?: Revision;
   readonly minCreateRevision?: Revision;
   readonly maxCreateRevision?: Revision;
 }
 
-/** What clients of etcd may ask beyond a {@link KvOperation}: the key gets a lease, keeps its value or lease, or a transaction stands in another. */
+/**
+ * Extends {@link KvOperation} with what etcd clients can do: attach a key to a lease, keep a key's value or lease, and
+ * nest transactions.
+ */
 export type StoreOperation =
   | {
       readonly kind: 'put';
@@ -86,7 +109,7 @@ export type StoreOperation =
   | ({ readonly kind: 'range' } & StoreQuery)
   | StoreTransaction;
 
-/** With a `rangeEnd` it must hold for every key in the range. */
+/** A condition in a transaction. With a `rangeEnd`, it must hold for every key in the range. */
 export type StoreCompare =
   | (KvCompare & { readonly rangeEnd?: Uint8Array })
   | {
@@ -97,7 +120,10 @@ export type StoreCompare =
       readonly operand: LeaseId;
     };
 
-/** The compares of transactions inside it are decided before it writes anything, as in etcd. */
+/**
+ * A transaction that may contain others. As in etcd, the conditions of nested transactions are evaluated before
+ * anything is written.
+ */
 export interface StoreTransaction {
   readonly kind: 'txn';
   readonly compares: readonly StoreCompare[];
@@ -108,33 +134,40 @@ export interface StoreTransaction {
 export interface Lease {
   readonly id: LeaseId;
   readonly ttlSeconds: number;
-  /** What was left when a leader last wrote it down: its successor counts from there. */
+  /** The time that remained when a leader last recorded it. The next leader counts down from this value. */
   readonly remainingMs: number;
 }
 
 /**
- * How much history is kept: what is beyond any of the limits is compacted. 0 is no limit, except for `revisions`, where it is no history. A read of a key at an
- * old revision takes the longer the more often the key was written since: 100,000 writes cost a few milliseconds.
+ * Limits how much history is kept. History that exceeds any of the limits is compacted. 0 means no limit, except for
+ * `revisions`, where it means no history.
+ *
+ * The time to read a key at an old revision grows with the number of writes to that key since then. 100,000 writes add
+ * a few milliseconds.
  */
 export interface HistoryLimits {
   readonly revisions: number;
-  /** By log time. */
+  /** The maximum age, measured in log time. */
   readonly ageMs: number;
-  /** Of the keys and values written. */
+  /** The maximum total size of the keys and values that were written. */
   readonly bytes: number;
 }
 
 export interface KvEvent {
   readonly kind: 'put' | 'delete';
-  /** Of a deletion: the key, and the revision that deleted it as `modRevision`. */
+  /** The key and its value. For a deletion, it contains the key, and `modRevision` is the revision that deleted it. */
   readonly kv: KeyValue;
-  /** What was there before; absent if nothing was, if it is compacted, or if nobody asked. */
+  /**
+   * The previous value. It is absent if the key did not exist, if that revision has been compacted, or if it was not
+   * requested.
+   */
   readonly prev?: KeyValue;
 }
 
 /**
- * Identifies a request of a session. `seq`: the client's number of the request, the same in every attempt. `ackedBelow`: the client has the replies to
- * all requests below this number. Ongaro's dissertation, 6.3.
+ * Identifies a request within a session. `seq` is the client's sequence number for the request, which is the same in
+ * every attempt. The client has received the replies to all requests numbered below `ackedBelow`. See Ongaro's
+ * dissertation, section 6.3.
  */
 export interface SessionMark {
   readonly session: number;
@@ -142,7 +175,10 @@ export interface SessionMark {
   readonly ackedBelow: number;
 }
 
-/** `linearizable`: includes every write that was answered before the read began. `stale`: the present state of the contacted node, at once. */
+/**
+ * The consistency of a read. A `linearizable` read includes every write that was acknowledged before the read started.
+ * A `stale` read immediately returns the current state of the contacted node.
+ */
 export type KvConsistency = 'linearizable' | 'stale';
 
 export type KvRequest =
@@ -154,24 +190,24 @@ export type KvRequest =
 export type KvResult =
   | { readonly kind: 'put'; readonly prev: KeyValue | undefined }
   | { readonly kind: 'delete'; readonly deleted: number; readonly prevs: readonly KeyValue[] }
-  /** `count`: all keys in the range, regardless of the limit. */
+  /** `count` is the number of keys in the range, regardless of the limit. */
   | { readonly kind: 'range'; readonly kvs: readonly KeyValue[]; readonly more: boolean; readonly count: number }
   | { readonly kind: 'txn'; readonly succeeded: boolean; readonly results: readonly KvResult[] }
   | { readonly kind: 'session'; readonly session: number };
 
-/** The reply of the state machine to a command. */
+/** The state machine's reply to a command. */
 export type KvReply =
-  /** `revision`: of the store after the write, or at the read. */
+  /** `revision` is the store's revision after the write, or at the time of the read. */
   | { readonly kind: 'done'; readonly revision: Revision; readonly result: KvResult }
-  /** Nothing has changed, except with REPLY_GONE. */
+  /** The command was rejected. Nothing has changed, unless the code is `REPLY_GONE`. */
   | { readonly kind: 'refused'; readonly code: KvStateRefusal; readonly reason: string };
 
 export type KvStateRefusal =
-  /** The session is unknown or has expired: an earlier attempt may have taken effect or not. */
+  /** The session is unknown or has expired. An earlier attempt may or may not have taken effect. */
   | 'SESSION_EXPIRED'
-  /** The client had acknowledged the reply already. */
+  /** The client has already acknowledged the reply. */
   | 'SESSION_STALE'
-  /** Too many replies of the session are not acknowledged: acknowledge some. */
+  /** The session has too many unacknowledged replies. The client must acknowledge some first. */
   | 'SESSION_WINDOW'
   | 'SESSIONS_FULL'
   /** An earlier attempt took effect, but its reply was too large to be stored. */
@@ -179,7 +215,10 @@ export type KvStateRefusal =
   | 'INVALID'
   | 'NO_SPACE';
 
-/** The result of a request. `refused`: nothing was changed. `unknown`: it may have taken effect, or may still do so. */
+/**
+ * The result of a request. `refused` means that nothing was changed. `unknown` means that the request may have taken
+ * effect, or may still do so.
+ */
 export type KvAnswer =
   | { readonly kind: 'reply'; readonly reply: KvReply }
   | { readonly kind: 'refused'; readonly code: KvRefusal; readonly reason: string }
@@ -190,9 +229,9 @@ export type KvRefusal = 'NO_LEADER' | 'BUSY' | 'TOO_LARGE' | 'STORAGE_FULL' | 'N
 export interface KvStats {
   readonly revision: Revision;
   readonly keys: number;
-  /** Size of all keys and values. */
+  /** The total size of all keys and values. */
   readonly bytes: number;
-  /** What `bytes` may become: writes that would add more are refused. */
+  /** The limit on `bytes`. Writes that would exceed it are rejected. */
   readonly bytesMax?: number;
   readonly sessions: number;
 }

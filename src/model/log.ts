@@ -1,4 +1,7 @@
-/** Values of the replicated log, shared by the Raft core, its storage and its codecs. Raft (Ongaro, Ousterhout 2014). */
+/**
+ * The types of the replicated log, shared by the Raft core, its storage and its codecs. See the Raft paper (Ongaro and
+ * Ousterhout, 2014).
+ */
 import type { ClusterId, LogIndex, MemberId, Term } from './ids.ts';
 
 export interface LogId {
@@ -12,11 +15,14 @@ export interface Entry {
   readonly index: LogIndex;
   readonly term: Term;
   readonly kind: EntryKind;
-  /** Immutable. */
+  /** The entry's payload, which must not be modified. */
   readonly data: Uint8Array;
 }
 
-/** Must be durable before it is acted upon. Term and vote are one record, always. */
+/**
+ * The state that must be durable before the node acts on it. The term and the vote are always written as a single
+ * record.
+ */
 export interface HardState {
   readonly term: Term;
   readonly vote: MemberId | null;
@@ -46,28 +52,31 @@ export interface SnapshotMeta {
   readonly configurationIndex: LogIndex;
 }
 
-/** One write to the log, made durable as a whole by one `fdatasync`, or absent as a whole after a crash. */
+/**
+ * A single atomic write to the log. One `fdatasync` makes all of it durable, and after a crash it is either complete or
+ * absent.
+ */
 export interface PersistBatch {
-  /** Rises by one with every batch of a process. */
+  /** A sequence number that increases by one with each batch that the process writes. */
   readonly batchSeq: number;
-  /** The term of the core at that time. */
+  /** The core's term when the batch was created. */
   readonly underTerm: Term;
   readonly hardState?: HardState;
-  /** Drop this index and all after it before appending. */
+  /** If set, the entry at this index and all later entries are removed before appending. */
   readonly truncateFrom?: LogIndex;
   readonly entries?: readonly Entry[];
-  /** A known commit index, as a hint: it may be missing or old. */
+  /** A known commit index. It is only a hint, and may be missing or out of date. */
   readonly commitHint?: LogIndex;
 }
 
-/** What a data directory held when it was opened. */
+/** The contents of a data directory's log when it was opened. */
 export interface RecoveredLog {
   readonly hardState: HardState;
   readonly snapshot: { readonly meta: SnapshotMeta; readonly bytes: Uint8Array } | undefined;
-  /** Contiguous; the first one is at most one above the snapshot's index. */
+  /** The entries, without gaps. The first index is at most one above the snapshot's index. */
   readonly entries: readonly Entry[];
   readonly commitHint: LogIndex;
-  /** The last write before the stop was torn: the last entry that it was to have. See raft.md 11.4, soft caution. */
+  /** If the last write before the stop was torn, the last entry that it would have contained. See raft.md 11.4. */
   readonly tornTail: LogId | undefined;
 }
 

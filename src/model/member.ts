@@ -1,16 +1,22 @@
-/** A gossip member as Serf shows it. */
+/** The status of a gossip member, as Serf reports it. */
 import type { Endpoint } from './endpoint.ts';
 
 export type MemberStatus = 'none' | 'alive' | 'leaving' | 'left' | 'failed';
 
 export interface Member {
-  /** Any peer's Serf name; a funknode's is its NodeId. */
+  /** The member's Serf name. For a funknode node, it is the node ID. */
   readonly name: string;
   readonly address: Endpoint;
   readonly status: MemberStatus;
   readonly tags: ReadonlyMap<string, string>;
-  /** False while gossip says that there are more tags, and they have not been fetched: `tags` are those that are known. */
+  /**
+   * False if gossip indicates that the member has more tags that have not been fetched yet. `tags` then contains only
+   * the known ones.
+   */
   readonly tagsComplete: boolean;
-  /** Memberlist's and Serf's version bytes: min, max, current of each (serf-wire.md 3.1). */
+  /**
+   * The protocol version bytes: the minimum, maximum and current version for memberlist and for Serf (serf-wire.md
+   * 3.1).
+   */
   readonly versions: readonly number[];
 }

@@ -1,26 +1,32 @@
-/** Decides which of two processes with the same node name goes on. */
+/** Decides which of two processes with the same node name keeps running. */
 import type { Endpoint } from './endpoint.ts';
 
-/** What a process says of itself to another one with the same name. */
+/** The description of itself that a process sends to another process with the same name. */
 export interface NameClaim {
   readonly node: string;
   readonly clusterName: string;
-  /** Random, one for each start of a process. */
+  /** A random value that is generated each time a process starts. */
   readonly run: string;
-  /** The data id; a copy of the data has the same. */
+  /** The data ID. A copy of the data has the same ID. */
   readonly dataId: string;
-  /** 0: it is starting, and checks whether its name is free; 1: it takes part in its cluster; 2: it knows the leader, and serves. */
+  /**
+   * The process's progress:
+   *
+   * - 0: It is starting, and is checking whether its name is free.
+   * - 1: It is taking part in its cluster.
+   * - 2: It knows the leader and is serving.
+   */
   readonly stage: number;
-  /** The last index of its log. */
+  /** The last index in the process's log. */
   readonly lastIndex: number;
   readonly term: number;
-  /** Its gossip address. */
+  /** The process's gossip address. */
   readonly address: Endpoint;
 }
 
 /**
- * Whether `one` goes on and `other` stops: the one at the higher stage, else with the longer log, else at the lower address. Both processes compare the
- * same two claims, so they decide alike.
+ * Returns true if `one` should keep running and `other` should stop. The higher stage wins, then the longer log, and
+ * then the lower address. Both processes compare the same two claims, so they reach the same decision.
  */
 export function outranks(one: NameClaim, other: NameClaim): boolean {
   return compare(one, other) > 0;

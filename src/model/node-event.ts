@@ -1,4 +1,4 @@
-/** All events of a node. Log lines, metrics and the public event streams are made of them. */
+/** All events that a node emits. Log lines, metrics and the public event streams are derived from them. */
 import type { HealthProblem } from './health-problem.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { GossipEvent } from './gossip-request.ts';
@@ -15,9 +15,12 @@ export type NodeEvent =
   | { readonly kind: 'roleChanged'; readonly from: NodeRole; readonly to: NodeRole; readonly term: Term }
   /** A new leader is known. */
   | { readonly kind: 'leaderChanged'; readonly leader: NodeId; readonly term: Term }
-  /** No leader is known any more. */
+  /** The node no longer knows of a leader. */
   | { readonly kind: 'leaderLost'; readonly leader: NodeId; readonly term: Term }
-  /** `memberFailed`: it does not answer; `memberLeft`: it left in order; `memberReaped`: it was removed from the member list. */
+  /**
+   * `memberFailed` means that the member is not responding, `memberLeft` that it left gracefully, and `memberReaped`
+   * that it was removed from the member list.
+   */
   | {
       readonly kind: 'memberJoined' | 'memberLeft' | 'memberFailed' | 'memberUpdated' | 'memberReaped';
       readonly member: Member;
@@ -30,62 +33,72 @@ export type NodeEvent =
       readonly endpoint: Endpoint;
     }
   | { readonly kind: 'clusterFounded' | 'clusterJoined'; readonly clusterId: ClusterId }
-  /** Another cluster has the same name. Repeated every minute as long as that lasts. */
+  /** Another cluster has the same name. The event is repeated every minute while the conflict persists. */
   | {
       readonly kind: 'clusterConflict';
       readonly ours: ClusterId;
       readonly theirs: ClusterId;
       readonly node: NodeId;
-      /** Which of the two goes on; the other one has stopped. Undefined while both run. */
+      /**
+       * The cluster that continues, in which case the other one has stopped. It is undefined while both are running.
+       */
       readonly goesOn?: 'ours' | 'theirs' | undefined;
-      /** What the operator can do. */
+      /** Advice on what the operator can do. */
       readonly advice?: string;
     }
-  /** This node has left its own, empty cluster for another one with the same name; the old data is in quarantine. */
+  /**
+   * This node has left its own empty cluster to join another cluster with the same name. The old data is in quarantine.
+   */
   | { readonly kind: 'clusterDissolved'; readonly ours: ClusterId; readonly into: ClusterId }
   | { readonly kind: 'configurationChanged'; readonly voters: readonly NodeId[]; readonly learners: readonly NodeId[] }
   | { readonly kind: 'shardMapProposed'; readonly version: LogIndex }
-  /** The map is active: its owners serve. */
+  /** A new shard map is active, and its owners are serving. */
   | { readonly kind: 'shardMapChanged'; readonly map: ShardMap }
-  /** The application must stop serving these shards and report that before the deadline (monotonic ms). */
+  /** The application must stop serving these shards, and confirm that before the deadline (monotonic milliseconds). */
   | {
       readonly kind: 'shardsReleasing';
       readonly shards: readonly ShardId[];
-      /** Per shard: under which epoch it was served here. */
+      /** For each shard, the epoch under which this node served it. */
       readonly epochs: readonly LogIndex[];
-      /** Per shard: its next owner; undefined if none is known. */
+      /** For each shard, its next owner, or undefined if that is unknown. */
       readonly to: readonly (OwnerPair | undefined)[];
       readonly version: LogIndex;
       readonly deadline: number;
     }
-  /** The release of this version is void. */
+  /** The release with this version has been canceled. */
   | { readonly kind: 'shardsReleaseOver'; readonly version: LogIndex; readonly reason: ReleaseEnd }
-  /** This node owns these shards from now on, under `epoch`; it serves them once its application is ready. */
+  /** This node now owns these shards under `epoch`. It serves them once its application is ready. */
   | {
       readonly kind: 'shardsStarted';
       readonly shards: readonly ShardId[];
       readonly epoch: LogIndex;
-      /** Per shard: its previous owner; undefined if there was none, or it is not known here. */
+      /** For each shard, its previous owner, or undefined if there was none or this node does not know it. */
       readonly from: readonly (FormerOwner | undefined)[];
-      /** They were to be released, and stay here after all, under the same epoch. */
+      /** Whether the shards were about to be released, but remain on this node under the same epoch. */
       readonly isResumed: boolean;
     }
-  /** Without a lease this node serves no shards. */
+  /** This node gained or lost its lease. Without a lease, it serves no shards. */
   | { readonly kind: 'leaseGained' | 'leaseLost' }
-  /** A restart permit was taken, or has ended (undefined). */
+  /** A restart permit was acquired or, if `permit` is undefined, has ended. */
   | { readonly kind: 'restartPermitChanged'; readonly permit: RestartPermit | undefined }
   | { readonly kind: 'livenessChanged'; readonly node: NodeId; readonly alive: boolean }
-  /** The gossip keyring was changed by a query of any member; it has `keys` keys. */
+  /** A query from some member changed the gossip keyring. `keys` is the number of keys in the keyring. */
   | { readonly kind: 'keysChanged'; readonly operation: 'install' | 'use' | 'remove'; readonly keys: number }
-  /** The free disk space for the log has become short, or is enough again. */
+  /** The free disk space for the log has become low, or is sufficient again. */
   | { readonly kind: 'storageRoomChanged'; readonly room: DiskSpace }
-  /** The node should not lead, or has recovered (undefined). */
+  /** The node has a health problem and should not be the leader or, if `ailment` is undefined, has recovered. */
   | { readonly kind: 'ailmentChanged'; readonly ailment: HealthProblem | undefined }
   | { readonly kind: 'waiting'; readonly text: string }
-  /** A message of a peer was refused; `where` and `reason` are of fixed sets. */
+  /** A peer's message was rejected. `where` and `reason` come from fixed sets of values. */
   | { readonly kind: 'dropped'; readonly where: string; readonly reason: string }
   | { readonly kind: 'warning'; readonly text: string }
-  /** This many events before this one were dropped, because the application read them too slowly (node in a thread of its own). */
+  /**
+   * The preceding `count` events were dropped because the application consumed them too slowly. This happens only when
+   * the node runs in its own thread.
+   */
   | { readonly kind: 'eventsForgotten'; readonly count: number }
-  /** The last event. 0: an orderly stop; else the exit code for the program (docs/operating.md). */
+  /**
+   * The final event. `exitCode` is 0 after a graceful stop, and otherwise the code that the program should exit with
+   * (docs/operating.md).
+   */
   | { readonly kind: 'stopped'; readonly reason: string; readonly exitCode: number };

@@ -1,6 +1,7 @@
 /**
- * Nodes by a tag, where a rule for shards takes a node id: `disk=ssd`, `disk!=ssd`, and for standbys alone `standby:zone!=c`. In the log it has the form of an
- * id that no node bears, so that members of every version can read it; those of older versions place shards as if the rule was not there.
+ * Selects nodes by tag wherever a shard rule accepts a node ID: `disk=ssd`, `disk!=ssd` or, for standbys only,
+ * `standby:zone!=c`. In the log, a selector is encoded as an ID that no node has, so that members of every version can
+ * read it. Older versions place shards as if the rule did not exist.
  */
 import { decodeBase64, encodeBase64 } from '../base/base64.ts';
 import { utf8 } from '../base/bytes.ts';
@@ -16,7 +17,7 @@ interface Selector {
   readonly value: string;
 }
 
-/** The id for a selector as text; undefined when it is none, or longer than 44 bytes. */
+/** Encodes a selector as an ID. Returns undefined if the text is not a selector or is longer than 44 bytes. */
 export function selectorId(text: string): NodeId | undefined {
   if (!FORM.test(text)) return undefined;
   const encoded = encodeBase64(utf8(text)).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
@@ -24,7 +25,7 @@ export function selectorId(text: string): NodeId | undefined {
   return isNodeId(id) ? id : undefined;
 }
 
-/** The text of a selector; undefined for the id of a node. */
+/** Decodes a selector from an ID. Returns undefined for an ordinary node ID. */
 export function selectorText(id: NodeId): string | undefined {
   if (!id.startsWith(PREFIX)) return undefined;
   const encoded = id.slice(PREFIX.length).replaceAll('-', '+').replaceAll('_', '/');
@@ -33,7 +34,7 @@ export function selectorText(id: NodeId): string | undefined {
   return FORM.test(text) ? text : undefined;
 }
 
-/** Whether a rule for `id` is about this node as the owner of a shard, or as its standby. */
+/** Returns true if a rule for `id` applies to this node as a shard's owner or standby. */
 export function isMeant(
   id: NodeId,
   { node, tags }: { readonly node: NodeId; readonly tags: ReadonlyMap<string, string> | undefined },

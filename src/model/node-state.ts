@@ -1,25 +1,28 @@
-/** The states and roles a node reports, by clusterfunk's names. */
+/** The states and roles that a node reports, using clusterfunk's names. */
 
 export type NodeState =
-  /** Not started. */
+  /** The node has not been started. */
   | 'Invalid'
-  /** Data and sockets are being opened. */
+  /** The node is opening its data and its sockets. */
   | 'Starting'
-  /** In gossip, and of no cluster yet, or without the shards that it is to own. */
+  /** The node takes part in gossip, but does not belong to a cluster yet or has not received its shards yet. */
   | 'Joining'
-  /** No leader is known, or none has confirmed this node's lease lately. */
+  /** No leader is known, or no leader has confirmed this node's lease recently. */
   | 'Voting'
-  /** There is no map yet, or a new one is proposed; shards that do not move are served. */
+  /** There is no shard map yet, or a new one has been proposed. Shards that are not moving are still served. */
   | 'Resharding'
-  /** There are a leader and an active map, and this node's lease runs if it owns shards. */
+  /** The cluster has a leader and an active shard map, and this node's lease is valid if it owns shards. */
   | 'Operational'
-  /** Its shards move away. */
+  /** The node's shards are being moved to other nodes. */
   | 'Draining'
-  /** On the way out of the cluster. */
+  /** The node is leaving the cluster. */
   | 'Stopping';
 
-/** A `NonVoter` is a learner or follows without a vote; a `NonMember` gossips only; `Unknown` is of no cluster yet. */
+/**
+ * A node's current role. A `NonVoter` is a learner, or follows the log without a vote. A `NonMember` only takes part in
+ * gossip. The role is `Unknown` until the node belongs to a cluster.
+ */
 export type NodeRole = 'Unknown' | 'Follower' | 'Leader' | 'NonVoter' | 'NonMember';
 
-/** What the operator asked the node to be (`--role`). */
+/** The role that the operator configured for the node (`--role`). */
 export type NodeKind = 'voter' | 'non-voter' | 'non-member';

@@ -1,4 +1,7 @@
-/** Statistics of every part of a node, read at scrape time. Counters only rise; all durations are milliseconds. */
+/**
+ * Statistics for every component of a node, read at scrape time. Counters only increase, and all durations are in
+ * milliseconds.
+ */
 import type { DestinationTrouble } from './destination-troubles.ts';
 import type { KvStats } from './kv.ts';
 
@@ -7,7 +10,7 @@ export interface SwimStats {
   membersSuspect: number;
   membersDead: number;
   membersLeft: number;
-  /** Lifeguard's local health multiplier, 0 is best. */
+  /** Lifeguard's local health multiplier. 0 is the best value. */
   healthScore: number;
   incarnation: number;
   probes: number;
@@ -22,12 +25,12 @@ export interface SwimStats {
   bytesSent: number;
   bytesReceived: number;
   streamsOpened: number;
-  /** By reason. */
+  /** The number of dropped messages, by reason. */
   dropped: Record<string, number>;
   broadcastsQueued: number;
-  /** In the gossip keyring; 0: gossip is not encrypted. */
+  /** The number of keys in the gossip keyring. 0 means that gossip is not encrypted. */
   encryptionKeys: number;
-  /** Round trips of direct probes: sum and count, and how many were at or below each bound, ascending. */
+  /** A histogram of the round-trip times of direct probes. Its buckets are cumulative and in ascending order. */
   roundTrips: RoundTrips;
 }
 
@@ -46,41 +49,41 @@ export interface SerfStats {
   intentsQueued: number;
   eventsQueued: number;
   queriesQueued: number;
-  /** Dropped because their queue was too long. */
+  /** The number of broadcasts that were dropped because their queue was too long. */
   broadcastsPruned: number;
-  /** Undefined when coordinates are disabled. */
+  /** The network coordinate statistics, or undefined if coordinates are disabled. */
   coordinate: CoordinateStats | undefined;
   tags: TagStats;
 }
 
-/** About tag sets that are too large for gossip. */
+/** Statistics for tag sets that are too large for gossip. */
 export interface TagStats {
-  /** Members whose complete set is stored. */
+  /** The number of members whose complete tag set is stored. */
   sets: number;
   setBytes: number;
-  /** Sets that were fetched. */
+  /** The number of tag sets that were fetched. */
   fetched: number;
-  /** Failed requests for a set. */
+  /** The number of failed requests for a tag set. */
   failed: number;
-  /** Sets that did not match the digest in gossip; included in `failed`. */
+  /** The number of tag sets that did not match the gossiped digest. They are included in `failed`. */
   refused: number;
-  /** Sets that were sent to peers. */
+  /** The number of tag sets that were sent to peers. */
   answered: number;
 }
 
-/** Of the network coordinate of this node. */
+/** Statistics for this node's network coordinate. */
 export interface CoordinateStats {
-  /** Vivaldi's relative error: 1.5 without any measurement, near 0 if exact. */
+  /** Vivaldi's relative error. It is 1.5 before any measurement, and close to 0 when the coordinate is accurate. */
   error: number;
   adjustmentMs: number;
   heightMs: number;
-  /** By how much the last sample changed it. */
+  /** The distance by which the last sample moved the coordinate. */
   movedMs: number;
-  /** Members of which a coordinate is known. */
+  /** The number of members whose coordinate is known. */
   known: number;
-  /** Acks with an impossible coordinate or round trip. */
+  /** The number of acks with an impossible coordinate or round-trip time. */
   rejected: number;
-  /** How often it became invalid and was reset. */
+  /** The number of times that the coordinate became invalid and was reset. */
   resets: number;
 }
 
@@ -103,23 +106,26 @@ export interface RaftStats {
   proposals: number;
   proposalsRefused: number;
   logBytes: number;
-  /** Per voter or learner, on the leader: entries it lacks. Keyed by node id. */
+  /** On the leader, the number of entries that each voter or learner is missing, keyed by node ID. */
   lag: Record<string, number>;
 }
 
-/** Of the key-value store, and of the requests to it on this node. */
+/** Statistics for the key-value store, and for the requests to it on this node. */
 export interface KvDeskStats extends KvStats {
-  /** Accepted and not answered yet. */
+  /** The number of requests that have been accepted but not answered yet. */
   readonly waiting: number;
-  /** Requests that this node appended to the log as leader, and the entries for them. */
+  /**
+   * `proposed` counts the requests that this node appended to the log as the leader, and `batches` counts the entries
+   * that hold them.
+   */
   readonly proposed: number;
   readonly batches: number;
   readonly quorumReads: number;
   readonly leaseReads: number;
   readonly staleReads: number;
-  /** Passed on to another node. */
+  /** The number of requests that were forwarded to another node. */
   readonly forwarded: number;
-  /** Refused before anything was changed. */
+  /** The number of requests that were rejected before anything was changed. */
   readonly refused: number;
   readonly unknown: number;
 }
@@ -127,7 +133,7 @@ export interface KvDeskStats extends KvStats {
 export interface ShardingStats {
   shardCount: number;
   shardsOwned: number;
-  /** Shards of this node that its application is still loading. */
+  /** The number of this node's shards that its application is still loading. */
   shardsLoading: number;
   mapVersion: number;
   mapCommittedAt: number;
@@ -139,19 +145,25 @@ export interface ShardingStats {
   grantsRefused: number;
   renewalsSent: number;
   leaseLosses: number;
-  /** When the lease of this node last became longer, in monotonic milliseconds; absent before the first one. */
+  /**
+   * The time at which this node's lease was last extended, in monotonic milliseconds. It is absent before the first
+   * lease.
+   */
   leaseRenewedAt?: number;
   holdersGone: number;
   acknowledgementsOverdue: number;
 }
 
-/** About shard states that applications hand over. */
+/** Statistics for the shard states that applications hand over. */
 export interface HandOverStats {
-  /** States completely sent to another node, completely received here, and passed to the application. */
+  /**
+   * The numbers of states that were fully sent to another node, fully received by this node, and delivered to the
+   * application.
+   */
   statesSent: number;
   statesArrived: number;
   statesDelivered: number;
-  /** States that came too late, were too large, or were of another map. */
+  /** The number of states that arrived too late, were too large, or belonged to a different map. */
   statesDropped: number;
 }
 
@@ -167,11 +179,11 @@ export interface LivenessStats {
 export interface StorageStats {
   batches: number;
   bytesWritten: number;
-  /** Sum and count of write-and-sync durations. */
+  /** The sum and count of write-and-sync durations. */
   syncMsSum: number;
   syncCount: number;
   snapshots: number;
-  /** Upper bounds in milliseconds, ascending, and how many syncs were at or below each. */
+  /** A cumulative histogram of sync durations, with upper bounds in milliseconds in ascending order. */
   syncBuckets: readonly { readonly le: number; readonly count: number }[];
 }
 
@@ -183,23 +195,23 @@ export interface PeerStats {
   bytesSent: number;
   bytesReceived: number;
   reconnects: number;
-  /** To the Raft port, since the start. */
+  /** The number of connections accepted on the Raft port since the node started. */
   connectionsAccepted: number;
-  /** Refused because there were too many. */
+  /** The number of connections that were rejected because there were too many. */
   connectionsRefused: number;
-  /** Connections that did not speak HTTP/2. */
+  /** The number of connections that did not use HTTP/2. */
   connectionsMalformed: number;
 }
 
 export interface LoopStats {
   turns: number;
   inputs: number;
-  /** p99 of event-loop delay over the last 10 s. */
+  /** The p99 of the event loop delay over the last 10 s. */
   delayP99Ms: number;
   inboxDropped: number;
 }
 
-/** Of the application's routers in this process, by their last reports. */
+/** Statistics for the application's routers in this process, as of their latest reports. */
 export interface RoutingStats {
   readonly requests: readonly {
     readonly service: string;
@@ -209,20 +221,20 @@ export interface RoutingStats {
   }[];
   readonly refusals: readonly { readonly service: string; readonly reason: string; readonly count: number }[];
   readonly retries: number;
-  /** Requests that wait now. */
+  /** The number of requests that are currently waiting. */
   readonly waiting: number;
-  /** Open connections to owners. */
+  /** The number of open connections to owners. */
   readonly connections: number;
-  /** In seconds. */
+  /** A histogram of wait times, in seconds. */
   readonly waits: RoundTrips;
-  /** The same waits, retries and refusals by destination; absent for none. */
+  /** The waits, retries and rejections, broken down by destination. It is absent if there are none. */
   readonly troubles?: readonly DestinationTrouble[];
 }
 
 export interface NodeStats {
   readonly swim: Readonly<SwimStats>;
   readonly serf: Readonly<SerfStats>;
-  /** Undefined on a node without a log. */
+  /** The Raft statistics, or undefined on a node without a log. */
   readonly raft: Readonly<RaftStats> | undefined;
   readonly kv: KvDeskStats;
   readonly sharding: Readonly<ShardingStats & HandOverStats>;

@@ -1,4 +1,4 @@
-/** The state of a node as an immutable value, made anew after changes. */
+/** The state of a node as an immutable value, which is recreated after changes. */
 import type { HealthProblem } from './health-problem.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { FeatureState } from './features.ts';
@@ -12,80 +12,105 @@ import type { ShardMap } from './shard-map.ts';
 import type { ShardSettings } from './shard-settings.ts';
 import type { DiskSpace } from './disk-space.ts';
 
-/** Everything a node knows of itself and its cluster at one instant. Instants are monotonic milliseconds, the clock of `now()`. */
+/**
+ * A snapshot of everything that a node knows about itself and its cluster. Points in time are in monotonic
+ * milliseconds, on the same clock as `now()`.
+ */
 export interface NodeView {
   readonly id: NodeId;
   readonly stamp: DataId;
   readonly boot: Boot;
   readonly kind: NodeKind;
   readonly clusterName: string;
-  /** Undefined while the node is undecided. */
+  /** The cluster ID, or undefined until the node has created or joined a cluster. */
   readonly clusterId: ClusterId | undefined;
-  /** When the cluster was created, Unix milliseconds. */
+  /** The time at which the cluster was created, in Unix milliseconds. */
   readonly clusterCreatedMs: number | undefined;
   readonly state: NodeState;
-  /** Monotonic milliseconds at which `state` was entered. */
+  /** The time at which the node entered `state`, in monotonic milliseconds. */
   readonly stateSince: number;
   readonly role: NodeRole;
   readonly term: Term;
   readonly leader: NodeId | undefined;
-  /** Every gossip member this node knows, itself included, sorted by name. */
+  /** All gossip members that this node knows, including itself, sorted by name. */
   readonly members: readonly MemberView[];
-  /** The newest Raft configuration this node knows; empty on a node that knows none. */
+  /** The latest Raft configuration that this node knows. It is empty if the node knows none. */
   readonly configuration: Configuration;
-  /** The agreed minimum number of voters; absent or 0 if the size of the cluster was not declared. */
+  /** The cluster's minimum number of voters. It is absent or 0 if no cluster size was declared. */
   readonly minVoters?: number;
-  /** The number of voters before graceful stops shrank the cluster; absent or 0 if it did not shrink, or has grown back. */
+  /**
+   * The number of voters before graceful stops shrank the cluster. It is absent or 0 if the cluster has not shrunk, or
+   * has grown back.
+   */
   readonly shrunkFrom?: number;
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
-  /** The active map; undefined before the first one. */
+  /** The active shard map, or undefined if there is none yet. */
   readonly shardMap: ShardMap | undefined;
-  /** Version of the proposed map that is not active yet. */
+  /** The version of a proposed shard map that is not active yet. */
   readonly pendingVersion: LogIndex | undefined;
-  /** The shard settings of operators, as this node has applied them; absent on a node without a replica. */
+  /**
+   * The operator-defined shard settings, as this node has applied them. They are absent on a node without a replica.
+   */
   readonly shardSettings?: ShardSettings;
-  /** Whether this node now holds a lease to serve its shards. */
+  /** Whether this node currently holds a lease to serve its shards. */
   readonly holdsLease: boolean;
-  /** The restart permit in force, as far as this node has applied the log; undefined for none. */
+  /**
+   * The restart permit that is in effect according to the log that this node has applied, or undefined if there is
+   * none.
+   */
   readonly restartPermit: RestartPermit | undefined;
-  /** Pauses of voluntary moves; `endsAt` in monotonic milliseconds. Absent or empty for none. */
+  /**
+   * The pauses of voluntary moves, with `endsAt` in monotonic milliseconds. The list is absent or empty if there are
+   * none.
+   */
   readonly pauses?: readonly Pause[];
-  /** What the log may hold once all nodes read it; absent or empty while the node does not know. */
+  /**
+   * The features that the log may use once all nodes support them. The list is absent or empty until the node knows
+   * their state.
+   */
   readonly features?: readonly FeatureState[];
-  /** What the node waits for if it cannot continue by itself. */
+  /** What the node is waiting for, if it cannot make progress on its own. */
   readonly waiting: Waiting | undefined;
-  /** Free space on the disk of the log; `enough` on a node without a log. */
+  /** The free space on the log's disk. It is `enough` on a node without a log. */
   readonly room: DiskSpace;
-  /** Why this node should not lead; undefined if it is healthy. */
+  /** The reason why this node should not be the leader, or undefined if it is healthy. */
   readonly ailment: HealthProblem | undefined;
-  /** An operator has taken this node out of the cluster: what it knows of that is old. */
+  /**
+   * Whether an operator has removed this node from the cluster, in which case its view of the cluster is out of date.
+   */
   readonly isRemoved?: boolean;
-  /** The published endpoints, by tag name (`ep.serf`, `ep.raft`, ...). */
+  /** The published endpoints, keyed by tag name, such as `ep.serf` and `ep.raft`. */
   readonly endpoints: ReadonlyMap<string, Endpoint>;
 }
 
-/** A gossip member, with its role in Raft and when this node last heard it. */
+/** A gossip member, with its Raft role and the time at which this node last heard from it. */
 export interface MemberView extends Member {
-  /** Its role in the newest Raft configuration. */
+  /** The member's role in the latest Raft configuration. */
   readonly raft: 'Voter' | 'Nonvoter' | 'Staging' | '';
   readonly memberId: MemberId | undefined;
-  /** Since when this node knows it, monotonic milliseconds. */
+  /** The time at which this node first learned of the member, in monotonic milliseconds. */
   readonly knownSince: number;
-  /** When a message of it last arrived, monotonic milliseconds; undefined for never. */
+  /**
+   * The time at which the last message from the member arrived, in monotonic milliseconds, or undefined if none has
+   * arrived.
+   */
   readonly lastHeard: number | undefined;
-  /** An operator has taken it out of the cluster, and it still runs: `status` is `left`. */
+  /** Whether an operator has removed the member from the cluster while it is still running. `status` is then `left`. */
   readonly isRemoved?: boolean;
 }
 
-/** Why a node cannot go on by itself. */
+/** The reason why a node cannot make progress on its own. */
 export interface Waiting {
-  /** `conflict`: another cluster has the same name; both run on separately until an operator decides. */
+  /**
+   * What the node is waiting for. `conflict` means that another cluster has the same name, and both keep running
+   * separately until an operator intervenes.
+   */
   readonly reason: 'quorum' | 'members' | 'leader' | 'conflict' | 'shards';
-  /** The nodes it waits for, as far as they are known. */
+  /** The nodes that this node is waiting for, as far as they are known. */
   readonly nodes: readonly NodeId[];
-  /** Monotonic milliseconds. */
+  /** The time at which the wait started, in monotonic milliseconds. */
   readonly since: number;
-  /** One sentence: what the operator can do. */
+  /** A one-sentence description of what the operator can do. */
   readonly advice: string;
 }

@@ -1,15 +1,17 @@
-/** A pause of voluntary moves: the log holds who has asked for it, why, and until when. */
+/** A pause of voluntary moves. The log records who requested it, why, and when it ends. */
 import type { LogIndex } from './ids.ts';
 
 export interface Pause {
-  /** The name under which it was taken; a holder has one at most. */
+  /** The name under which the pause was requested. Each holder has at most one pause. */
   readonly holder: string;
   readonly reason: string;
-  /** In milliseconds since 1970. */
+  /** The time at which the pause ends, in Unix milliseconds. */
   readonly endsAt: number;
-  /** How many voters the cluster had: a voter that returns gets its vote back, and newcomers get none. */
+  /**
+   * The number of voters when the pause started. A returning voter gets its vote back, but new nodes do not get one.
+   */
   readonly voters: number;
-  /** Log index at which it was taken. */
+  /** The log index at which the pause started. */
   readonly index: LogIndex;
 }
 

@@ -1,25 +1,28 @@
-/** What a reload of a running node has done, in words for the operator. */
+/** The result of reloading a running node, as messages for the operator. */
 
 export interface ReloadReport {
-  /** In effect now. */
+  /** The changes that have taken effect. */
   readonly changed: readonly string[];
-  /** Options with another value than the one that the node runs with. */
+  /** The options whose new value takes effect only after a restart. */
   readonly needsRestart: readonly string[];
-  /** What cannot be used, and why: the old value stays. */
+  /** The changes that were rejected, with the reasons. The old values remain in effect. */
   readonly refused: readonly string[];
 }
 
-/** Settings are checked as a whole, so one problem keeps all of them as they were. */
+/** Settings are validated as a whole, so a single problem leaves all of them unchanged. */
 const ALL_OTHERS = 'all other changed settings, until every setting is valid';
 
-/** `problems`: of the settings, which say from where each came. What is refused for the same reason is said once. */
+/**
+ * Adds the settings' validation problems to a report. Each problem names the source of its setting. A rejection with
+ * the same reason as a problem is not listed twice.
+ */
 export function withProblems(report: ReloadReport, problems: readonly string[]): ReloadReport {
   if (problems.length === 0) return report;
   const others = report.refused.filter((text) => !problems.some((problem) => problem.endsWith(text)));
   return { ...report, refused: [...problems, ALL_OTHERS, ...others] };
 }
 
-/** A line for each part that is not empty. */
+/** Formats a report, with a line for each non-empty part. */
 export function reloadLines({ changed, needsRestart, refused }: ReloadReport): readonly string[] {
   if (changed.length + needsRestart.length + refused.length === 0) return ['nothing has changed'];
   return [

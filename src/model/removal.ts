@@ -1,10 +1,10 @@
-/** What a removed node, and whoever asks for it, is told. */
+/** The details of a removal, which are reported to the removed node and to callers that ask about it. */
 import type { NodeId } from './ids.ts';
 import { shellOperand } from './text/printed-text.ts';
 
 export interface Removal {
   readonly node: NodeId;
-  /** The user who removed it; empty if nobody knows. */
+  /** The user who removed the node, or an empty string if that is unknown. */
   readonly by: string;
 }
 

@@ -1,16 +1,19 @@
-/** The permit to restart one node. A cluster has at most one at a time; it is replicated through the log. */
+/** A permit to restart one node. It is replicated through the log, and a cluster has at most one at a time. */
 import type { Boot, LogIndex, NodeId } from './ids.ts';
 
 export interface RestartPermit {
-  /** The name under which it was taken. */
+  /** The name under which the permit was acquired. */
   readonly holder: string;
-  /** The node that is to be restarted. */
+  /** The node to be restarted. */
   readonly node: NodeId;
-  /** The process of that node then; 0 if none was known. The permit ends when another process of the node is ready. */
+  /**
+   * The node's process when the permit was acquired, or 0 if none was known. The permit ends when a different process
+   * of that node is ready.
+   */
   readonly boot: Boot;
-  /** Its duration in milliseconds, counted anew by each leader. */
+  /** The permit's duration in milliseconds. Each new leader restarts the countdown. */
   readonly leaseMs: number;
-  /** Log index at which it was taken. */
+  /** The log index at which the permit was acquired. */
   readonly index: LogIndex;
 }
 

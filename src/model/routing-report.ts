@@ -1,23 +1,29 @@
-/** The counts of an application's router since its last report; the node adds them up. */
+/** The counters of an application's router since its last report. The node aggregates them. */
 import type { DestinationTrouble } from './destination-troubles.ts';
 
 export interface RoutingReport {
-  /** `ep.<service>` without `ep.`. */
+  /** The service name, which is the endpoint name without the `ep.` prefix. */
   readonly service: string;
-  /** Requests that were sent to a node, by full gRPC or plain HTTP method. */
+  /** The requests that were sent to each node, by full gRPC method name or plain HTTP method. */
   readonly requests: readonly { readonly destination: string; readonly method: string; readonly count: number }[];
   readonly refusals: readonly { readonly reason: string; readonly count: number }[];
-  /** Requests that were sent again, because the application had not received them. */
+  /** The number of requests that were resent because the application had not received them. */
   readonly retries: number;
-  /** By how much the number of waiting requests has changed. */
+  /** The change in the number of waiting requests. */
   readonly waiting: number;
-  /** By how much the number of connections to owners has changed. */
+  /** The change in the number of connections to owners. */
   readonly connections: number;
-  /** Waiting times in seconds, of requests that waited. `counts` per bucket of {@link ROUTING_WAIT_BOUNDS}, not cumulative. */
+  /**
+   * The wait times of the requests that had to wait, in seconds. `counts` has one non-cumulative count per bucket of
+   * {@link ROUTING_WAIT_BOUNDS}.
+   */
   readonly waits: { readonly sum: number; readonly count: number; readonly counts: readonly number[] };
-  /** The same waits, retries and refusals by destination; absent for none. */
+  /** The waits, retries and rejections, broken down by destination. It is absent if there are none. */
   readonly troubles?: readonly DestinationTrouble[];
 }
 
-/** Upper bounds in seconds. A hand-over of shards takes hundredths, an expiring lease about one. */
+/**
+ * The buckets' upper bounds, in seconds. A shard handover takes hundredths of a second, and waiting for a lease to
+ * expire takes about one second.
+ */
 export const ROUTING_WAIT_BOUNDS: readonly number[] = [0.005, 0.025, 0.1, 0.25, 0.5, 1, 2, 5, 10];

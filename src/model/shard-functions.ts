@@ -1,7 +1,9 @@
 /**
- * From a key to its shard. The plain functions are those of clusterfunk: integers by remainder, text and bytes by CRC-64/ISO and remainder. The fast
- * ones are of this project: MurmurHash3 (x86, 32 bits, seed 0), scaled to the shard count, which also spreads regular sequences of integers. A service
- * must keep its choice: with another function nearly every key has another owner.
+ * Functions that map a key to its shard. The plain functions match clusterfunk's: they take the remainder of an
+ * integer, or of the CRC-64/ISO of a string or bytes. The fast functions are specific to funknode. They scale
+ * MurmurHash3 (x86, 32 bits, seed 0) to the shard count, which also spreads regular sequences of integers evenly.
+ *
+ * A service must keep using the same function, because switching changes the owner of nearly every key.
  */
 import { FunkError } from '../base/errors.ts';
 import { crc64IsoOfBytes, crc64IsoOfText } from '../base/crc64.ts';
@@ -18,15 +20,16 @@ export class ShardKeyError extends FunkError {
 }
 
 /**
- * The remainder of `key`: a safe integer from 0, or a bigint of 0 to 2^64 - 1. `shardCount`: 1 to 65,535.
- * @throws {ShardKeyError} for a key that is negative, no integer, beyond that, or of another type.
+ * Returns the shard of an integer key, which is `key` modulo `shardCount`. The key must be a non-negative safe integer,
+ * or a bigint from 0 to 2^64 - 1. `shardCount` must be from 1 to 65,535.
+ * @throws {ShardKeyError} if the key is negative, not an integer, out of range, or of another type.
  */
 export function shardOfInteger(key: number | bigint, shardCount: number): ShardId {
   checkCount(shardCount);
   if (typeof key === 'number') {
     if (!Number.isSafeInteger(key) || key < 0) throw badInteger(key);
     const low = key >>> 0;
-    // Faster: the remainder of a 32-bit integer is one instruction, that of a double a library call.
+    // This is a fast path. The remainder takes one instruction for a 32-bit integer, but a library call for a double.
     if (low === key) return (low % shardCount) as ShardId;
     return remainder((key - low) / TWO_32, low, shardCount);
   }
@@ -34,8 +37,9 @@ export function shardOfInteger(key: number | bigint, shardCount: number): ShardI
 }
 
 /**
- * By CRC-64/ISO of the text in UTF-8 (half a surrogate pair counts as U+FFFD). `shardCount`: 1 to 65,535.
- * @throws {ShardKeyError} when it is no string.
+ * Returns the shard of a string key, using the CRC-64/ISO of its UTF-8 encoding. A lone surrogate is treated as U+FFFD.
+ * `shardCount` must be from 1 to 65,535.
+ * @throws {ShardKeyError} if the key is not a string.
  */
 export function shardOfString(key: string, shardCount: number): ShardId {
   checkCount(shardCount);
@@ -44,7 +48,10 @@ export function shardOfString(key: string, shardCount: number): ShardId {
   return remainder(high, low, shardCount);
 }
 
-/** By CRC-64/ISO. `shardCount`: 1 to 65,535. @throws {ShardKeyError} when they are no bytes. */
+/**
+ * Returns the shard of a binary key, using CRC-64/ISO. `shardCount` must be from 1 to 65,535.
+ * @throws {ShardKeyError} if the key is not a `Uint8Array`.
+ */
 export function shardOfBytes(key: Uint8Array, shardCount: number): ShardId {
   checkCount(shardCount);
   if (!(key instanceof Uint8Array)) throw badType(key, 'a Uint8Array');
@@ -52,7 +59,10 @@ export function shardOfBytes(key: Uint8Array, shardCount: number): ShardId {
   return remainder(high, low, shardCount);
 }
 
-/** By MurmurHash3 of the eight bytes of the integer, lowest first; takes and refuses what {@link shardOfInteger} does. */
+/**
+ * Returns the shard of an integer key, using the MurmurHash3 of its eight bytes in little-endian order. It accepts the
+ * same arguments as {@link shardOfInteger}.
+ */
 export function fastShardOfInteger(key: number | bigint, shardCount: number): ShardId {
   checkCount(shardCount);
   if (typeof key === 'number') {
@@ -63,32 +73,41 @@ export function fastShardOfInteger(key: number | bigint, shardCount: number): Sh
   return scaled(murmur32OfWords(Number(whole & 0xffff_ffffn), Number(whole >> 32n)), shardCount);
 }
 
-/** By MurmurHash3 of the text in UTF-8; takes and refuses what {@link shardOfString} does. */
+/**
+ * Returns the shard of a string key, using the MurmurHash3 of its UTF-8 encoding. It accepts the same arguments as
+ * {@link shardOfString}.
+ */
 export function fastShardOfString(key: string, shardCount: number): ShardId {
   checkCount(shardCount);
   if (typeof key !== 'string') throw badType(key, 'a string');
   return scaled(murmur32OfText(key), shardCount);
 }
 
-/** By MurmurHash3; takes and refuses what {@link shardOfBytes} does. */
+/** Returns the shard of a binary key, using MurmurHash3. It accepts the same arguments as {@link shardOfBytes}. */
 export function fastShardOfBytes(key: Uint8Array, shardCount: number): ShardId {
   checkCount(shardCount);
   if (!(key instanceof Uint8Array)) throw badType(key, 'a Uint8Array');
   return scaled(murmur32OfBytes(key), shardCount);
 }
 
-/** Whether `shard` is an integer of 0 to `shardCount` - 1. */
+/** Returns true if `shard` is an integer from 0 to `shardCount` - 1. */
 export function isShardOf(shard: number, shardCount: number): shard is ShardId {
   return Number.isInteger(shard) && shard >= 0 && shard < shardCount;
 }
 
-/** Of an unsigned 64-bit number in two halves: exact, since a remainder and 32 bits more are below 2^48. */
+/**
+ * Computes the remainder of an unsigned 64-bit number that is given as two halves. The result is exact, because a
+ * remainder shifted left by 32 bits is below 2^48.
+ */
 function remainder(high: number, low: number, shardCount: number): ShardId {
   const whole = ((high >>> 0) % shardCount) * TWO_32 + low;
   return (whole - Math.floor(whole / shardCount) * shardCount) as ShardId;
 }
 
-/** As even as a remainder of 32 bits, without the division; exact, since the product is below 2^48. */
+/**
+ * Scales a 32-bit hash to the shard count. The distribution is as even as with a remainder, but no division is needed.
+ * The result is exact, because the product is below 2^48.
+ */
 function scaled(hash: number, shardCount: number): ShardId {
   return Math.floor((hash * shardCount) / TWO_32) as ShardId;
 }

@@ -1,10 +1,10 @@
-/** The shard map: the owner of each shard. Immutable once published, the typed arrays included. */
+/** The shard map, which assigns an owner to each shard. Once published, it is immutable, including its typed arrays. */
 import type { Boot, LogIndex, NodeId, ShardId } from './ids.ts';
 
 /** A shard number has 16 bits. */
 export const SHARD_COUNT_MAX = 65_535;
 
-/** Identifies a process: its node and its start. A restarted process is another owner. */
+/** Identifies a process by its node and its boot number. A restarted process is a different owner. */
 export interface OwnerPair {
   readonly node: NodeId;
   readonly boot: Boot;
@@ -12,38 +12,45 @@ export interface OwnerPair {
 
 /** An owner of shards. */
 export interface Owner extends OwnerPair {
-  /** clusterfunk's worker id: 2 to 16383, assigned in ascending order. */
+  /** clusterfunk's worker ID, from 2 to 16383. IDs are assigned in ascending order. */
   readonly workerId: number;
 }
 
-/** In a column of standbys: no standby. */
+/** The value in a standby column which means that there is no standby. */
 export const NO_STANDBY = 0xffff;
 
 export interface ShardMap {
-  /** Log index of the `ShardPropose` it came from. */
+  /** The log index of the `ShardPropose` entry that proposed this map. */
   readonly version: LogIndex;
-  /** Log index of the `ShardCommit` that made it active. 0 while it is only proposed. */
+  /** The log index of the `ShardCommit` entry that activated this map, or 0 while it is only proposed. */
   readonly committedAt: LogIndex;
   readonly shardCount: number;
   /**
-   * While the number of shards changes: the number it changes to. Those shards have owners too; in all columns they come after the
-   * `shardCount` shards of the old numbering. Absent when no change is under way.
+   * The new number of shards during a resize, and absent otherwise. The new shards also have owners. In all columns,
+   * they follow the `shardCount` shards of the old numbering.
    */
   readonly nextShardCount?: number;
-  /** Distinct owners, sorted by node id. */
+  /** The distinct owners, sorted by node ID. */
   readonly owners: readonly Owner[];
-  /** Per shard: index into `owners`. Length is `shardCount` plus `nextShardCount`. */
+  /** For each shard, an index into `owners`. The length is `shardCount` plus `nextShardCount`. */
   readonly ownerOf: Uint16Array;
-  /** Per shard: the fencing token, the log index of the commit that gave it to its owner. As long as `ownerOf`. */
+  /**
+   * For each shard, its fencing token, which is the log index of the commit that assigned it to its owner. The length
+   * is the same as that of `ownerOf`.
+   */
   readonly epochs: Float64Array;
   /**
-   * One column per rank of standbys: per shard an index into `owners`, or {@link NO_STANDBY}. A standby serves nothing; it is the first choice as the
-   * next owner. Absent if no standbys are configured.
+   * One column for each standby rank. For each shard, a column holds an index into `owners`, or {@link NO_STANDBY}. A
+   * standby does not serve the shard, but is the first choice as its next owner. The field is absent if no standbys are
+   * configured.
    */
   readonly standbys?: readonly Uint16Array[];
 }
 
-/** The standbys of a shard, by rank. Empty for a shard that does not exist. `slot`: the shard's index in the columns of the map. */
+/**
+ * Returns a shard's standbys in order of rank, or an empty list if the shard does not exist. `slot` is the shard's
+ * index in the map's columns.
+ */
 export function standbysOf(map: Pick<ShardMap, 'owners' | 'standbys'>, slot: number): Owner[] {
   const owners: Owner[] = [];
   for (const column of map.standbys ?? []) {
@@ -53,14 +60,14 @@ export function standbysOf(map: Pick<ShardMap, 'owners' | 'standbys'>, slot: num
   return owners;
 }
 
-/** The length of the columns of a map: while the number of shards changes, both numberings together. */
+/** Returns the length of a map's columns. During a resize, it covers both numberings. */
 export function slotCount(map: Pick<ShardMap, 'shardCount' | 'nextShardCount'>): number {
   return map.shardCount + (map.nextShardCount ?? 0);
 }
 
 /**
- * The index of a shard in the columns of a map; undefined if there is no such shard. While the number of shards changes, `shardCount` selects the
- * numbering; the default is the older one.
+ * Returns a shard's index in the map's columns, or undefined if there is no such shard. During a resize, `shardCount`
+ * selects the numbering, and defaults to the old one.
  */
 export function slotOf(
   map: Pick<ShardMap, 'shardCount' | 'nextShardCount'>,
@@ -78,35 +85,44 @@ export interface FormerOwner extends OwnerPair {
 }
 
 /**
- * Why a release is void. `resumed`: a newer proposal leaves the shards here. `superseded`: a newer proposal takes another set of shards, and another
- * release follows. `lost`: the shards have another owner already.
+ * The reason why a release was canceled:
+ *
+ * - `resumed`: A newer proposal leaves the shards on this node.
+ * - `superseded`: A newer proposal moves a different set of shards, and another release follows.
+ * - `lost`: The shards already have another owner.
  */
 export type ReleaseEnd = 'resumed' | 'superseded' | 'lost';
 
-/** State of a shard that the application of one owner hands over to that of the next owner. */
+/** The state of a shard, which the application hands over from one owner to the next. */
 export interface ShardState {
   readonly shard: ShardId;
   readonly bytes: Uint8Array;
 }
 
-/** Limit for one shard. */
+/** The maximum size of one shard's state. */
 export const SHARD_STATE_BYTES_MAX: number = 1024 * 1024;
-/** Limit for all shards of one release together. */
+/** The maximum total size of the states in one release. */
 export const HANDED_OVER_BYTES_MAX: number = 16 * 1024 * 1024;
 
-/** Identifies the set of shards, with epochs, that a node may serve: a new object whenever that may have changed. */
+/**
+ * Identifies the set of shards and epochs that a node may serve. A new object is created whenever that set may have
+ * changed.
+ */
 export interface ServingEdition {
   readonly shardCount: number;
 }
 
-/** This node served the shard at the instant of the call. */
+/** Confirms that this node was serving the shard at the time of the call. */
 export interface Ownership {
   readonly shard: ShardId;
-  /** The fencing token: rises with every change of owner of the shard, within one cluster id. */
+  /** The fencing token. Within one cluster ID, it increases every time the shard changes owner. */
   readonly epoch: LogIndex;
 }
 
-/** Shards that two maps have in common: `count` of them, from slot `before` in one map and from slot `after` in the other. */
+/**
+ * A run of `count` shards that two maps have in common. It starts at slot `before` in one map and at slot `after` in
+ * the other.
+ */
 export interface SharedShards {
   readonly count: number;
   readonly before: number;
@@ -115,7 +131,7 @@ export interface SharedShards {
 
 type Numberings = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
 
-/** The numberings that both maps have; only while the number of shards changes do they differ. */
+/** Returns the numberings that both maps have. The maps' numberings differ only during a resize. */
 export function sharedShards(before: Numberings, after: Numberings): SharedShards[] {
   const shared: SharedShards[] = [];
   for (const [count, at] of numberings(before)) {

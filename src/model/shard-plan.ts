@@ -1,14 +1,16 @@
-/** Changes of the shard settings, and reports on shard plans, for operators. docs/ownership.md section 10. */
+/**
+ * Types for operators' changes to the shard settings, and for reports on shard plans. See docs/ownership.md section 10.
+ */
 import type { LogIndex, NodeId } from './ids.ts';
 import type { ShardCost, ShardRange, ShardRule, ShardSettings } from './shard-settings.ts';
 
-/** A change of the settings; absent parts stay. Later fields override earlier ones. */
+/** A change to the shard settings. Omitted settings remain unchanged, and later fields override earlier ones. */
 export interface ShardSettingsChange {
   /** The number of standbys of each shard, from 0 to 4. Default: unchanged. */
   readonly replicas?: number;
   /** The maximum number of shards that one new map moves away from live nodes; 0 means no limit. Default: unchanged. */
   readonly moveCap?: number;
-  /** How long a released worker id is not reused, in milliseconds, up to 7 days. Default: unchanged. */
+  /** How long a released worker ID is withheld from reuse, in milliseconds, up to 7 days. Default: unchanged. */
   readonly workerQuarantineMs?: number;
   /**
    * The weights of nodes, from 0.01 to 1000. An undefined weight restores the node's own `shardWeight`. Default:
@@ -17,7 +19,7 @@ export interface ShardSettingsChange {
   readonly nodeWeights?: ReadonlyMap<NodeId, number | undefined>;
   /** The relative costs of shard ranges, from 1 to 1,000,000. A cost of 1 removes the rule. Default: unchanged. */
   readonly shardCosts?: readonly ShardCost[];
-  /** Shard ranges whose pins to remove. Default: none. */
+  /** The shard ranges to unpin. Default: none. */
   readonly unpin?: readonly ShardRange[];
   /** Shard ranges to pin to a node. Default: none. */
   readonly pin?: readonly ShardRule[];
@@ -25,9 +27,9 @@ export interface ShardSettingsChange {
   readonly unavoid?: readonly ShardRule[];
   /** Shard ranges to keep off a node. Default: none. */
   readonly avoid?: readonly ShardRule[];
-  /** Excluded nodes that may get shards again. Default: none. */
+  /** Excluded nodes that may own shards again. Default: none. */
   readonly include?: readonly NodeId[];
-  /** Nodes that are to get no shards. Default: none. */
+  /** Nodes that must not own any shards. Default: none. */
   readonly exclude?: readonly NodeId[];
   /**
    * Changes the number of shards: `begin` adds the new numbering, `done` drops the old one, and `abort` drops the new
@@ -37,26 +39,33 @@ export interface ShardSettingsChange {
 }
 
 export type ShardResize =
-  /** From now on the shards of both numberings have owners. */
+  /** Starts a resize, during which the shards of both numberings have owners. */
   | { readonly kind: 'begin'; readonly to: number }
-  /** Ends the older numbering. */
+  /** Completes the resize by dropping the old numbering. */
   | { readonly kind: 'done' }
-  /** Ends the newer numbering. */
+  /** Aborts the resize by dropping the new numbering. */
   | { readonly kind: 'abort' };
 
-/** Asks for the plan in a hypothetical case. */
+/** A hypothetical scenario to compute a plan for. */
 export interface ShardWhatIf {
   /** The nodes that the plan assumes to be dead. */
   readonly without: readonly NodeId[];
   /** The nodes that the plan assumes to have joined. */
   readonly joined: readonly NodeId[];
-  /** The change of settings that the plan assumes. */
+  /** The settings change that the plan assumes. */
   readonly change: ShardSettingsChange;
 }
 
 /**
- * Why a shard moves. `death`: its owner is gone. `drain`: its owner drains. `excluded`: its owner takes no shards. `pin`: it is pinned to the new owner.
- * `avoid`: it must not be on its old owner. `balance`: to balance the load. `new`: it had no owner.
+ * The reason why a shard moves:
+ *
+ * - `death`: Its owner is gone.
+ * - `drain`: Its owner is being drained.
+ * - `excluded`: Its owner does not accept shards.
+ * - `pin`: It is pinned to the new owner.
+ * - `avoid`: It must not be on its old owner.
+ * - `balance`: The move balances the load.
+ * - `new`: It had no owner.
  */
 export type MoveReason = 'death' | 'drain' | 'excluded' | 'pin' | 'avoid' | 'balance' | 'new';
 
@@ -64,53 +73,56 @@ export interface PlannedNode {
   readonly node: NodeId;
   readonly weight: number;
   readonly zone: string;
-  /** Shards it owns. */
+  /** The number of shards that the node owns, before and after the plan. */
   readonly before: number;
   readonly after: number;
-  /** Shards of which it is a standby. */
+  /** The number of shards for which the node is a standby, before and after the plan. */
   readonly standbyBefore: number;
   readonly standbyAfter: number;
   readonly movesIn: number;
   readonly movesOut: number;
 }
 
-/** Shards that move between two nodes for one reason. */
+/** The shards that move between two nodes for the same reason. */
 export interface PlannedMoves {
-  /** Empty for shards without an owner. */
+  /** The previous owner, or an empty string for shards that had none. */
   readonly from: NodeId | '';
   readonly to: NodeId;
   readonly reason: MoveReason;
   readonly count: number;
-  /** How many of them go to one of their standbys. */
+  /** The number of these shards that move to one of their standbys. */
   readonly toStandby: number;
-  /** The first of them. */
+  /** The first few of these shards. */
   readonly examples: readonly number[];
 }
 
-/** Examples of each kind of move. */
+/** The maximum number of example shards for each group of moves. */
 export const PLAN_EXAMPLES_MAX = 8;
 
 export interface ShardPlanReport {
-  /** Version of the map that the plan begins with; 0 for none. */
+  /** The version of the map that the plan starts from, or 0 if there is none. */
   readonly mapVersion: LogIndex;
   readonly shardCount: number;
-  /** While the number of shards changes; else 0. Its shards are counted too. */
+  /** The new number of shards during a resize, and 0 otherwise. The report also counts the new shards. */
   readonly nextShardCount: number;
-  /** The settings of the plan: the present ones with the hypothetical change. */
+  /** The settings that the plan uses, which are the current ones with the hypothetical change applied. */
   readonly settings: ShardSettings;
-  /** All nodes of the map before and after; sorted by node id. */
+  /** All nodes that are in the map before or after the plan, sorted by node ID. */
   readonly nodes: readonly PlannedNode[];
   readonly moves: readonly PlannedMoves[];
-  /** Shards that get another owner, and the fewest moves that any balanced plan needs. */
+  /** `moved` is the number of shards that change owner, and `fewest` is the minimum that any balanced plan needs. */
   readonly moved: number;
   readonly fewest: number;
-  /** False if shards have different costs: then `fewest` is only a lower bound. */
+  /** False if shards have different costs, in which case `fewest` is only a lower bound. */
   readonly isFewestExact: boolean;
-  /** New standbys; of these, the ones because the former standby was in the zone of another copy. */
+  /**
+   * `standbysMoved` is the number of new standbys. `standbysMovedForZones` counts those that are needed because the
+   * previous standby was in the same zone as another copy.
+   */
   readonly standbysMoved: number;
   readonly standbysMovedForZones: number;
-  /** Number of maps until the plan is done; more than one with a cap on moves. */
+  /** The number of maps that it takes to complete the plan. It can be more than one if moves are capped. */
   readonly steps: number;
-  /** Settings that cannot be fulfilled: too few zones, pins to absent nodes. */
+  /** Notes on settings that cannot be satisfied, such as having too few zones or pinning shards to absent nodes. */
   readonly notes: readonly string[];
 }

@@ -1,14 +1,14 @@
-/** The shard settings of operators: one small replicated value. docs/ownership.md section 10. */
+/** The operator-defined shard settings, which are replicated as one small value. See docs/ownership.md section 10. */
 import type { LogIndex, NodeId } from './ids.ts';
 
-/** Shards `from` to `to`, both included. */
+/** The shards from `from` to `to`, inclusive. */
 export interface ShardRange {
   readonly from: number;
   readonly to: number;
 }
 
 export interface ShardCost extends ShardRange {
-  /** A whole number; shards without a cost have 1. */
+  /** The cost of each shard in the range, as an integer. Shards without a rule have a cost of 1. */
   readonly cost: number;
 }
 
@@ -17,45 +17,51 @@ export interface ShardRule extends ShardRange {
 }
 
 export interface ShardSettings {
-  /** Log index of the entry that set it; 0: never set. */
+  /** The log index of the entry that last changed the settings, or 0 if they have never been set. */
   readonly version: LogIndex;
-  /** Standby owners of each shard. Default 0. */
+  /** The number of standbys for each shard. Default: 0. */
   readonly replicas: number;
-  /** How many shards one map may take from live owners; 0 for no limit. Default 0. */
+  /** The maximum number of shards that one map may move away from live owners, or 0 for no limit. Default: 0. */
   readonly moveCap: number;
-  /** How long a worker id is not reused after its process has left the map, milliseconds. Default {@link WORKER_QUARANTINE_MS}. */
+  /**
+   * How long a worker ID is withheld from reuse after its process has left the map, in milliseconds. Default:
+   * {@link WORKER_QUARANTINE_MS}.
+   */
   readonly workerQuarantineMs: number;
-  /** The weight of a node relative to others; overrides its tag `fn.weight`. */
+  /** Each node's weight relative to the others. It overrides the node's `fn.weight` tag. */
   readonly nodeWeights: ReadonlyMap<NodeId, number>;
-  /** Ascending and disjoint. */
+  /** The costs of shard ranges. The ranges are in ascending order and do not overlap. */
   readonly shardCosts: readonly ShardCost[];
-  /** Shards that a node owns whenever it takes shards. Ascending and disjoint. */
+  /** The shards that a node owns whenever it accepts shards. The ranges are in ascending order and do not overlap. */
   readonly pins: readonly ShardRule[];
-  /** Shards of which a node must have no copy. Sorted by node, then ascending and disjoint. */
+  /**
+   * The shards that a node must not hold any copy of. They are sorted by node, and each node's ranges are in ascending
+   * order and do not overlap.
+   */
   readonly avoided: readonly ShardRule[];
-  /** Nodes that take no shards. Sorted. */
+  /** The nodes that must not own any shards, in sorted order. */
   readonly excluded: readonly NodeId[];
-  /** The configured number of shards; 0: that of the present map. */
+  /** The configured number of shards, or 0 to keep the number in the current map. */
   readonly shardCount: number;
-  /** While the number of shards changes: the new number; else 0. */
+  /** The new number of shards during a resize, and 0 otherwise. */
   readonly nextShardCount: number;
 }
 
 /**
- * Applications create unique ids from the worker id, a clock and a counter. A partitioned process may go on doing so after it has lost its shards, so
- * its worker id must not be reused soon. An hour is longer than most partitions and clock errors; at one restart per second, 3,600 of 16,382 ids are in
- * quarantine.
+ * Applications generate unique IDs from the worker ID, a clock and a counter. A partitioned process may keep doing so
+ * after it has lost its shards, so its worker ID must not be reused soon. An hour is longer than most partitions and
+ * clock errors. At one restart per second, 3,600 of the 16,382 IDs are in quarantine.
  */
 export const WORKER_QUARANTINE_MS: number = 60 * 60 * 1_000;
-/** A week: with more, a crash loop could use up all ids. */
+/** The limit is one week, because with a longer quarantine a crash loop could exhaust all IDs. */
 export const WORKER_QUARANTINE_MS_MAX: number = 7 * 24 * 60 * 60 * 1_000;
-/** Each standby costs memory and hand-overs; against more failures at once, use a backup. */
+/** Each standby costs memory and handovers. To survive more simultaneous failures, use a backup. */
 export const REPLICAS_MAX = 4;
 export const MOVE_CAP_MAX = 65_535;
 export const NODE_WEIGHT_MIN = 0.01;
 export const NODE_WEIGHT_MAX = 1_000;
 export const SHARD_COST_MAX = 1_000_000;
-/** Length of each list. Every plan reads them, and every snapshot includes them. */
+/** The maximum length of each list of rules. Every plan reads the lists, and every snapshot includes them. */
 export const SHARD_RULES_MAX = 1_024;
 
 export const DEFAULT_SHARD_SETTINGS: ShardSettings = {

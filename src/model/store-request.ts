@@ -1,29 +1,38 @@
-/** What clients of etcd ask of the key-value store, and what they are answered. `kv.ts` has the operations and results. */
+/**
+ * The requests that etcd clients send to the key-value store, and the responses. `kv.ts` defines the operations and
+ * results.
+ */
 import type { AuthChange, AuthView } from './auth.ts';
 import type { KeyRange, KvConsistency, KvEvent, KvRefusal, KvResult, LeaseId, Revision, StoreOperation } from './kv.ts';
 
 export type StoreRequest =
-  /** What only reads is answered without an entry in the log. `stale` is for these alone: the present state of this node, at once. */
+  /**
+   * Read-only operations are served without a log entry. Only they can be `stale`, which immediately returns this
+   * node's current state.
+   */
   | { readonly kind: 'store'; readonly operation: StoreOperation; readonly consistency: KvConsistency }
   | { readonly kind: 'compact'; readonly revision: Revision }
-  /** The node chooses the ID for `NO_LEASE`. */
+  /** If `id` is `NO_LEASE`, the node chooses the ID. */
   | { readonly kind: 'grantLease'; readonly id: LeaseId; readonly ttlSeconds: number }
   | { readonly kind: 'revokeLease'; readonly id: LeaseId }
-  /** The lease has its whole time again. */
+  /** Resets the lease to its full TTL. */
   | { readonly kind: 'renewLease'; readonly id: LeaseId }
   | { readonly kind: 'readLease'; readonly id: LeaseId; readonly withKeys: boolean }
   | { readonly kind: 'listLeases' }
-  /** A checksum of all keys up to a revision, 0 for the newest, as this node has them. */
+  /** Computes a checksum of this node's keys up to a revision. 0 means the latest revision. */
   | { readonly kind: 'hash'; readonly revision: Revision }
   | { readonly kind: 'changeAuth'; readonly change: AuthChange }
-  /** Includes every change that was answered before. */
+  /** The result includes every change that was acknowledged earlier. */
   | { readonly kind: 'readAuth' };
 
 export type StoreResult =
   | KvResult
-  /** To `compact`, `revokeLease` and `changeAuth`. */
+  /** The result of `compact`, `revokeLease` and `changeAuth`. */
   | { readonly kind: 'done' }
-  /** To the other requests for one lease. `ttlSeconds`: as granted, which may be more than was asked for. `remainingSeconds`: -1 if there is no such lease. */
+  /**
+   * The result of the other requests for a single lease. `ttlSeconds` is the granted TTL, which may be longer than
+   * requested. `remainingSeconds` is -1 if there is no such lease.
+   */
   | {
       readonly kind: 'lease';
       readonly id: LeaseId;
@@ -36,32 +45,44 @@ export type StoreResult =
   | { readonly kind: 'auth'; readonly auth: AuthView };
 
 export type StoreAnswer =
-  /** `revision`: of the store after the write, or at the read. */
+  /** `revision` is the store's revision after the write, or at the time of the read. */
   | { readonly kind: 'done'; readonly revision: Revision; readonly result: StoreResult }
-  /** Nothing has changed. For INVALID and NO_SPACE the reason is one of the texts in `wire/kv/store-errors.ts` or `auth-errors.ts`. */
+  /**
+   * Nothing has changed. For `INVALID` and `NO_SPACE`, the reason is one of the messages in `wire/kv/store-errors.ts`
+   * or `auth-errors.ts`.
+   */
   | { readonly kind: 'refused'; readonly code: StoreRefusal; readonly reason: string }
-  /** It may have taken effect, or may still do so. With `isCommitted` it has taken effect, and only its result is unknown. */
+  /**
+   * The request may have taken effect, or may still do so. If `isCommitted` is set, it has taken effect, and only its
+   * result is unknown.
+   */
   | { readonly kind: 'unknown'; readonly reason: string; readonly isCommitted?: true };
 
 export type StoreRefusal =
   | KvRefusal
   | 'INVALID'
   | 'NO_SPACE'
-  /** A member of the cluster runs a version that cannot read such requests in the log. The reason names it. */
+  /** A cluster member runs a version that cannot read such requests from the log. The reason names the member. */
   | 'OLD_MEMBER';
 
 export interface WatchRequest extends KeyRange {
-  /** The first revision of which it is told, which may lie in the future; 0: the next one. */
+  /** The first revision to report, which may be in the future. 0 means the next revision. */
   readonly startRevision: Revision;
   readonly prevKv: boolean;
-  /** Kinds of events that are left out. */
+  /** The kinds of events to omit. */
   readonly without?: readonly KvEvent['kind'][];
 }
 
 export type WatchOutcome =
-  /** The watch has all events up to `revision` now. Those of one revision are never in two parts. */
+  /**
+   * With these events, the watch has received all events up to `revision`. The events of one revision are never split
+   * across outcomes.
+   */
   | { readonly kind: 'events'; readonly revision: Revision; readonly events: readonly KvEvent[] }
-  /** The watch has ended: the next event that it needs may be compacted. It can begin again at `compacted`. */
+  /**
+   * The watch was canceled because the next event that it needs may have been compacted. It can be restarted from
+   * `compacted`.
+   */
   | { readonly kind: 'compacted'; readonly compacted: Revision }
-  /** The watch has ended with the node, or because this node has left its cluster. */
+  /** The watch was canceled because the node stopped or left its cluster. */
   | { readonly kind: 'ended'; readonly reason: string };

@@ -1,67 +1,79 @@
-/** The well-known gossip tags. Values of `ep.*` are `host:port`. */
+/** The well-known gossip tags. The values of `ep.*` tags have the form `host:port`. */
 
 export const TAG_SERVICE_NAME = 'meta.serviceName';
-/** Cluster id in base64url; absent while a node is undecided. */
+/** The cluster ID in base64url. It is absent until the node has created or joined a cluster. */
 export const TAG_CLUSTER_ID = 'fn.cid';
-/** `voter`, `non-voter` or `non-member`. */
+/** The node's role: `voter`, `non-voter` or `non-member`. */
 export const TAG_ROLE = 'fn.role';
-/** The data id: with the node id it identifies the Raft member. */
+/** The data ID. Together with the node ID, it identifies the Raft member. */
 export const TAG_DATA_ID = 'fn.stamp';
 
-/** The highest feature of the log that the node reads (model/features.ts); absent for version 0.1.0, which reads none. */
+/**
+ * The highest log feature that the node supports (model/features.ts). It is absent in version 0.1.0, which supports
+ * none.
+ */
 export const TAG_FEATURES = 'fn.reads';
 
-/** A node's share of the shards relative to others, if it is not 1. */
+/** The node's share of the shards relative to other nodes. It is absent if the weight is 1. */
 export const TAG_WEIGHT = 'fn.weight';
-/** Of a node that checks its application: `down` while that fails, `doubt` once it has begun to, `starting` until it works; absent while it works. */
+/**
+ * The result of the node's application check: `starting` until the application is healthy, `doubt` once checks have
+ * started to fail, and `down` while it is considered failed. It is absent while the application is healthy.
+ */
 export const TAG_APPLICATION = 'fn.app';
 export const APPLICATION_STATES = ['down', 'doubt', 'starting'] as const;
-/** The deployment that a node is of, and when its process began, in milliseconds since 1970: `v7@1797877607486`. */
+/** The node's deployment and its process's start time in Unix milliseconds, such as `v7@1797877607486`. */
 export const TAG_DEPLOYMENT = 'fn.deployment';
 /** Nodes with the same value may fail together. */
 export const TAG_ZONE = 'zone';
 
-/** The id of the cluster with the same name to which the node's own cluster has given way; absent while it goes on. */
+/**
+ * The ID of the cluster with the same name that the node's own cluster has yielded to. It is absent unless the cluster
+ * has yielded.
+ */
 export const TAG_YIELDS = 'fn.yields';
 
-/** Of a node that an operator has taken out of the cluster, and that still runs; else absent. */
+/** Present only on a node that an operator has removed from the cluster, but that is still running. */
 export const TAG_REMOVED = 'fn.removed';
 
 /** Present from a request to drain the node until it is undrained or restarts. A graceful stop does not set it. */
 export const TAG_DRAINED = 'fn.drained';
 
-/** How far the node is while the certificate authority is exchanged (io/tls/authority-exchange.ts); else absent. */
+/** The node's progress in a CA rotation (io/tls/authority-exchange.ts). It is absent at other times. */
 export const TAG_AUTHORITY = 'fn.authority';
 
-/** The digest of the complete set, if gossip carries only a part of the node's tags (wire/serf/tag-set.ts). */
+/** The digest of the complete tag set, if gossip carries only some of the node's tags (wire/serf/tag-set.ts). */
 export const TAG_SET = 'fn.tags';
 
-/** Of a node that has a certificate: what becomes of connections without TLS, as in `PlainConnections` (io/tls/tls-identity.ts). */
+/** How a node with a certificate treats plaintext connections. See `PlainConnections` in io/tls/tls-identity.ts. */
 export const TAG_PLAIN = 'fn.plain';
 
-/** `low` or `full` while the disk of a voter is short of space for its log; else absent. */
+/** `low` or `full` while a voter is short of disk space for its log. It is absent otherwise. */
 export const TAG_STORAGE = 'fn.storage';
 
-/** Why a voter should not lead, as a {@link HealthProblem}; absent if it is healthy. */
+/** The {@link HealthProblem} that makes a voter unfit to lead. It is absent if the voter is healthy. */
 export const TAG_HEALTH_PROBLEM = 'fn.ailment';
-/** The leader priority of a voter, a whole number; absent for 0. */
+/** A voter's leader priority, as an integer. It is absent if the priority is 0. */
 export const TAG_PRIORITY = 'fn.priority';
-/** The minimum number of voters that the options of a voter declare; absent if they declare none. */
+/** The minimum number of voters that a voter's options declare. It is absent if they declare none. */
 export const TAG_MIN_VOTERS = 'fn.min';
 
-/** Marks a stand-in (node/stand-ins.ts). The value is the id of the node that runs it. */
+/** Marks a stand-in (node/stand-ins.ts). The value is the ID of the node that runs it. */
 export const TAG_STAND_IN = 'fn.standin';
 
 export const TAG_EP_SERF = 'ep.serf';
 export const TAG_EP_RAFT = 'ep.raft';
 export const TAG_EP_LIVENESS = 'ep.liveness';
 export const TAG_EP_HTTP = 'ep.http';
-/** Where clients of etcd connect. */
+/** The endpoint that etcd clients connect to. */
 export const TAG_EP_CLIENT = 'ep.client';
 /** The management endpoint, under the name that clusterfunk's control tool looks for. */
 export const TAG_EP_MANAGEMENT = 'ep.clusterfunk.management';
 
-/** Gossip must carry these itself: other nodes identify the node by them, and decide by them what they may send it. */
+/**
+ * The tags that must always be carried in gossip itself. Other nodes use them to identify the node and to decide what
+ * they may send to it.
+ */
 export const ESSENTIAL_TAGS: readonly string[] = [
   TAG_SERVICE_NAME,
   TAG_EP_RAFT,
@@ -72,8 +84,9 @@ export const ESSENTIAL_TAGS: readonly string[] = [
 ];
 
 /**
- * If not all tags fit into gossip, these come first, in this order; then other endpoints, then the rest, each by name. Plain Serf agents and
- * clusterfunk's tools only see the tags in gossip.
+ * The tags that take priority, in this order, if not all tags fit in gossip. They are followed by the other endpoints
+ * and then the remaining tags, each sorted by name. Plain Serf agents and clusterfunk's tools see only the tags in
+ * gossip.
  */
 export const META_ORDER: readonly string[] = [
   ...ESSENTIAL_TAGS,
@@ -94,7 +107,7 @@ export const META_ORDER: readonly string[] = [
   'ep.metrics',
 ];
 
-/** Names of endpoints that are read from another tag unless they are published themselves. */
+/** Maps endpoint names to the tags that they fall back to when they are not published themselves. */
 export const ENDPOINT_ALIASES: Readonly<Record<string, string>> = {
   'ep.management': TAG_EP_MANAGEMENT,
   'ep.metrics': TAG_EP_HTTP,

@@ -1,11 +1,14 @@
-/** Settings that must be equal on all nodes, or a shard could have two owners: those of its creator apply (docs/ownership.md section 1). */
+/**
+ * The settings that must be identical on all nodes, because otherwise a shard could have two owners. The values of the
+ * node that created the cluster apply (docs/ownership.md section 1).
+ */
 import { formatExactDuration } from './text/durations.ts';
 export interface Timing {
-  /** `L`: duration of a lease to serve shards, milliseconds. */
+  /** The duration `L` of a shard lease, in milliseconds. */
   readonly leaseMs: number;
-  /** `d`: assumed bound on the rate error of any clock, a fraction in whole millionths. */
+  /** The assumed bound `d` on the rate error of any clock. It is a fraction, with a precision of one millionth. */
   readonly clockDrift: number;
-  /** `H` and `E` of Raft, milliseconds. */
+  /** Raft's heartbeat interval `H` and election timeout `E`, in milliseconds. */
   readonly heartbeatMs: number;
   readonly electionMs: number;
 }

@@ -1,53 +1,62 @@
-/** Whether a cluster is well, in one sentence for people, and what to do if it is not. For the console and `funkctl top`. */
+/**
+ * Summarizes a cluster's health in one sentence, with advice if it is unhealthy. The console and `funkctl top` display
+ * the result.
+ */
 import type { MemberStatus } from './member.ts';
 import { TAG_APPLICATION, TAG_DRAINED, TAG_HEALTH_PROBLEM, TAG_STORAGE } from './tags.ts';
 import { formatDuration } from './text/durations.ts';
 import { formatList } from './text/lists.ts';
 import { shellOperand } from './text/printed-text.ts';
 
-/** `fault`: something is not served. `warning`: it soon may not be. `notice`: worth knowing, nothing to do. */
+/**
+ * `fault` means that something is not being served, and `warning` that this may happen soon. A `notice` is
+ * informational and requires no action.
+ */
 export type Severity = 'fault' | 'warning' | 'notice' | 'well';
 
 export interface Finding {
   readonly severity: Severity;
   readonly text: string;
-  /** What the operator can do; empty for nothing. */
+  /** Advice for the operator, or an empty string if there is nothing to do. */
   readonly advice: string;
-  /** How long it has been so, if that is known. */
+  /** How long the condition has lasted, if that is known. */
   readonly forMs?: number;
 }
 
 export interface FactsOfMember {
   readonly name: string;
-  /** Empty for a voter that gossip does not know. */
+  /** The gossip status. It is empty for a voter that is unknown to gossip. */
   readonly status: MemberStatus | '';
   readonly isVoter: boolean;
-  /** `low`, `full` or empty (tag `fn.storage`). */
+  /** The value of the `fn.storage` tag: `low`, `full` or empty. */
   readonly room: string;
-  /** `disk`, `loop` or empty (tag `fn.ailment`). */
+  /** The value of the `fn.ailment` tag: `disk`, `loop` or empty. */
   readonly ailment: string;
-  /** It has lost all its shards a moment ago: it is drained, or dead, and gossip is not sure yet. */
+  /**
+   * Whether the member has just lost all its shards. It has either been drained, or died without gossip confirming that
+   * yet.
+   */
   readonly isDoubtful?: boolean;
   readonly isDrained?: boolean;
   readonly isApplicationDown?: boolean;
 }
 
-/** What one node knows of its cluster. */
+/** One node's view of its cluster. */
 export interface ClusterFacts {
   readonly node: string;
   readonly state: string;
   readonly stateForMs: number;
-  /** Empty while none is known. */
+  /** The leader, or an empty string while none is known. */
   readonly leader: string;
-  /** Who has led before, if that was seen. */
+  /** The previous leader, if one was observed. */
   readonly formerLeader?: string;
   /** A non-member does not track the leader, so an empty `leader` says nothing about the cluster. */
   readonly isNonMember?: boolean;
   readonly members: readonly FactsOfMember[];
   readonly shardCount: number;
-  /** Shards whose owner is not alive. */
+  /** The number of shards whose owner is not alive. */
   readonly unserved: number;
-  /** A new shard map is proposed. */
+  /** Whether a new shard map has been proposed. */
   readonly isMoving: boolean;
   readonly waiting:
     | {
@@ -57,24 +66,24 @@ export interface ClusterFacts {
         readonly advice: string;
       }
     | undefined;
-  /** Of the certificate of the node; undefined if it has none. */
+  /** The status of the node's certificate, or undefined if it has none. */
   readonly certificate: { readonly leftMs: number; readonly isOverdue: boolean } | undefined;
-  /** Of voluntary moves; absent or empty for none. */
+  /** The pauses of voluntary moves. The list is absent or empty if there are none. */
   readonly pauses?: readonly { readonly holder: string; readonly reason: string }[];
 }
 
-/** Gossip takes some seconds to be sure that a member is dead. */
+/** Gossip takes several seconds to confirm that a member is dead. */
 export const DOUBT_MS = 15_000;
 
 const ORDER: readonly Severity[] = ['fault', 'warning', 'notice', 'well'];
-/** Names in one sentence. */
+/** The maximum number of names that are listed in one sentence. */
 const NAMES_MAX = 4;
 
 const ROOM_TEXTS: Readonly<Record<string, readonly [Severity, string]>> = {
   low: ['warning', 'is nearly full: there is no space for the next log segment'],
   full: ['fault', 'is full: the node accepts no writes and cannot be the leader'],
 };
-/** The room and health that a member tells in its tags. */
+/** Extracts the disk space and health problem that a member advertises in its tags. */
 export function factsOfTags(
   tag: (name: string) => string | undefined,
 ): Pick<FactsOfMember, 'room' | 'ailment' | 'isDrained' | 'isApplicationDown'> {
@@ -86,7 +95,7 @@ export function factsOfTags(
   };
 }
 
-/** The worst first, and at least one; pauses come last. */
+/** Returns at least one finding, with the most severe first. Pauses come last. */
 export function findingsOf(facts: ClusterFacts): readonly [Finding, ...Finding[]] {
   const found = [
     ...waitFindings(facts),
@@ -102,12 +111,15 @@ export function findingsOf(facts: ClusterFacts): readonly [Finding, ...Finding[]
     ...ownFindings(facts),
   ].sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
   const [worst, ...others] = found;
-  // Whoever has paused moves wants to know whether all is well.
+  // A pause must not hide the finding that the cluster is healthy, which the operator who requested it wants to see.
   const pauses = pauseFindings(facts);
   return worst === undefined ? [wellFinding(facts), ...pauses] : [worst, ...others, ...pauses];
 }
 
-/** How many voters may still be lost; negative without a majority. */
+/**
+ * Returns the number of additional voter failures that the cluster can tolerate. The result is negative if there is no
+ * majority.
+ */
 export function spareVoters({ members }: Pick<ClusterFacts, 'members'>): number {
   const voters = members.filter(({ isVoter }) => isVoter);
   return toleratedFailures(voters.length, voters.filter(isDown).length);
@@ -141,7 +153,7 @@ function waitFindings({ waiting, members }: ClusterFacts): Finding[] {
     case 'members':
       return tell('warning', 'This node is waiting for other members.');
     default:
-      // A newer node may have other reasons.
+      // A newer node may report other reasons.
       return tell('warning', `This node is waiting for ${reason}.`);
   }
 }
@@ -187,7 +199,7 @@ export function downVoterFindings(
   spare: number,
   facts: Pick<ClusterFacts, 'leader' | 'formerLeader'>,
 ): Finding[] {
-  // Without a majority that is said already.
+  // A lost majority has already been reported.
   if (down.length === 0 || spare < 0) return [];
   const left =
     spare === 0
@@ -326,12 +338,12 @@ function are(names: readonly string[]): string {
   return names.length === 1 ? 'is' : 'are';
 }
 
-/** With commas between thousands, whatever the language of the machine. */
+/** Formats a number with commas as thousands separators, regardless of the machine's locale. */
 function count(amount: number): string {
   return String(amount).replace(/\B(?=(?:\d{3})+$)/g, ',');
 }
 
-/** Advice begins in lower case where other texts quote it. */
+/** Turns advice into a sentence. Advice starts in lowercase because other messages embed it. */
 function sentence(text: string): string {
   if (text === '') return '';
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`;

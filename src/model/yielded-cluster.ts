@@ -1,4 +1,4 @@
-/** This node's cluster has stopped serving in favour of another cluster with the same name. */
+/** Records that this node's cluster has stopped serving in favor of another cluster with the same name. */
 import type { Endpoint } from './endpoint.ts';
 import type { ClusterId, NodeId } from './ids.ts';
 

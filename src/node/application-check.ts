@@ -1,6 +1,7 @@
 /**
- * Checks the application beside this node, and publishes in a tag when it fails: the leader then gives its shards to other nodes
- * (core/sharding/failing-applications.ts). Until the first success the application counts as one that has not started.
+ * Checks the health of the application that runs alongside this node, and publishes failures in a tag. The leader then
+ * moves the node's shards to other nodes (core/sharding/failing-applications.ts). The application is considered to be
+ * starting until the first check succeeds.
  */
 import { get } from 'node:http';
 import { get as getSecurely } from 'node:https';
@@ -14,18 +15,21 @@ import { formatExactDuration } from '../model/text/durations.ts';
 export interface ApplicationCheckOptions {
   readonly handle: Pick<NodeHandle, 'setTags'>;
   readonly config: Pick<NodeConfig, 'appCheckInterval' | 'appCheckPatience'>;
-  /** Resolves with what is wrong; undefined: the application is well. Never rejects, and takes `appCheckInterval` at most. */
+  /**
+   * Resolves with a description of the problem, or with undefined if the application is healthy. It never rejects, and
+   * takes at most `appCheckInterval`.
+   */
   readonly probe: () => Promise<string | undefined>;
   readonly logger: Logger;
 }
 
-/** Undefined: it works. */
+/** Undefined means that the application is healthy. */
 type State = 'starting' | 'down' | 'doubt' | undefined;
 
 export class ApplicationCheck implements Disposable {
   readonly #options: ApplicationCheckOptions;
   #state: State = 'starting';
-  /** In a row. */
+  /** The numbers of consecutive failures and successes. */
   #failures = 0;
   #successes = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -38,7 +42,7 @@ export class ApplicationCheck implements Disposable {
   start(): void {
     const { config, probe } = this.#options;
     const next = async (): Promise<void> => {
-      // The interval runs beside the probe: that of an application that hangs takes all of it.
+      // The interval runs concurrently with the probe, because probing a hung application takes the whole interval.
       const due = new Promise((resolve) => {
         this.#timer = setTimeout(resolve, config.appCheckInterval).unref();
       });
@@ -49,7 +53,7 @@ export class ApplicationCheck implements Disposable {
     void next();
   }
 
-  /** The outcome of one check. */
+  /** Records the outcome of one check. */
   async take(problem: string | undefined): Promise<void> {
     const { config, logger } = this.#options;
     this.#failures = problem === undefined ? 0 : this.#failures + 1;
@@ -84,7 +88,10 @@ export class ApplicationCheck implements Disposable {
   }
 }
 
-/** Checks the application of a node if its settings say so. Returns the function that ends it. `beats`: how many heartbeats the application has sent. */
+/**
+ * Starts checking a node's application if its settings require that. `beats` counts the heartbeats that the application
+ * has sent. Returns a function that stops the checks.
+ */
 export function checkApplication({
   handle,
   config,
@@ -102,7 +109,7 @@ export function checkApplication({
   return async () => check[Symbol.dispose]();
 }
 
-/** The probe of `--app-check`. */
+/** Creates the probe for `--app-check`. */
 export function probeOf(check: string, timeoutMs: number, beats: () => number): ApplicationCheckOptions['probe'] {
   if (/^https?:\/\//.test(check)) return () => askPage(check, timeoutMs);
   if (check !== 'heartbeat') return () => runCommand(check, timeoutMs);

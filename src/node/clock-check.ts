@@ -1,6 +1,7 @@
 /**
- * Compares the clock of this machine with those of other nodes, by the date that their HTTP servers tell everybody: certificates and tokens begin and end by
- * clocks, and nobody looks at them before something is refused.
+ * Compares this machine's clock with other nodes' clocks, using the `Date` header that their HTTP servers send to any
+ * client. The validity of certificates and tokens depends on the clocks, and operators rarely check them until
+ * something is rejected.
  */
 import { request } from 'node:https';
 import type { NodeHandle } from '../api/node-handle.ts';
@@ -9,23 +10,23 @@ import type { Logger } from '../model/ports/logger.ts';
 import { TAG_EP_HTTP } from '../model/tags.ts';
 import { formatDuration } from '../model/text/durations.ts';
 
-/** The first time, when the others are known; then once an hour. */
+/** The delay before the first check, by which time the other nodes are known. Later checks run hourly. */
 const FIRST_MS = 10_000;
 const EVERY_MS = 3_600_000;
 const ASKED_MAX = 5;
 const ANSWER_MS = 5_000;
-/** Smaller differences do no harm. */
+/** Smaller differences are harmless. */
 const TOLERANCE_MS = 60_000;
 
 export interface ClockCheckOptions {
   readonly handle: Pick<NodeHandle, 'view'>;
   readonly logger: Logger;
-  /** Milliseconds since 1970. */
+  /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
   readonly firstMs?: number;
 }
 
-/** Returns the function that ends this. */
+/** Starts the periodic check. Returns a function that stops it. */
 export function checkClock(options: ClockCheckOptions): () => void {
   let logged = '';
   const look = async (): Promise<void> => {
@@ -42,7 +43,7 @@ export function checkClock(options: ClockCheckOptions): () => void {
   return () => clearTimeout(timer);
 }
 
-/** Undefined when most of the others have the same time. */
+/** Returns a warning if most of the other nodes agree on a different time, and undefined otherwise. */
 async function differenceText({ handle, now }: ClockCheckOptions): Promise<string | undefined> {
   const { id, members } = handle.view();
   const others = members.filter(({ name, status }) => name !== id && status === 'alive').slice(0, ASKED_MAX);
@@ -67,13 +68,16 @@ async function differenceText({ handle, now }: ClockCheckOptions): Promise<strin
   );
 }
 
-/** `aheadMs`: how far the other clock is ahead. */
+/** `aheadMs` is the amount by which the other clock is ahead. */
 export function clockText(aheadMs: number): string {
   const offset = formatDuration(Math.round(Math.abs(aheadMs) / 60_000) * 60_000);
   return `this machine's clock is ${offset} ${aheadMs > 0 ? 'behind' : 'ahead of'}`;
 }
 
-/** Undefined without an answer. Its certificate may not be valid by this very clock, and nothing is told to it. */
+/**
+ * Returns a node's time, or undefined if it does not respond. Its certificate is not verified, because it may be
+ * invalid according to the very clock that is being checked, and nothing confidential is sent.
+ */
 function dateAt({ host, port }: Endpoint): Promise<number | undefined> {
   return new Promise((resolve) => {
     const options = { host, port, method: 'HEAD', path: '/healthz', agent: false, rejectUnauthorized: false };

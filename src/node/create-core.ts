@@ -1,4 +1,4 @@
-/** Creates the core of a node from its settings and from what its data directory remembers. */
+/** Creates a node's core from its settings and from the state saved in its data directory. */
 import type { Random } from '../base/random.ts';
 import { clusterConfigOf } from '../config/cluster-config.ts';
 import type { NodeConfig } from '../config/node-config.ts';
@@ -12,9 +12,9 @@ import type { NodeRunnerHooks } from './node-runner.ts';
 export interface CoreOptions {
   readonly storage: NodeStorage;
   readonly dataDir: string | undefined;
-  /** The address at which other nodes reach this one by gossip. */
+  /** The gossip address at which other nodes reach this one. */
   readonly gossip: Endpoint;
-  /** Replaces the keys in the settings. */
+  /** Gossip keys that override those in the settings. */
   readonly gossipKeys: readonly Uint8Array[] | undefined;
   readonly remembersPeers: boolean;
   readonly hooks: NodeRunnerHooks;

@@ -1,4 +1,4 @@
-/** Performs the effects of a turn on sockets, connections and disk, and posts their results back as inputs. */
+/** Performs a turn's effects on sockets, connections and the disk, and posts the results back as inputs. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { assert, unreachable } from '../base/assert.ts';
@@ -20,26 +20,32 @@ import { isPortRefused } from '../io/transport/port-refusal.ts';
 import type { UdpSocket } from '../io/transport/udp-socket.ts';
 import { EXIT_FAILED, EXIT_NO_DESCRIPTORS, isOutOfDescriptors } from '../model/exit-codes.ts';
 
-/** Gossip addresses of the others, to find them again after a restart: one `host:port` per line. */
+/**
+ * The file with the other nodes' gossip addresses, which is used to find them again after a restart. It has one
+ * `host:port` per line.
+ */
 const PEERS_FILE = 'PEERS';
 const FOLLOWED_FILE = 'FOLLOWED';
 const YIELDED_FILE = 'YIELDED';
 
-/** Gossip addresses that an earlier run saved; empty when there are none. */
+/** Returns the gossip addresses that a previous run saved, or an empty list if there are none. */
 export async function readPeers(folder: string | undefined): Promise<Endpoint[]> {
   if (folder === undefined) return [];
   const text = await readFile(join(folder, PEERS_FILE), 'utf8').catch(() => '');
   return text.split('\n').flatMap((line) => parseEndpoint(line) ?? []);
 }
 
-/** The cluster that an earlier run belonged to, if it is known. */
+/** Returns the cluster that a previous run belonged to, if it is known. */
 export async function readFollowed(folder: string | undefined): Promise<ClusterId | undefined> {
   if (folder === undefined) return undefined;
   const text = (await readFile(join(folder, FOLLOWED_FILE), 'utf8').catch(() => '')).trimEnd();
   return isClusterId(text) ? text : undefined;
 }
 
-/** Whether the cluster of an earlier run had yielded to another one. Valid only if that cluster is the one of the data. */
+/**
+ * Returns the record that a previous run's cluster yielded to another one, if any. It is valid only if the data still
+ * belongs to that cluster.
+ */
 export async function readYielded(folder: string | undefined): Promise<Yielded | undefined> {
   if (folder === undefined) return undefined;
   return decodeYielded(await readFile(join(folder, YIELDED_FILE), 'utf8').catch(() => ''));
@@ -62,17 +68,17 @@ type StorageEffect = Extract<
 
 export interface IoParts {
   readonly gossip: GossipSockets;
-  /** Undefined on a node that takes no part in liveness checks. */
+  /** The liveness socket, or undefined on a node that does not take part in liveness checks. */
   readonly liveness: UdpSocket | undefined;
   readonly links: PeerLinks;
-  /** The connection to a standalone etcd, when it holds the log. */
+  /** The connection to a standalone etcd, if one holds the log. */
   readonly etcd: EtcdLink | undefined;
-  /** The file for changes of the gossip keyring, if they are saved. */
+  /** The file to which changes of the gossip keyring are saved, if any. */
   readonly keyringFile: string | undefined;
-  /** The folder of this node's data; undefined in memory. */
+  /** Returns this node's data directory, or undefined for in-memory storage. */
   dataDir(): string | undefined;
   log(): LogStore;
-  /** Sets the data aside and opens an empty store; resolves with the id of the new data. */
+  /** Sets the data aside and opens an empty store. Resolves with the new data ID. */
   resetLog(abandoned: AbandonedCluster | undefined): Promise<DataId>;
   post(input: ClusterInput): void;
   stop(reason: string, exitCode: number): void;
@@ -114,7 +120,7 @@ export class EffectRunner implements Performer {
         links.gather(effect.to, effect.endpoint, effect.bytes, effect.when);
         return;
       case 'persist':
-        // The way over the disks of the others is the longer one.
+        // Send to the peers first, because replicating to their disks takes longer than the local write.
         links.flush();
         this.#useStorage(effect);
         return;
@@ -152,7 +158,10 @@ export class EffectRunner implements Performer {
     this.#parts.links.flush();
   }
 
-  /** Stops the node. The core blames the disk, so failures with another cause do not go through it. */
+  /**
+   * Stops the node after a storage failure. The core attributes every failure to the disk, so failures with other
+   * causes bypass it.
+   */
   onStorageFailure(error: unknown): void {
     const reason = errorMessage(error);
     if (error instanceof DiskFailedError && isOutOfDescriptors(error.errno))
@@ -165,7 +174,7 @@ export class EffectRunner implements Performer {
     this.#store(effect).then(
       (input) => this.#parts.post(input),
       (error: unknown) => {
-        // Without room for a snapshot the log only stays longer (raft.md 11.6).
+        // If there is no space for a snapshot, the only consequence is a longer log (raft.md 11.6).
         if (error instanceof StorageFullError && effect.kind === 'saveSnapshot')
           this.#parts.post({ kind: 'snapshotRefused', reason: error.message });
         else if (error instanceof StorageFullError && effect.kind === 'installSnapshot')
@@ -178,7 +187,7 @@ export class EffectRunner implements Performer {
   #saveKeyring({ save, keys }: Extract<ClusterEffect, { kind: 'saveKeyring' }>): void {
     const { keyringFile } = this.#parts;
     assert(keyringFile !== undefined, 'a core without a keyring file must not save a keyring');
-    // In order, so that the file ends with the last change.
+    // Serialize the writes, so that the file ends up with the latest change.
     this.#savedKeyring = this.#savedKeyring
       .then(() => writeKeyringFile(keyringFile, keys))
       .then(
@@ -187,7 +196,10 @@ export class EffectRunner implements Performer {
       );
   }
 
-  /** Best effort, in order: without these files a node finds the others as at its first start. */
+  /**
+   * Saves a file on a best-effort basis, keeping writes in order. Without these files, a node finds its peers as it
+   * does at its first start.
+   */
   #remember(name: string, text: string): void {
     const folder = this.#parts.dataDir();
     if (folder === undefined) return;

@@ -1,6 +1,7 @@
 /**
- * Writes Serf's snapshot file while a node runs: the known members and the Lamport times seen. After a crash the node rejoins by itself and
- * does not take old events for new ones. Changes are appended; the file is rewritten when it has grown. serf-wire.md 19.1.
+ * Maintains Serf's snapshot file, which records the known members and the latest Lamport times. After a crash, it lets
+ * the node rejoin automatically without mistaking old events for new ones. Changes are appended, and the file is
+ * compacted when it grows too large. See serf-wire.md 19.1.
  */
 import { type FileHandle, open, readFile, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -24,20 +25,20 @@ import { renameAsync } from '../io/platform/files.ts';
 const FLUSH_MS = 500;
 /** Smaller files are not rewritten. */
 const COMPACT_BYTES_MIN = 128 * 1024;
-/** Twice the line of a member, as in serf. */
+/** Twice the size of a member's line, as in Serf. */
 const COMPACT_BYTES_PER_MEMBER = 2 * 128;
 
 export interface GossipSnapshotOptions {
   readonly path: string;
-  /** Keep the members after a graceful leave, too. */
+  /** Whether to keep the members even after a graceful leave. */
   readonly rejoinsAfterLeave: boolean;
-  /** Called when the file cannot be written; the node goes on. */
+  /** Called when the file cannot be written. The node keeps running. */
   readonly onWarning: (text: string) => void;
 }
 
 export class GossipSnapshot {
   readonly #options: GossipSnapshotOptions;
-  /** The file as an earlier run left it. */
+  /** The contents of the file as a previous run left it. */
   readonly before: SerfSnapshot;
   readonly #members: Map<string, Endpoint>;
   #times: LamportTimes;
@@ -59,7 +60,10 @@ export class GossipSnapshot {
     this.#bytes = bytes;
   }
 
-  /** Undefined without `--snapshot`. Rejects with {@link ConfigError} if the file cannot be used. */
+  /**
+   * Opens the configured snapshot file, or returns undefined without `--snapshot`. Rejects with {@link ConfigError} if
+   * the file cannot be used.
+   */
   static async ofConfig(
     { snapshot: path, rejoinAfterLeave: rejoinsAfterLeave }: NodeConfig,
     logger: Logger,
@@ -71,7 +75,7 @@ export class GossipSnapshot {
     });
   }
 
-  /** Rejects with the system's error when the file can be neither read nor created. */
+  /** Rejects with the system error if the file can be neither read nor created. */
   static async open(options: GossipSnapshotOptions): Promise<GossipSnapshot> {
     const text = await readFile(options.path, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return '';
@@ -88,12 +92,12 @@ export class GossipSnapshot {
     return snapshot;
   }
 
-  /** Addresses of the other members that an earlier run knew. */
+  /** Returns the addresses of the other members that a previous run knew. */
   othersThan(self: string): Endpoint[] {
     return [...this.before.members].flatMap(([name, address]) => (name === self ? [] : [address]));
   }
 
-  /** Records the events of the node from now on. */
+  /** Starts recording the node's events. */
   follow(handle: NodeHandle): void {
     const self = handle.view().id;
     this.#unsubscribe = handle.subscribe((event) => this.#note(event, self));
@@ -103,7 +107,7 @@ export class GossipSnapshot {
     }, FLUSH_MS).unref();
   }
 
-  /** Writes what is buffered and closes the file. */
+  /** Flushes the buffer and closes the file. */
   async close(): Promise<void> {
     this.#unsubscribe();
     clearInterval(this.#timer);
@@ -124,7 +128,8 @@ export class GossipSnapshot {
         this.#record({ kind: 'alive', name, address });
         return;
       }
-      // Failed members stay: a node that was cut off from all others must find them after a restart.
+      // Failed members are kept, because a node that was cut off from all others must be able to find them after a
+      // restart.
       case 'memberLeft':
       case 'memberReaped':
         if (event.kind === 'memberLeft' && event.member.name === self) this.#leave();
@@ -177,7 +182,7 @@ export class GossipSnapshot {
     if (this.#bytes > limit && !this.#hasLeft) await this.#compact();
   }
 
-  /** Atomic: a crash leaves the old file or the new one. */
+  /** Rewrites the file atomically, so that a crash leaves either the old file or the new one. */
   async #compact(): Promise<void> {
     const { path } = this.#options;
     const beside = `${path}.compact`;
@@ -201,7 +206,7 @@ export class GossipSnapshot {
     await syncDirectory(dirname(path));
   }
 
-  /** Warns once: a full disk fails at every flush. */
+  /** Warns only once, because on a full disk every flush fails. */
   #warn(error: Error): void {
     if (this.#hasWarned) return;
     this.#hasWarned = true;

@@ -1,4 +1,4 @@
-/** Resolves the addresses of `--join`, also URLs of Raft endpoints, whose nodes are asked where they gossip. */
+/** Resolves the `--join` addresses. For the URL of a Raft endpoint, it asks that node for its gossip address. */
 import { gossipAddressAt } from '../io/transport/gossip-address.ts';
 import { formatEndpoint, parseEndpoint } from '../model/endpoint.ts';
 import type { JoinName } from '../model/join-name.ts';
@@ -10,14 +10,14 @@ import { type ResolvedJoin, resolveJoin } from '../servers/discovery/resolve-joi
 
 const URL_TEXT = /^https?:\/\/(.+)$/;
 
-/** Reports the addresses to the node until it has joined. Returns the function that ends this. */
+/** Keeps reporting the addresses to the node until it has joined. Returns a function that stops this. */
 export function seekJoin(handle: NodeHandle, join: readonly string[], logger: Logger): () => void {
   const seeker = new JoinSeeker(handle, join, logger, resolveAddresses);
   seeker.start();
   return () => seeker.stop();
 }
 
-/** Never rejects: see `failures`. */
+/** Never rejects. Errors are reported in `failures`. */
 export async function resolveAddresses(addresses: readonly string[]): Promise<ResolvedJoin> {
   const urls = addresses.filter((address) => URL_TEXT.test(address));
   const [plain, asked] = await Promise.all([

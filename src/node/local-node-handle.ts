@@ -1,4 +1,7 @@
-/** The handle of a node that runs in this thread: posts inputs to its loop and turns outcomes into promises. */
+/**
+ * The handle of a node that runs in this thread. It posts inputs to the node's loop and converts the outcomes into
+ * promises.
+ */
 import { abortable } from '../api/abortable.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { unreachable } from '../base/assert.ts';
@@ -30,10 +33,12 @@ import { RoutingTally } from './routing-tally.ts';
 import type { SystemClock } from '../io/system-clock.ts';
 import { contained, type ReportFailure } from '../model/contained-failures.ts';
 
-/** A request with its input, as the core takes all but those to the key-value store. */
+/**
+ * A request together with its input. The core accepts all requests in this form, except those for the key-value store.
+ */
 type RequestMessage = { [Name in RequestName]: { readonly kind: Name } & RequestInput<Name> }[RequestName];
 
-/** Numbers of storage and connections, which the core does not count. */
+/** The storage and connection statistics, which the core does not track. */
 export interface IoStats {
   peers(): Readonly<PeerStats>;
   storage(): Readonly<StorageStats> | undefined;
@@ -57,7 +62,10 @@ export class LocalNodeHandle extends NodeHandle {
     this.#io = io;
   }
 
-  /** A handle for the node's own servers. An error in one of their listeners is reported; one in an application's listener is an uncaught exception. */
+  /**
+   * Returns a handle for the node's own servers. An error in one of their listeners is reported, whereas an error in an
+   * application's listener becomes an uncaught exception.
+   */
   forServers(reportFailure: ReportFailure): LocalNodeHandle {
     const handle = new LocalNodeHandle(this.#loop, this.#clock, this.#io);
     handle.#routing = this.#routing;
@@ -100,12 +108,15 @@ export class LocalNodeHandle extends NodeHandle {
     this.#loop.post({ kind: 'released', version: version as LogIndex, states });
   }
 
-  /** The application is ready to serve these of `shardsStarted`. */
+  /** Reports that the application is ready to serve these shards from a `shardsStarted` event. */
   acquired(shards: readonly ShardId[], epoch: LogIndex): void {
     this.#loop.post({ kind: 'acquired', shards, epoch });
   }
 
-  /** The state that the former owner handed over with a shard that has started here; returned once. */
+  /**
+   * Returns the state that the previous owner handed over with a shard that has started on this node. The state is
+   * returned only once.
+   */
   takeState(shard: ShardId, epoch: LogIndex): Uint8Array | undefined {
     return this.#loop.cluster.takeState(shard, epoch);
   }
@@ -124,7 +135,7 @@ export class LocalNodeHandle extends NodeHandle {
     return (await answer) as RequestAnswer<Name>;
   }
 
-  /** The orderly stop of the core; `LocalNode` closes everything afterwards. */
+  /** Stops the core gracefully. `LocalNode` closes everything afterward. */
   async leave(): Promise<void> {
     await this.#request({ kind: 'leave' }, undefined);
   }

@@ -1,4 +1,7 @@
-/** A whole node in this thread: opens disk, sockets, core and servers in order, and closes them in reverse. */
+/**
+ * Runs a complete node in this thread. It opens the storage, sockets, core and servers in order, and closes them in
+ * reverse order.
+ */
 import type { Socket } from 'node:net';
 import type { Cluster } from '../core/cluster/cluster.ts';
 import { present } from '../base/assert.ts';
@@ -57,24 +60,24 @@ import { SerfAgent } from './serf-agent.ts';
 import { ConnectionBudget } from '../model/connection-budget.ts';
 import { readDescriptorLimit } from '../io/descriptor-limit.ts';
 
-/** For an application that gives no logger. */
+/** The logger that is used if the application does not provide one. */
 const SILENT: Logger = { log: () => {}, child: () => SILENT };
-/** For closing each part: storage, sockets, servers. */
+/** The timeout for closing each component, such as the storage, a socket or a server. */
 const CLOSE_MS = 8_000;
 
 export interface LocalNodeHooks extends NodeRunnerHooks, StandInHooks {
-  /** Called in every turn before its effects are performed, and at the stop. */
+  /** Called in every turn before its effects are performed, and when the node stops. */
   readonly publish?: (loop: NodeLoop) => void;
-  /** The core exists and has had no input yet. */
+  /** Called when the core has been created, before it has received any input. */
   readonly onRunning?: (handle: LocalNodeHandle) => void;
   readonly onClosed?: () => void;
-  /** Of the certificates that this node renews or gives; for tests. */
+  /** Lets tests set the lifetime of the certificates that this node renews or issues. */
   readonly certificateLifeMs?: number;
 }
 
 export class LocalNode implements NodeRunner {
   #config: NodeConfig;
-  /** As it came, without what the node has completed. */
+  /** The configuration as it was passed in, without the values that the node has filled in. */
   #given: NodeConfig;
   readonly #hooks: LocalNodeHooks;
   readonly #serfAgent: SerfAgent;
@@ -98,7 +101,7 @@ export class LocalNode implements NodeRunner {
   #isHalted = false;
   readonly #onReloadFailed = (): void => void this.#reloadFailures++;
   readonly #beats: { count: number } = { count: 0 };
-  /** Ends the wait for a cluster that gives this node a certificate. */
+  /** Aborts the wait for a cluster to issue a certificate to this node. */
   readonly #stopAsked: AbortController = new AbortController();
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
@@ -165,7 +168,7 @@ export class LocalNode implements NodeRunner {
     return this.#handle;
   }
 
-  /** For servers in this thread. Undefined until the node runs. */
+  /** The store, for use by servers in this thread. It is undefined until the node is running. */
   get store(): StoreAccess | undefined {
     return this.#store;
   }
@@ -291,13 +294,13 @@ export class LocalNode implements NodeRunner {
     return secured;
   }
 
-  /** The management server also answers at the gossip port, so that who joins needs one address. */
+  /** The management server also serves the gossip port, so that a joining node needs only one address. */
   readonly #onSecured = (socket: Socket): void => {
     if (this.#management === undefined) socket.destroy();
     else this.#management.take(socket);
   };
 
-  /** Makes the loop around the core, which does nothing before its first input. */
+  /** Creates the loop that drives the core. The core does nothing until its first input. */
   #run(
     cluster: Cluster,
     clock: SystemClock,
@@ -394,7 +397,7 @@ export class LocalNode implements NodeRunner {
     return http;
   }
 
-  /** The server for clients of etcd. */
+  /** Starts the server for etcd clients. */
   async #serveClients(handle: LocalNodeHandle): Promise<EtcdServer> {
     const [store, access] = [
       present(this.#store, 'a running node must have a store'),
@@ -452,7 +455,7 @@ export class LocalNode implements NodeRunner {
     discovery.announce(announced(endpoints));
   }
 
-  /** Moves the node to another address when the machine loses the one that it uses. */
+  /** Moves the node to another address if the machine loses the one that the node is using. */
   #followAddresses(handle: LocalNodeHandle, loop: NodeLoop): void {
     const { address, chosenBy } = this.#config.interface;
     if (isLoopback(address) && chosenBy === 'option') return;
@@ -485,7 +488,9 @@ export class LocalNode implements NodeRunner {
     this.#shardHooks?.onEvent(event);
   }
 
-  /** The core has failed: closes everything without leaving the cluster; the event `stopped` gives the reason. */
+  /**
+   * Closes everything without leaving the cluster, after the core has failed. The `stopped` event reports the reason.
+   */
   #fail(reason: string, exitCode: number): void {
     this.#loop?.stop(reason, exitCode);
     this.#stopping ??= this.#close();

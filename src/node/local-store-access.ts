@@ -1,4 +1,4 @@
-/** What a server for clients of etcd asks of the node in this thread. */
+/** Gives the etcd API server access to the node in this thread. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeHandle } from '../api/node-handle.ts';
@@ -16,7 +16,7 @@ import { AuditLog } from '../servers/access/audit-log.ts';
 import { type EnforcementMemory, UserAccess } from '../servers/access/user-access.ts';
 import type { NodeLoop } from './node-loop.ts';
 
-/** Who may do what on this node, by the users in its store. */
+/** Creates this node's access control, based on the users in its store. */
 export function accessBy(
   store: LocalStoreAccess,
   { kind, auditFile: file }: NodeConfig,
@@ -54,7 +54,10 @@ export function accessBy(
   });
 }
 
-/** The data is of a secured cluster, such as that of a restored backup, and the folder `tls/` is gone: nobody can show that he is one of its users. */
+/**
+ * Warns if the data belongs to a secured cluster but the `tls/` directory is missing, as after restoring a backup. No
+ * user can authenticate in that case.
+ */
 function warnOfLostIdentity(store: LocalStoreAccess, logger: Logger): void {
   const look = (): void => {
     const { isEnabled, users } = store.auth;
@@ -70,14 +73,14 @@ function warnOfLostIdentity(store: LocalStoreAccess, logger: Logger): void {
   look();
 }
 
-/** The file is there while users are enforced. */
+/** Persists whether authentication is enforced, using a file that exists only while it is. */
 function memoryIn(dataDir: string, logger: Logger): EnforcementMemory {
   const path = join(dataDir, 'ENFORCED');
   let saved = Promise.resolve();
   return {
     wasEnforced: existsSync(path),
     remember: (isEnforced) => {
-      // In order, so that the file reflects the last change.
+      // Serialize the writes, so that the file reflects the latest change.
       saved = saved
         .then(() => (isEnforced ? writeDurably(path, '') : removeDurably(path)))
         .catch((error: unknown) => logger.log('warn', 'enforcedNotKept', { path, error: String(error) }));
@@ -87,7 +90,7 @@ function memoryIn(dataDir: string, logger: Logger): EnforcementMemory {
 
 export class LocalStoreAccess implements StoreAccess {
   readonly #loop: NodeLoop;
-  /** Voters of a secured cluster take such requests from each other only. */
+  /** Whether this node may change users. In a secured cluster, voters accept such requests only from other voters. */
   readonly mayChangeUsers: boolean;
 
   constructor(loop: NodeLoop, mayChangeUsers = true) {

@@ -10,9 +10,15 @@ import type { Logger } from '../model/ports/logger.ts';
 import { Discovery } from '../servers/discovery/discovery.ts';
 import { strandedText, type StrandedNode } from '../servers/discovery/stranded.ts';
 
-/** Grace for a node that mDNS shows and that cannot be reached: a node without a cluster may still move to our network. */
+/**
+ * The grace period for a node that mDNS advertises but that is unreachable. If it has no cluster yet, it may still move
+ * to this node's network.
+ */
 const STRANDED_MS = 5_000;
-/** A node waits this long for the cluster of its sibling directories before it creates another one: their node may be starting, or need a stand-in. */
+/**
+ * The time that a node waits for its sibling directories' cluster before it creates a new one. Their node may still be
+ * starting, or may need a stand-in.
+ */
 const SIBLING_MS = 6_000;
 
 export interface NodeDiscoveryOptions {
@@ -22,10 +28,10 @@ export interface NodeDiscoveryOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly reportFailure: ReportFailure;
-  /** The current settings; they change when the node moves to another address. */
+  /** Returns the current settings, which change when the node moves to another address. */
   readonly config: () => NodeConfig;
   readonly onFound: (gossip: readonly Endpoint[]) => void;
-  /** Moves the node to a local address. Resolves with whether it moved. */
+  /** Moves the node to a local address. Resolves with true if it moved. */
   readonly goTo: (address: string) => Promise<boolean>;
   readonly isStopping: () => boolean;
 }
@@ -46,7 +52,7 @@ export function createNodeDiscovery(options: NodeDiscoveryOptions): Discovery {
       if (waitMs > 0) setTimeout(() => handle.discovered({ gossip: [], searched: true }), waitMs).unref();
       options.onFound(found.gossip);
     },
-    // A node of a cluster stays: its peers know it by this address.
+    // A node that belongs to a cluster does not move, because its peers know it by this address.
     goTo: async (address) => handle.view().clusterId === undefined && (await options.goTo(address)),
     onStranded: (node) => void setTimeout(() => warnIfStranded(node, options), STRANDED_MS).unref(),
     reportFailure: options.reportFailure,
@@ -55,13 +61,13 @@ export function createNodeDiscovery(options: NodeDiscoveryOptions): Discovery {
   });
 }
 
-/** This node has no cluster, and another default directory on this machine has one. */
+/** Returns true if this node has no cluster, but another default directory on this machine has one. */
 function expectsSibling({ handle, dataDir, config }: NodeDiscoveryOptions): boolean {
   if (dataDir === undefined || config().dataDir !== undefined || handle.view().clusterId !== undefined) return false;
   return listSiblingSlots(dataDir).length > 0;
 }
 
-/** Warns of a node that cannot be reached: it would create a second cluster of the same name. */
+/** Warns about a node that is unreachable, because it would create a second cluster with the same name. */
 function warnIfStranded(node: StrandedNode, { handle, logger, config, isStopping }: NodeDiscoveryOptions): void {
   const isMember = handle.view().members.some(({ name, status }) => name === node.nodeId && status === 'alive');
   if (isMember || isStopping()) return;

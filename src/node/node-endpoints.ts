@@ -1,4 +1,4 @@
-/** The addresses at which a running node listens, and their move to another address of the machine. */
+/** Tracks the addresses at which a running node listens, and moves them to another of the machine's addresses. */
 import { present } from '../base/assert.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import {
@@ -25,7 +25,7 @@ const TAGS: Readonly<Record<EndpointName, string>> = {
 };
 
 interface Part {
-  /** Undefined: the node does not open this endpoint. */
+  /** Returns the bound address, or undefined if the node does not open this endpoint. */
   readonly local: () => Endpoint | undefined;
   readonly moveTo: (wanted: WantedEndpoint) => Promise<void>;
 }
@@ -52,12 +52,12 @@ export class NodeEndpoints {
     });
   }
 
-  /** The address at which others reach the node by gossip. */
+  /** Returns the gossip address at which other nodes reach this one. */
   gossip(config: NodeConfig): Endpoint {
     return present(this.published(config).get(TAG_EP_SERF), 'the gossip endpoint must always be open');
   }
 
-  /** The published endpoints, by tag. */
+  /** Returns the published endpoints, keyed by tag. */
   published({ endpoints }: NodeConfig): ReadonlyMap<string, Endpoint> {
     const names = (Object.keys(TAGS) as EndpointName[]).filter((name) => this.#parts.has(name));
     return new Map(
@@ -70,8 +70,8 @@ export class NodeEndpoints {
   }
 
   /**
-   * Listens at the addresses of the settings, if possible at the same ports. Endpoints with an address of their own stay. Rejects with
-   * EndpointUnusableError; another call moves the endpoints that are left.
+   * Moves the listeners to the addresses in the settings, keeping their ports if possible. Endpoints that have their
+   * own address do not move. If it rejects with `EndpointUnusableError`, another call moves the remaining endpoints.
    */
   async moveTo({ endpoints }: NodeConfig): Promise<void> {
     for (const [name, { local, moveTo }] of this.#parts) {
@@ -82,7 +82,7 @@ export class NodeEndpoints {
   }
 }
 
-/** Those of them that mDNS announces. */
+/** Selects the endpoints that mDNS announces. */
 export function announced(endpoints: ReadonlyMap<string, Endpoint>): AnnouncedEndpoints {
   const [serf, mgmt] = [endpoints.get(TAG_EP_SERF), endpoints.get(TAG_EP_MANAGEMENT)];
   return { ...(serf && { serf }), ...(mgmt && { mgmt }) };

@@ -1,6 +1,6 @@
 /**
- * The loop that owns the node's core. Sockets, disk and callers only put inputs in its inbox. A turn takes all of them, then performs the
- * collected effects, so that sends and disk writes are batched (raft.md 12.1).
+ * The loop that owns the node's core. Sockets, the disk and callers only add inputs to its inbox. Each turn processes
+ * all pending inputs and then performs the collected effects, so that sends and disk writes are batched (raft.md 12.1).
  */
 import { InFlightMap } from '../base/in-flight-map.ts';
 import type { MonotonicMs } from '../base/machine.ts';
@@ -28,12 +28,18 @@ import { InvariantError } from '../base/assert.ts';
 import type { ContainedFailures, EntryPoint } from '../model/contained-failures.ts';
 import { EXIT_BROKEN, EXIT_FAILED } from '../model/exit-codes.ts';
 
-/** Inputs waiting for a turn. Beyond it datagrams and peer frames are dropped, whose senders expect losses. */
+/**
+ * The maximum number of inputs that wait for a turn. Beyond this, datagrams and peer frames are dropped, because their
+ * senders tolerate loss.
+ */
 const INBOX_MAX = 16_384;
-/** When a timer fires this late, sockets were ready before it: they are read first (raft.md 12.3). */
+/** If a timer fires this late, sockets probably became ready before it, so they are read first (raft.md 12.3). */
 const LATE_MS = 25;
 
-/** An effect that leaves the core for sockets, disk or process. The loop itself answers callers and calls listeners. */
+/**
+ * An effect on sockets, the disk or the process. The loop itself handles the effects that respond to callers and notify
+ * listeners.
+ */
 export type IoEffect = Exclude<
   ClusterEffect,
   { kind: 'reply' | 'kvAnswers' | 'storeAnswers' | 'kvWatched' | 'notify' | 'failure' }
@@ -52,7 +58,7 @@ const SENDS: Readonly<Partial<Record<IoEffect['kind'], EntryPoint>>> = {
 
 export interface Performer {
   perform(effect: IoEffect): void;
-  /** All effects of a turn were given: sends what it has gathered. */
+  /** Called after all of a turn's effects have been performed, to send any batched messages. */
   flush?(): void;
 }
 
@@ -68,16 +74,16 @@ export class NodeLoop {
   readonly #waiting: Map<RequestId, (outcome: ClusterOutcome) => void> = new Map();
   readonly #kvWaiting: InFlightMap<RequestId, (answer: KvAnswer) => void> = new InFlightMap();
   readonly watches: StoreWatches;
-  /** Why this node may not read or write keys; undefined if it may. */
+  /** The reason why this node may not read or write keys, or undefined if it may. */
   keysRefusal: string | undefined;
-  /** The requests to the key-value store that the next turn takes together; undefined when there is none yet. */
+  /** The key-value requests that the next turn processes as one batch, or undefined if there are none yet. */
   #kvRequests: KvCall[] | undefined;
   readonly #storeWaiting: InFlightMap<RequestId, (answer: StoreAnswer) => void> = new InFlightMap();
-  /** The same for requests of clients of etcd. */
+  /** The etcd client requests that the next turn processes as one batch, or undefined if there are none yet. */
   #storeRequests: StoreCall[] | undefined;
   readonly #turnListeners: Set<() => void> = new Set();
   readonly #authListeners: Set<() => void> = new Set();
-  /** As its listeners know it. */
+  /** The authentication state that listeners were last notified of. */
   #auth: AuthView;
   #hasToldClients = false;
   #turnWaiters: (() => void)[] = [];
@@ -85,13 +91,13 @@ export class NodeLoop {
   #nextDeadline: MonotonicMs = Number.POSITIVE_INFINITY;
   #isScheduled = false;
   #isRunning = false;
-  /** Stays set if the core throws. */
+  /** This flag stays set if the core throws. */
   #isInCore = false;
   #isStopped = false;
   #lastEvent: NodeEvent | undefined;
   readonly #stats: LoopStats = { turns: 0, inputs: 0, delayP99Ms: 0, inboxDropped: 0 };
 
-  /** `publish` is called in every turn before its effects are performed (O-5), and at the stop. */
+  /** `publish` is called in every turn before its effects are performed (O-5), and when the loop stops. */
   constructor(
     cluster: Cluster,
     clock: SystemClock,
@@ -139,7 +145,7 @@ export class NodeLoop {
     this.#schedule();
   }
 
-  /** Ends in exactly one call of `answer`: with the outcome, or with STOPPED when the node stops first. */
+  /** Submits a request. `answer` is called exactly once, with the outcome or with `STOPPED` if the node stops first. */
   request(request: ClusterRequest, answer: (outcome: ClusterOutcome) => void): RequestId {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
@@ -152,7 +158,7 @@ export class NodeLoop {
     return requestId;
   }
 
-  /** Ends in exactly one call of `answer`. */
+  /** Submits a key-value request. `answer` is called exactly once. */
   askKv(request: KvRequest, answer: (answer: KvAnswer) => void, leaderWaitMs?: number): RequestId {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
@@ -173,7 +179,7 @@ export class NodeLoop {
     return requestId;
   }
 
-  /** For clients of etcd. Ends in exactly one call of `answer`, never within this one. */
+  /** Submits an etcd client's request. `answer` is called exactly once, and never synchronously. */
   askStore(request: StoreRequest, answer: (answer: StoreAnswer) => void): void {
     if (this.#isStopped) {
       queueMicrotask(() => answer({ kind: 'refused', code: 'STOPPED', reason: STOPPED_REASON }));
@@ -194,25 +200,25 @@ export class NodeLoop {
     this.#storeRequests.push({ requestId, request });
   }
 
-  /** `listener` is called after each turn that has answered requests of clients of etcd or brought events to watches. */
+  /** Calls `listener` after each turn that responded to etcd clients or delivered events to watches. */
   onTurn(listener: () => void): () => void {
     this.#turnListeners.add(listener);
     return () => this.#turnListeners.delete(listener);
   }
 
-  /** `listener` is called after each turn in which users, roles or tokens have changed. */
+  /** Calls `listener` after each turn that changed users, roles or tokens. */
   onAuthChange(listener: () => void): () => void {
     this.#authListeners.add(listener);
     return () => this.#authListeners.delete(listener);
   }
 
-  /** The caller has aborted the request: its answer is dropped. The request may still take effect. */
+  /** Discards the response to a request that the caller has aborted. The request may still take effect. */
   abandon(requestId: RequestId): void {
     this.#waiting.delete(requestId);
     this.#kvWaiting.delete(requestId);
   }
 
-  /** Posts, and resolves after the turn that took it in; at once when the node has stopped. */
+  /** Posts an input, and resolves after the turn that processed it. Resolves immediately if the node has stopped. */
   take(input: ClusterInput): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
     this.post(input);
@@ -221,14 +227,14 @@ export class NodeLoop {
     });
   }
 
-  /** After the stop a new subscriber receives `stopped` alone, so that it does not wait for ever. */
+  /** After the loop has stopped, a new subscriber receives only `stopped`, so that it does not wait forever. */
   subscribe(listener: (event: NodeEvent) => void): () => void {
     if (this.#lastEvent !== undefined) return callListenerSoon(listener, this.#lastEvent);
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Ends the loop: waiting callers are answered, subscribers receive `stopped`. */
+  /** Stops the loop, completes all pending requests, and emits `stopped` to subscribers. */
   stop(reason: string, exitCode: number): void {
     if (this.#isStopped) return;
     this.#isStopped = true;
@@ -237,7 +243,7 @@ export class NodeLoop {
     this.#inbox.length = 0;
     for (const answer of this.#waiting.values()) this.#deliver(answer, STOPPED);
     this.#waiting.clear();
-    // These requests may be in the log.
+    // These requests may already be in the log.
     for (const answer of this.#kvWaiting.values()) this.#deliver(answer, { kind: 'unknown', reason: STOPPED_REASON });
     this.#kvWaiting.clear();
     this.watches.end(STOPPED_REASON);
@@ -274,7 +280,8 @@ export class NodeLoop {
     try {
       this.#run();
     } catch (error) {
-      // The core's state may be inconsistent, or an effect that it relies on is lost: it gets no further turn.
+      // The core must not run again, because its state may be inconsistent or an effect that it relies on may have been
+      // lost.
       const what = errorStack(error);
       const exitCode = this.#isInCore || error instanceof InvariantError ? EXIT_BROKEN : EXIT_FAILED;
       this.#performer.perform({ kind: 'stop', reason: `the node loop failed: ${what}`, exitCode });
@@ -297,7 +304,8 @@ export class NodeLoop {
     this.#kvRequests = undefined;
     this.watches.onTurnBegun();
     this.#storeRequests = undefined;
-    // Read after the inputs were taken, so that no heartbeat is dated before it was sent (ownership.md 1).
+    // Read the clock after taking the inputs, so that no heartbeat gets a timestamp from before it was sent
+    // (ownership.md 1).
     const now = this.#clock.monotonic();
     this.#isInCore = true;
     this.#nextDeadline = this.#cluster.turn(inputs, now, effects);
@@ -306,7 +314,7 @@ export class NodeLoop {
     this.#stats.inputs += inputs.length;
     this.#publish(this);
     for (const effect of withoutReplaced(effects)) {
-      // Effects behind a stop were decided without knowing of it.
+      // Skip the effects that follow a stop, because the core produced them without knowing about it.
       if (this.#isStopped) return;
       this.#perform(effect);
     }

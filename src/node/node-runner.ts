@@ -1,4 +1,7 @@
-/** Runs a whole node for `FunkNode`: in the caller's thread (`local-node.ts`) or in a worker thread (`thread-node.ts`). */
+/**
+ * Runs a complete node on behalf of `FunkNode`, either in the caller's thread (`local-node.ts`) or in a worker thread
+ * (`thread-node.ts`).
+ */
 import { FunkError } from '../base/errors.ts';
 import type { ReloadReport } from '../model/reload-report.ts';
 import type { NodeConfig } from '../config/node-config.ts';
@@ -9,16 +12,16 @@ import type { Logger } from '../model/ports/logger.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import type { AcquireCall, ReleaseCall } from '../model/ports/shard-hooks.ts';
 
-/** Callbacks of the application, all called in its thread. */
+/** The application's callbacks. They are all called in the application's thread. */
 export interface NodeRunnerHooks {
   readonly logger?: Logger;
   readonly onRelease?: (call: ReleaseCall) => Promise<readonly ShardState[]>;
   readonly onAcquire?: (call: AcquireCall) => Promise<void>;
-  /** Shards are served from their start, whatever `onAcquire` does. */
+  /** Whether shards are served as soon as they start, without waiting for `onAcquire`. */
   readonly servesBeforeAcquired?: boolean;
-  /** An operator asks for a reload by management. */
+  /** Called when an operator requests a reload through the management API. */
   readonly onReloadAsked?: () => Promise<ReloadReport>;
-  /** Every event, in order. Must not throw. */
+  /** Receives every event, in order. It must not throw. */
   readonly onEvent: (event: NodeEvent) => void;
 }
 
@@ -27,31 +30,46 @@ export const CREATE_RUNNER: unique symbol = Symbol('createRunner');
 
 export type CreateRunner = (config: NodeConfig, hooks: NodeRunnerHooks) => NodeRunner;
 
-/** The call needs a node that runs. */
+/** The call requires a running node. */
 export class NotRunningError extends FunkError {
   readonly code = 'FUNK_NOT_RUNNING';
 }
 
-/** The node's thread could not be started, or it has ended by itself. */
+/** The node's thread could not be started, or exited unexpectedly. */
 export class NodeThreadError extends FunkError {
   readonly code = 'FUNK_THREAD';
-  /** Kept for compatibility. The event `stopped` and the program report 1, since no invariant of the core is broken. */
+  /**
+   * This value is kept for compatibility. The `stopped` event and the program report exit code 1, because no invariant
+   * of the core was violated.
+   */
   readonly exitCode = 70;
 }
 
 export interface NodeRunner {
-  /** Call it once. Rejects with what could not be opened; then everything is closed again. */
+  /**
+   * Starts the node, and must be called only once. On failure, it closes everything and rejects with an error that
+   * names what could not be opened.
+   */
   start(): Promise<void>;
-  /** Leaves the cluster and closes everything. May be called at any time, and again. */
+  /** Leaves the cluster and closes everything. It may be called at any time, and more than once. */
   stop(): Promise<void>;
-  /** Takes those of these settings that a running node can take, and reads keys and certificates again. `problems` says why new settings were refused; `config` then has the former ones. Rejects with NotRunningError. */
+  /**
+   * Applies the settings that can change while a node is running, and reloads keys and certificates. If the new
+   * settings were rejected, `problems` gives the reasons, and `config` contains the previous settings. Rejects with
+   * `NotRunningError` if the node is not running.
+   */
   reload(config: NodeConfig, problems: readonly string[]): Promise<ReloadReport>;
-  /** The application works; for `appCheck: 'heartbeat'`. */
+  /** Reports that the application is healthy, for `appCheck: 'heartbeat'`. */
   heartbeat(): void;
-  /** Undefined before the core exists. After the stop it still answers `view` and `stats`. */
+  /**
+   * The node's handle, or undefined until the core exists. `view` and `stats` still work after the node has stopped.
+   */
   readonly handle: NodeHandle | undefined;
-  /** The folder of this node's data; undefined in memory and before the start. */
+  /** This node's data directory. It is undefined for in-memory storage and before the node has started. */
   readonly dataDir: string | undefined;
-  /** What a secured node shows to others, and whom it believes; undefined for any other. */
+  /**
+   * The certificate that a secured node presents and the CAs that it trusts. It is undefined if the node is not
+   * secured.
+   */
   readonly material: TlsMaterial | undefined;
 }

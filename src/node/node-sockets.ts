@@ -1,4 +1,7 @@
-/** The sockets of a node for its peers. The servers need a running core, and are opened later. */
+/**
+ * The sockets that a node uses to communicate with its peers. The servers are opened later, because they need a running
+ * core.
+ */
 import type { Socket } from 'node:net';
 import { ConfigError } from '../config/config-error.ts';
 import type { EtcdConfig } from '../config/options/etcd.ts';
@@ -19,28 +22,31 @@ import { errorMessage } from '../model/text/error-text.ts';
 
 export interface NodeSockets {
   readonly gossip: GossipSockets;
-  /** Undefined when the node does not open this endpoint. */
+  /** The liveness socket, or undefined if the node does not open this endpoint. */
   readonly liveness: UdpSocket | undefined;
   readonly links: PeerLinks;
   readonly etcd: EtcdLink | undefined;
 }
 
 export interface SocketsHost {
-  /** With the present addresses of the node. */
+  /** Returns the configuration, including the node's current addresses. */
   readonly config: () => NodeConfig;
   readonly post: (input: ClusterInput) => void;
-  /** Gets one function for each socket. They are called in reverse, also when another socket could not be opened. */
+  /**
+   * Receives a function that closes each socket. The functions are called in reverse order, even if another socket
+   * could not be opened.
+   */
   readonly closers: (() => Promise<void>)[];
   readonly now: () => number;
-  /** For the link to a standalone etcd. */
+  /** The logger for the link to a standalone etcd. */
   readonly logger: Logger;
-  /** Of a secured node. */
+  /** The node's identity, if it is secured. */
   readonly identity: TlsIdentity | undefined;
-  /** Those for gossip, the primary first. */
+  /** Returns the gossip keys, with the primary key first. */
   readonly gossipKeys: () => readonly Uint8Array[];
-  /** Takes connections to the gossip port of a secured node that begin with TLS. */
+  /** Handles connections to a secured node's gossip port that start with a TLS handshake. */
   readonly onSecured: (socket: Socket) => void;
-  /** Called when changed certificate files for a standalone etcd are refused. */
+  /** Called when changed certificate files for a standalone etcd are rejected. */
   readonly onReloadFailed: () => void;
   readonly failures: ContainedFailures;
   readonly connections: ConnectionBudget;
@@ -97,7 +103,7 @@ export async function openSockets(host: SocketsHost): Promise<NodeSockets> {
   return { gossip, liveness, links, etcd };
 }
 
-/** @throws {ConfigError} when a file of the certificates cannot be read. */
+/** @throws {ConfigError} if a certificate file cannot be read. */
 async function openEtcd(config: EtcdConfig, post: (told: EtcdInput) => void, logger: Logger): Promise<EtcdLink> {
   const { EtcdLink } = await import('../io/transport/etcd-link.ts');
   try {

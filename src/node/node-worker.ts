@@ -1,4 +1,4 @@
-/** The worker thread of a node: runs the node and connects it to `ThreadHost`. Started by `thread-node.ts` only. */
+/** A node's worker thread, which runs the node and connects it to `ThreadHost`. Only `thread-node.ts` starts it. */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { present } from '../base/assert.ts';
 import { LocalNode } from './local-node.ts';
@@ -8,7 +8,7 @@ import { OwnershipWriter } from './thread/shared-ownership.ts';
 import { ThreadHost } from './thread/thread-host.ts';
 import type { ThreadMemory } from './thread/thread-messages.ts';
 
-/** The `workerData` of the thread. */
+/** The thread's `workerData`. */
 export interface NodeThreadData {
   readonly config: NodeConfig;
   readonly hasLogger: boolean;
@@ -28,7 +28,8 @@ function run(main: MessagePort, data: NodeThreadData): void {
   let starting: Promise<void> = Promise.resolve();
   const node = new LocalNode(config, {
     ...(hasLogger && { logger: host.logger() }),
-    // Also without a hook: work that the application began after an `owns` in this turn of its event loop must end first.
+    // Even without a hook, work that the application started after calling `owns` in its current event loop turn must
+    // finish first.
     onRelease: async (call) => (hasReleaseHook || ownership.isAsking ? await host.release(call) : []),
     ...(hasAcquireHook && { onAcquire: (call: AcquireCall) => host.acquire(call) }),
     servesBeforeAcquired,
@@ -36,7 +37,7 @@ function run(main: MessagePort, data: NodeThreadData): void {
     onEvent: (event) => host.send(event),
     publish: (loop) => ownership.publish(loop),
     onRunning: (handle) => host.run(handle, node),
-    // After a failed start this is called before `starting` has settled.
+    // After a failed start, this is called before `starting` has settled.
     onClosed: () => void starting.finally(() => host.end()),
   });
   starting = node.start().then(

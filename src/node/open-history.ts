@@ -1,4 +1,4 @@
-/** Begins to keep the history of a node, in its data directory if it has one. */
+/** Starts recording a node's history, in its data directory if it has one. */
 import type { NodeHandle } from '../api/node-handle.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import type { Logger } from '../model/ports/logger.ts';

@@ -1,4 +1,4 @@
-/** The HTTP port of a node: metrics, health, service discovery and the console. */
+/** Opens a node's HTTP port, which serves metrics, health checks, service discovery and the console. */
 import { join } from 'node:path';
 import type { NodeConfig } from '../config/node-config.ts';
 import { type AccessControl, OPEN_ACCESS } from '../api/access/access-control.ts';
@@ -31,15 +31,15 @@ export interface HttpParts {
   readonly logger: Logger;
   readonly failures: ContainedFailures;
   readonly connections: ConnectionBudget;
-  /** Undefined without a management port. */
+  /** Calls the management server. It is undefined if there is no management port. */
   readonly ask: AskManagement | undefined;
-  /** Of the other servers. */
+  /** The statistics of the other servers. */
   readonly servers: ServerStats;
 }
 
 export interface OpenHttp {
   readonly http: HttpServer;
-  /** Undefined with `--metrics none`. */
+  /** The metrics, or undefined with `--metrics none`. */
   readonly metrics: NodeMetrics | undefined;
 }
 
@@ -52,7 +52,7 @@ export async function openHttp(parts: HttpParts): Promise<OpenHttp> {
   const metrics = config.metrics === 'none' ? undefined : new NodeMetrics({ handle, servers, version, wall, identity });
   const scrapeMemory = dataDir === undefined ? undefined : { path: join(dataDir, 'SCRAPED'), wall };
   const files = new PageFiles();
-  // A checkout that was compiled without the page has none.
+  // There is no console in a checkout that was compiled without the console page.
   const console = (await files.isBuilt())
     ? new Console({
         handle,

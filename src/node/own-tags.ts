@@ -1,4 +1,4 @@
-/** The tags that a node publishes by its settings. */
+/** Computes the tags that a node publishes, based on its settings. */
 import type { NodeConfig } from '../config/node-config.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import type { TlsIdentity } from '../io/tls/tls-identity.ts';
@@ -12,7 +12,7 @@ import {
   TAG_WEIGHT,
 } from '../model/tags.ts';
 
-/** `identity`: of a node that has a certificate. */
+/** `identity` is given for a node that has a certificate. */
 export function ownTags(
   config: NodeConfig,
   endpoints: ReadonlyMap<string, Endpoint>,

@@ -1,4 +1,4 @@
-/** Gives a running node the settings as they are now, and reads its keys and certificates again. */
+/** Applies the current settings to a running node, and reloads its keys and certificates. */
 import { readGossipKeys } from '../config/gossip-keys.ts';
 import { changedOptions, optionText, withLiveOptions } from '../config/live-options.ts';
 import type { ReloadReport } from '../model/reload-report.ts';
@@ -14,13 +14,13 @@ export interface ReloadParts {
   readonly handle: Pick<NodeHandle, 'setTags'>;
   readonly loop: Pick<NodeLoop, 'cluster' | 'request'>;
   readonly secured: SecuredNode | undefined;
-  /** The settings that the node runs with. */
+  /** The settings that the node is running with. */
   readonly config: NodeConfig;
-  /** Called when there are other scripts for events. */
+  /** Called when the event handler scripts have changed. */
   readonly onHandlers: (config: NodeConfig) => void;
 }
 
-/** By which options of their own are published. */
+/** The tags that publish the values of dedicated options. */
 const OPTION_TAGS: readonly string[] = [TAG_WEIGHT, TAG_PRIORITY];
 
 interface Findings {
@@ -28,7 +28,10 @@ interface Findings {
   readonly refused: string[];
 }
 
-/** `given`: the settings that the node was given, before it has completed them; `next`: as they are now. Returns what it has been given from now on. */
+/**
+ * `given` holds the settings that the node was given, before it filled in any values, and `next` holds the new
+ * settings. The result includes the settings to pass as `given` in the next reload.
+ */
 export async function reloadNode(
   parts: ReloadParts,
   given: NodeConfig,
@@ -59,7 +62,7 @@ export async function reloadNode(
   return { report: { changed, refused, needsRestart: fixed }, given: taken };
 }
 
-/** Undefined removes a tag. */
+/** Returns the tags that have changed. An undefined value removes a tag. */
 function changedTags(before: NodeConfig, next: NodeConfig): Map<string, string | undefined> {
   const [was, is] = [before, next].map((config) => ownTags({ ...before, ...pickTags(config) }, new Map())) as [
     Map<string, string>,

@@ -1,9 +1,12 @@
-/** Sums of the reports of the application's routers, with a bounded number of rows. */
+/** Aggregates the reports from the application's routers into a bounded number of rows. */
 import { DestinationTroubles } from '../model/destination-troubles.ts';
 import type { RoutingStats } from '../model/node-stats.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../model/routing-report.ts';
 
-/** Destinations times methods of all services. Beyond it requests are counted under {@link OTHER}, so that sums stay true. */
+/**
+ * The maximum number of destination and method combinations across all services. Beyond this, requests are counted
+ * under {@link OTHER}, so that the totals remain correct.
+ */
 const ROWS_MAX = 1_000;
 const REFUSALS_MAX = 200;
 const OTHER = 'other';

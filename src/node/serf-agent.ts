@@ -1,4 +1,7 @@
-/** The parts of a Serf agent beside gossip: its RPC, its mDNS discovery, and event handler scripts. All are off by default. */
+/**
+ * The parts of a Serf agent other than gossip: its RPC server, its mDNS discovery, and event handler scripts. All of
+ * them are disabled by default.
+ */
 import { hostname } from 'node:os';
 import type { MdnsInterface } from '../servers/discovery/links.ts';
 import { resolveJoin } from '../servers/discovery/resolve-join.ts';
@@ -26,24 +29,27 @@ export class SerfAgent {
   #events: AgentEvents | undefined;
   #unsubscribe: (() => void) | undefined;
 
-  /** `wall`: Unix milliseconds, for the log lines of `serf monitor`. `failures` is a function because its logger writes through this agent. */
+  /**
+   * `wall` returns Unix milliseconds for the log lines of `serf monitor`. `failures` is a function because its logger
+   * writes through this agent.
+   */
   constructor(config: NodeConfig, wall: () => number, failures: () => ContainedFailures) {
     this.#failures = failures;
     this.#config = config;
     this.#lines = new LogLines(wall);
   }
 
-  /** Counters of the agent's RPC; undefined when it is off. */
+  /** Returns the RPC server's counters, or undefined if it is disabled. */
   rpcStats(): RpcStats | undefined {
     return this.#rpc?.stats();
   }
 
-  /** A logger whose lines `serf monitor` shows, too. */
+  /** Returns a logger whose lines also appear in `serf monitor`. */
   tee(component: string, logger: Logger): Logger {
     return this.#config.serfRpc === undefined ? logger : this.#lines.tee(component, logger);
   }
 
-  /** Runs the event handler scripts of these settings from now on, and no others. */
+  /** Replaces the active event handler scripts with those in the given settings. */
   handleEvents(handle: NodeHandle, logger: Logger, { eventHandlers: specs }: NodeConfig = this.#config): void {
     void this.#scripts?.close();
     this.#scripts = undefined;
@@ -70,7 +76,10 @@ export class SerfAgent {
     });
   }
 
-  /** Finds Serf agents by mDNS and announces this node to them. Call it again when the node has moved. Rejects with DiscoveryError. */
+  /**
+   * Discovers Serf agents through mDNS, and announces this node to them. Call it again after the node has moved.
+   * Rejects with `DiscoveryError` on failure.
+   */
   async discover(
     handle: NodeHandle,
     endpoint: Endpoint,
@@ -101,7 +110,7 @@ export class SerfAgent {
     await Promise.all([this.#scripts?.close(), this.#discover?.stop(), this.#rpc?.close()]);
   }
 
-  /** Shared by all listeners, since coalescing happens before events are delivered. */
+  /** Returns the event source. All listeners share it, because events are coalesced before they are delivered. */
   #eventsOf(handle: NodeHandle): AgentEventSource {
     if (this.#events === undefined) {
       const events = new AgentEvents(this.#config.coalescing, this.#failures().reporter('event_handler'));

@@ -1,4 +1,4 @@
-/** Calls the hooks of the application when shards are released and acquired, and reports the results to the node. */
+/** Calls the application's hooks when shards are released and acquired, and reports the results to the node. */
 import { backoffMs } from '../base/backoff.ts';
 import type { LogIndex, ShardId } from '../model/ids.ts';
 import type { NodeEvent } from '../model/node-event.ts';
@@ -8,7 +8,7 @@ import type { Timer, Timers } from '../model/ports/timers.ts';
 import type { Logger } from '../model/ports/logger.ts';
 import { type AcquireCall, type AcquiredShard, HookOverError, type ReleaseCall } from '../model/ports/shard-hooks.ts';
 
-/** Pause before a failed acquire hook is called again; it doubles up to the maximum. */
+/** The initial delay before a failed acquire hook is retried. It doubles up to the maximum. */
 const RETRY_MS = 1_000;
 const RETRY_MS_MAX = 30_000;
 
@@ -17,7 +17,7 @@ export interface HookFunctions {
   readonly onAcquire?: (call: AcquireCall) => Promise<void>;
 }
 
-/** Takes the results of the hooks. */
+/** Receives the results of the hooks. */
 export interface HookResults {
   readonly timers?: Timers | undefined;
   released(version: number, states: readonly ShardState[]): void;
@@ -35,7 +35,7 @@ interface Release {
 interface Acquisition {
   readonly epoch: LogIndex;
   readonly isResumed: boolean;
-  /** Without those that the node has lost meanwhile. */
+  /** The shards being acquired, excluding any that the node has lost in the meantime. */
   readonly shards: Map<ShardId, AcquiredShard>;
   readonly controller: AbortController;
 }
@@ -61,7 +61,7 @@ export class ShardHookCalls {
     else if (event.kind === 'stopped') this.close();
   }
 
-  /** Calls no hook any more, and aborts the signals of those that run. */
+  /** Stops calling hooks, and aborts the signals of those that are running. */
   close(): void {
     const over = new HookOverError('stopped');
     for (const { controller } of [...this.#releases, ...this.#acquisitions]) controller.abort(over);
@@ -82,7 +82,7 @@ export class ShardHookCalls {
       to: event.to[i],
     }));
     const call: ReleaseCall = { version, shards, deadlineMs: deadline, signal: controller.signal };
-    // An async function, so that a hook that throws synchronously rejects.
+    // The async wrapper turns a synchronous throw into a rejection.
     const answer = (async () => await onRelease(call))();
     const settled = answer.then(
       (states) => this.#node.released(version, states),
@@ -108,7 +108,7 @@ export class ShardHookCalls {
     );
     const acquisition: Acquisition = { epoch, isResumed, shards, controller: new AbortController() };
     this.#acquisitions.add(acquisition);
-    // Calls for one shard are made in order: release hooks that still run for these shards come first.
+    // Hook calls for a shard are ordered, so first wait for any release hooks that are still running for these shards.
     const before = [...this.#releases].filter((release) => event.shards.some((shard) => release.shards.has(shard)));
     if (before.length === 0) this.#callAcquire(acquisition, 0);
     else void Promise.all(before.map(({ settled }) => settled)).then(() => this.#callAcquire(acquisition, 0));
@@ -136,7 +136,7 @@ export class ShardHookCalls {
     );
   }
 
-  /** Cancels the acquisition of shards that are to be released. */
+  /** Cancels the acquisition of shards that must be released. */
   #forget(shards: readonly ShardId[]): void {
     for (const acquisition of this.#acquisitions) {
       for (const shard of shards) acquisition.shards.delete(shard);

@@ -1,9 +1,11 @@
 /**
- * Restores the quorum when voters on this machine have ended: a node without a leader runs them from their unlocked default directories, beside itself.
+ * Restores the quorum when voters on this machine have exited. A node without a leader runs them in its own process,
+ * from their unlocked default directories.
  *
- * A stand-in is the same Raft member with the same log and vote, under the directory's lock, so for Raft it is an ordinary restart. Once the cluster has a
- * leader, the stand-ins stop gracefully one at a time, and the leader moves their votes or shrinks the cluster (raft.md 9.6, 9.7). A process that wants a
- * borrowed directory gets it immediately (`borrowed-directory.ts`).
+ * A stand-in is the same Raft member, with the same log and vote, and it holds the directory's lock. To Raft, it is
+ * therefore an ordinary restart. Once the cluster has a leader, the stand-ins stop gracefully one at a time, and the
+ * leader moves their votes or shrinks the cluster (raft.md 9.6, 9.7). A process that needs a borrowed directory gets it
+ * immediately (`borrowed-directory.ts`).
  */
 import { isOnMachine } from '../config/host-interface.ts';
 import type { NodeConfig } from '../config/node-config.ts';
@@ -25,22 +27,28 @@ import { readFollowed } from './effect-runner.ts';
 import type { NodeRunner, NodeRunnerHooks } from './node-runner.ts';
 
 const POLL_MS = 100;
-/** An election, or a process manager's restart of a worker, gets this long before stand-ins start. */
+/** The time allowed for an election, or for a process manager to restart a worker, before stand-ins are started. */
 const LEADERLESS_MS = 1_500;
 const LEADERLESS_ELECTIONS = 3;
-/** Directories are searched again after a quarter of the outage so far, within these limits. */
+/** The directories are searched again after a quarter of the outage's duration so far, within these limits. */
 const SEARCH_MS_MIN = 500;
 const SEARCH_MS_MAX = 5_000;
-/** After this long without a leader, the known configuration may be outdated, so the logs of the other directories are read. */
+/**
+ * After this long without a leader, the known configuration may be outdated, so the logs of the other directories are
+ * read.
+ */
 const READ_LOGS_AFTER_MS = 4_000;
-/** Stand-ins stay this long after an election. Workers that are still starting then find their votes, and no shrink is needed. */
+/**
+ * Stand-ins keep running for this long after an election. Workers that are still starting then keep their votes, and
+ * the cluster does not need to shrink.
+ */
 const LINGER_MS = 3_000;
-/** A directory is left alone for this long after another process asked for it, and after its stand-in failed. */
+/** How long a directory is avoided after another process has reclaimed it, and after its stand-in has failed. */
 const RECLAIMED_MS = 2_000;
 const FAILED_MS = 30_000;
 
 export interface StandInHooks {
-  /** The lock of the data directory, if the caller already holds it. */
+  /** The data directory's lock, if the caller already holds it. */
   readonly lock?: DirectoryLock;
 }
 
@@ -52,10 +60,10 @@ interface StandInRunner extends Pick<NodeRunner, 'start' | 'stop' | 'handle'> {
 export interface StandInsOptions {
   readonly handle: NodeHandle;
   readonly dataDir: string | undefined;
-  /** The host's settings, with its current addresses. */
+  /** Returns the host node's settings, including its current addresses. */
   readonly config: () => NodeConfig;
   readonly logger: Logger;
-  /** `LocalNode`, which imports this module. */
+  /** The `LocalNode` class. It is passed in because it imports this module. */
   readonly Node: new (
     config: NodeConfig,
     hooks: NodeRunnerHooks & StandInHooks,
@@ -68,7 +76,7 @@ interface Host extends StandInsOptions {
   readonly followed: ClusterId | undefined;
 }
 
-/** Runs stand-ins whenever the node needs them. Resolves with the function that ends this. */
+/** Runs stand-ins whenever the node needs them. Resolves with a function that stops them. */
 export async function runStandIns(options: StandInsOptions): Promise<() => Promise<void>> {
   const { dataDir, config } = options;
   if (dataDir === undefined || !mayRunStandIns(config())) return async () => undefined;
@@ -79,21 +87,21 @@ export async function runStandIns(options: StandInsOptions): Promise<() => Promi
 interface StandIn {
   readonly slot: SiblingSlot & SlotChoice;
   readonly node: StandInRunner;
-  /** Set once it stops. Resolves when its directory is free. */
+  /** Set when the stand-in starts to stop. It resolves when the directory has been released. */
   ended?: Promise<void>;
 }
 
 class StandIns {
   readonly #host: Host;
   readonly #running: Map<string, StandIn> = new Map();
-  /** By directory: until when it is left alone. */
+  /** For each directory, the time until which it is avoided. */
   readonly #avoided: Map<string, number> = new Map();
-  /** Directories whose logs were read during this outage, and named no vote. */
+  /** The directories whose logs were read during this outage and showed that their member is not a voter. */
   readonly #withoutVote: Set<string> = new Set();
   readonly #unsubscribe: () => void;
   #timer: NodeJS.Timeout | undefined;
   #hasLeader = false;
-  /** When `#hasLeader` last changed. */
+  /** The time at which `#hasLeader` last changed. */
   #since: number;
   #searchAt = 0;
   #search: Promise<void> | undefined;
@@ -108,7 +116,7 @@ class StandIns {
     this.#wake();
   }
 
-  /** The stand-ins keep their votes: another node on this machine runs them again if they are needed. */
+  /** Halts the stand-ins, which keep their votes. Another node on this machine runs them again if they are needed. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#unsubscribe();
@@ -202,7 +210,7 @@ class StandIns {
     node.start().catch((error: unknown) => onFailed(errorMessage(error)));
   }
 
-  /** Also interrupts a graceful stop. */
+  /** Halts a stand-in so that another process can have its directory. This also interrupts a graceful stop. */
   #handBack(standIn: StandIn): void {
     const { path, member } = standIn.slot;
     this.#avoided.set(path, this.#host.handle.now() + RECLAIMED_MS);
@@ -211,7 +219,7 @@ class StandIns {
     void this.#end(standIn, standIn.node.halt());
   }
 
-  /** A stand-in that leads goes last, so that leadership moves only once. */
+  /** Stops one stand-in. A stand-in that is the leader is stopped last, so that leadership moves only once. */
   #retireOne({ leader }: NodeView): void {
     const all = [...this.#running.values()];
     if (all.some(({ ended }) => ended !== undefined)) return;
@@ -236,13 +244,19 @@ class StandIns {
   }
 }
 
-/** False while the node still checks for copies of its data, and in states that more voters would not end. */
+/**
+ * Returns false while the node is still checking for copies of its data, and in states that more voters would not
+ * resolve.
+ */
 function lacksVoters({ clusterId, waiting, isRemoved, minVoters = 0 }: NodeView): boolean {
   if (isRemoved === true || minVoters > 1) return false;
   return clusterId === undefined || (waiting !== undefined && waiting.reason !== 'conflict');
 }
 
-/** Gossip last saw the node on another machine, so the directory here is an old copy, which may lack votes and entries. */
+/**
+ * Returns true if gossip last saw the node on another machine. The local directory is then an old copy, which may be
+ * missing votes and entries.
+ */
 function hasMovedAway(member: MemberId, { members }: NodeView): boolean {
   const host = members.find(({ name }) => name === nodeIdOf(member))?.address.host;
   return host !== undefined && !isLoopback(host) && !isOnMachine(host);

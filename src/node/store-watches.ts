@@ -1,4 +1,7 @@
-/** Watches of the key-value store for callers in the node's thread: passes their wishes to the core, those of a turn together, and to each its outcomes. */
+/**
+ * Manages key-value watches for callers in the node's thread. It passes their requests to the core in one batch per
+ * turn, and delivers each watch's outcomes.
+ */
 import type { ClusterInput, WatchChange } from '../core/cluster/messages.ts';
 import type { WatchId, WatchOutput } from '../core/kv/messages.ts';
 import type { StoreWatch } from '../api/store-access.ts';
@@ -6,10 +9,10 @@ import type { Revision } from '../model/kv.ts';
 import type { WatchOutcome, WatchRequest } from '../model/store-request.ts';
 import type { ReportFailure } from '../model/contained-failures.ts';
 
-/** What the watches need of the loop. */
+/** The part of the node loop that the watches depend on. */
 export interface WatchHost {
   readonly isStopped: boolean;
-  /** Why this node may not read keys; undefined if it may. */
+  /** The reason why this node may not read keys, or undefined if it may. */
   readonly keysRefusal?: string | undefined;
   readonly cluster: { readonly revision: Revision; progressOf(watch: WatchId): Revision | undefined };
   post(input: ClusterInput): void;
@@ -17,7 +20,7 @@ export interface WatchHost {
 
 interface OpenWatch {
   readonly listener: (outcome: WatchOutcome) => void;
-  /** The listener has all events up to this revision. */
+  /** The revision up to which the listener has received all events. */
   given: Revision;
 }
 
@@ -26,12 +29,12 @@ export class StoreWatches {
   readonly #reportFailure: ReportFailure | undefined;
   readonly #open: Map<WatchId, OpenWatch> = new Map();
   #lastId: WatchId = 0;
-  /** What the next turn takes together; undefined when there is nothing yet. */
+  /** The changes that the next turn processes as one batch, or undefined if there are none yet. */
   #changes: WatchChange[] | undefined;
-  /** The core may be ahead of what the listeners were given. */
+  /** Whether a turn is in progress, during which the core may be ahead of what the listeners have received. */
   #isInTurn = false;
 
-  /** Without `reportFailure`, as in simulations, an error of a listener propagates. */
+  /** Without `reportFailure`, as in simulations, a listener's error propagates to the caller. */
   constructor(host: WatchHost, reportFailure?: ReportFailure) {
     this.#reportFailure = reportFailure;
     this.#host = host;
@@ -41,12 +44,12 @@ export class StoreWatches {
     return this.#open.size;
   }
 
-  /** Outcomes come in order, never within this call. */
+  /** Starts a watch. `listener` receives the outcomes in order, and is never called synchronously. */
   watch(request: WatchRequest, listener: (outcome: WatchOutcome) => void): StoreWatch {
     this.#lastId += 1;
     const id = this.#lastId;
     const { revision } = this.#host.cluster;
-    // Decided here, so that the caller knows at once where the watch begins.
+    // Resolve the start revision here, so that the caller knows immediately where the watch starts.
     const startRevision = request.startRevision === 0 ? revision + 1 : request.startRevision;
     const watch: OpenWatch = { listener, given: Math.min(revision, startRevision - 1) };
     this.#open.set(id, watch);
@@ -66,13 +69,13 @@ export class StoreWatches {
     };
   }
 
-  /** The core has taken all changes so far. */
+  /** Called at the start of a turn, when the core has taken all pending changes. */
   onTurnBegun(): void {
     this.#changes = undefined;
     this.#isInTurn = true;
   }
 
-  /** All that the core gave in the turn has been passed on. */
+  /** Called when all of the turn's output has been delivered. */
   onTurnOver(): void {
     this.#isInTurn = false;
   }
@@ -81,7 +84,7 @@ export class StoreWatches {
     for (const { watches, outcome } of outputs) {
       for (const id of watches) {
         const watch = this.#open.get(id);
-        // Closed since.
+        // The watch has been closed in the meantime.
         if (watch === undefined) continue;
         if (outcome.kind === 'events') watch.given = outcome.revision;
         else this.#open.delete(id);
@@ -90,7 +93,7 @@ export class StoreWatches {
     }
   }
 
-  /** A watch whose listener throws has missed events, so it ends. */
+  /** Calls a watch's listener. If the listener throws, it has missed events, so the watch is canceled. */
   #notify(id: WatchId, watch: OpenWatch, outcome: WatchOutcome): void {
     try {
       watch.listener(outcome);
@@ -103,7 +106,7 @@ export class StoreWatches {
     }
   }
 
-  /** The node has stopped. */
+  /** Cancels all watches, for example because the node has stopped. */
   end(reason: string): void {
     this.give([{ watches: [...this.#open.keys()], outcome: { kind: 'ended', reason } }]);
   }

@@ -1,8 +1,9 @@
-/** Drops events of a turn that a later event of the same turn replaces. */
+/** Drops events that are superseded by a later event in the same turn. */
 import type { ClusterEffect } from '../core/cluster/messages.ts';
 
 /**
- * Keeps only the last shard map and the last configuration of a turn. A restarted node that replays its log would else report its whole history.
+ * Keeps only the last shard map and the last configuration of a turn. Otherwise, a restarted node would report its
+ * whole history while it replays its log.
  */
 export function withoutReplaced(effects: readonly ClusterEffect[]): readonly ClusterEffect[] {
   if (!effects.some(isReplaceable)) return effects;

@@ -1,4 +1,4 @@
-/** So many processes begin together. */
+/** A barrier that lets a given number of processes proceed together. */
 import { EMPTY_BYTES } from '../base/bytes.ts';
 import { TimedOutError } from '../client/client-errors.ts';
 import type { Context } from './context.ts';
@@ -7,7 +7,10 @@ import { joinLine } from './line.ts';
 import { putting, reading } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
-/** Resolves when `count` have come. It stays open. A process that loses its lease while it waits comes again. */
+/**
+ * Resolves when `count` processes have arrived, after which the barrier stays open. A process that loses its lease
+ * while it is waiting registers again.
+ */
 export async function barrier(context: Context, name: string, count: number, options?: WaitOptions): Promise<void> {
   const waiting = new Waiting(context, options);
   for (;;) {
@@ -30,7 +33,7 @@ async function arrive(
   const joined = await joinLine(context, { name, room: `${room}here/`, value: context.me });
   await using here = joined.hold;
   for (;;) {
-    // The wait starts at this revision: before the next read, another process may open the barrier and leave.
+    // Start the wait at this revision, because another process may open the barrier and leave before the next read.
     const { kvs: opened, revision } = await store.read(reading(open));
     if (opened.length > 0) return;
     const { kvs } = await store.read(reading({ prefix: `${room}here/` }, { keysOnly: true }));

@@ -1,4 +1,4 @@
-/** What all recipes of one coordination share. */
+/** The state that all recipes of one coordination share. */
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { LeaseId, StoreCompare, StoreOperation } from '../model/kv.ts';
@@ -11,7 +11,7 @@ import type { ScheduleParts } from './schedule.ts';
 import { manyListeners, Session } from './session.ts';
 import { reading, type Store } from './store.ts';
 
-/** Largest range of `randomInt`. */
+/** The largest range that `randomInt` supports. */
 const LEASE_IDS = 2 ** 48 - 1;
 
 /** `close` waits at most this long for the store to record the outcome of scheduled runs. */
@@ -20,26 +20,29 @@ const CLOSE_WAIT_MS = 500;
 export interface ContextParts {
   readonly store: Store;
   readonly clocks: Clocks;
-  /** Default: those of the process. */
+  /** The timers to use. Default: the process's timers. */
   readonly timers?: Timers | undefined;
-  /** Only with an embedded node. */
+  /** Identifies the processes on this machine. It is available only with an embedded node. */
   readonly processes?: LocalProcesses | undefined;
   readonly namespace: string;
   readonly ttlSeconds: number;
 }
 
-/** The key under which a node of `funknode/testing` has an {@link OpenContext}. Such a node has no client endpoint to connect to. */
+/**
+ * The key under which a `funknode/testing` node exposes an {@link OpenContext}, because such a node has no client
+ * endpoint to connect to.
+ */
 export const OPEN_CONTEXT: unique symbol = Symbol('openContext');
 
 export type OpenContext = (options: Pick<ContextParts, 'namespace' | 'ttlSeconds'>) => Context;
 
 export class Context {
   readonly store: Store;
-  /** Who this is, for people: stands in the keys that it holds. */
+  /** A human-readable name for this process. It is stored as the value of the keys that the process holds. */
   readonly me: string = `${hostname()}:${process.pid}`;
   readonly #parts: ContextParts;
   readonly #closed: AbortController = manyListeners(new AbortController());
-  /** Work that `close` waits for. */
+  /** The work that `close` waits for. */
   readonly #unfinished: Set<Promise<unknown>> = new Set();
   #isDisconnected = false;
   #session: Session | undefined;
@@ -50,12 +53,12 @@ export class Context {
     this.store = parts.store;
   }
 
-  /** Fires when the coordination is closed. */
+  /** A signal that is aborted when the coordination is closed. */
   get closed(): AbortSignal {
     return this.#closed.signal;
   }
 
-  /** `close` has finished. */
+  /** Whether `close` has finished. */
   get isDisconnected(): boolean {
     return this.#isDisconnected;
   }
@@ -76,22 +79,31 @@ export class Context {
     return timersOf(this.#parts);
   }
 
-  /** Returns what a new schedule runs with. A test cluster overrides this, so that a test can trigger the schedule. */
+  /**
+   * Returns the context and parts that a new schedule runs with. A test cluster overrides this, so that a test can
+   * trigger the schedule.
+   */
   prepareSchedule(parts: ScheduleParts, _timezone: string | undefined): [Context, ScheduleParts] {
     return [this, parts];
   }
 
-  /** The key in the store of a key of the application. */
+  /** Returns the full store key for one of the application's keys. */
   key(name: string): string {
     return `${this.#parts.namespace}/${name}`;
   }
 
-  /** Prefix of the keys of a recipe, apart from those of the application. A slash in a name would put `a/b` into the room of `a`. */
+  /**
+   * Returns the prefix of a recipe's keys, which are kept separate from the application's keys. Slashes in the name are
+   * escaped, because `a/b` would otherwise fall under the prefix of `a`.
+   */
   room(recipe: string, name: string): string {
     return `${this.#parts.namespace}/.${recipe}/${name.replace(/[%/]/g, encodeURIComponent)}/`;
   }
 
-  /** A living session: a new one when the last was lost. Rejects when the store cannot be reached or refuses. */
+  /**
+   * Returns a live session, opening a new one if the previous one was lost. Rejects if the store is unreachable or
+   * rejects the request.
+   */
   async session(): Promise<Session> {
     this.closed.throwIfAborted();
     if (this.#session?.held() === true) return this.#session;
@@ -101,34 +113,34 @@ export class Context {
     return await this.#opening;
   }
 
-  /** Writes once. False: a compare was false, and nothing changed. */
+  /** Applies a write exactly once. Resolves with false if a condition failed, in which case nothing has changed. */
   async write(compares: readonly StoreCompare[], operations: readonly StoreOperation[]): Promise<boolean> {
     for (;;) {
       const session = await this.session();
       try {
         return (await session.commit(compares, operations)).succeeded;
       } catch (error) {
-        // The lease was over before the write: nothing has changed.
+        // Retry if the lease expired before the write, because nothing has changed in that case.
         if (!(error instanceof LostError) || this.closed.aborted) throw error;
       }
     }
   }
 
-  /** Whether a lease belongs to the living session of another coordination that has written something. */
+  /** Returns true if a lease belongs to a live session of another coordination that has written something. */
   async isOtherSessionAlive(lease: LeaseId): Promise<boolean> {
     if (lease === this.#session?.lease) return false;
     const lanes = reading({ prefix: `${this.#lanes}${lease}-` }, { keysOnly: true, limit: 1 });
     return (await this.store.read(lanes)).kvs.length > 0;
   }
 
-  /** A lease that nobody renews: a key that is attached to it disappears after that time. */
+  /** Grants a lease that is never renewed, so that a key attached to it disappears after the given time. */
   async grantTimer(ms: number): Promise<LeaseId> {
     const lease = newLeaseId();
     await this.store.grant(lease, Math.ceil(ms / 1_000));
     return lease;
   }
 
-  /** Makes `close` wait a short time for `work`, before it revokes the lease and disconnects. */
+  /** Makes `close` wait briefly for `work` before it revokes the lease and disconnects. */
   async delayClose(work: Promise<void>): Promise<void> {
     this.#unfinished.add(work);
     await work.finally(() => this.#unfinished.delete(work));
@@ -137,7 +149,7 @@ export class Context {
   async close(waitMs: number = CLOSE_WAIT_MS): Promise<void> {
     if (this.closed.aborted) return;
     this.#closed.abort(new CoordinationClosedError('the coordination was closed'));
-    // When it cannot be opened, there is nothing to close; its caller hears why.
+    // If the session cannot be opened, there is nothing to close. The error is reported to the caller that opened it.
     await this.#opening?.catch(() => undefined);
     await this.#session?.close(() => this.#awaitUnfinished(waitMs));
     this.#isDisconnected = true;

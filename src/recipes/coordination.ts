@@ -1,4 +1,4 @@
-/** All recipes, on one connection and one lease. */
+/** Provides all recipes over one connection and one lease. */
 import {
   callback,
   checkCall,
@@ -78,8 +78,9 @@ const EPHEMERAL_OPTIONS: Check = optional(
 const aHold: Check = kind('a lock, permit or leadership', (value) => value instanceof Hold);
 
 /**
- * Recipes on a cluster of funknodes or on any etcd v3. Connects with the first call. Waiting calls reject with the reason of an aborted `signal`, a
- * TimedOutError, an UnreachableError or a StoreRefusedError.
+ * Coordination recipes for a funknode cluster or any etcd v3. The connection is opened on the first call. Calls that
+ * wait can reject with the abort reason of their `signal`, or with a `TimedOutError`, an `UnreachableError` or a
+ * `StoreRefusedError`.
  */
 export class Coordination implements AsyncDisposable {
   static {
@@ -122,92 +123,101 @@ export class Coordination implements AsyncDisposable {
 
   readonly #context: Context;
 
-  /** Use {@link coordination}. */
+  /** To create an instance, use {@link coordination}. */
   constructor(context: Context) {
     this.#context = context;
   }
 
-  /** Resolves when nobody else has the lock. */
+  /** Acquires an exclusive lock. Resolves when this call holds the lock. */
   lock(name: string, options?: WaitOptions): Promise<Hold> {
     return lock(this.#context, name, options);
   }
 
-  /** Resolves when fewer than `permits` others have one. */
+  /** Acquires one of a semaphore's `permits`. Resolves as soon as a permit is available. */
   semaphore(name: string, permits: number, options?: WaitOptions): Promise<Hold> {
     return semaphore(this.#context, name, permits, options);
   }
 
-  /** Resolves when no writer has the lock or waits before this call. */
+  /** Acquires a shared lock for reading. Resolves when no writer holds the lock or is queued ahead of this call. */
   readLock(name: string, options?: WaitOptions): Promise<Hold> {
     return readLock(this.#context, name, options);
   }
 
-  /** Resolves when nobody else has the lock, neither to read nor to write. */
+  /** Acquires an exclusive lock for writing. Resolves when no other reader or writer holds the lock. */
   writeLock(name: string, options?: WaitOptions): Promise<Hold> {
     return writeLock(this.#context, name, options);
   }
 
-  /** Resolves when this process leads. */
+  /** Campaigns in an election. Resolves when this process is the leader. */
   lead(name: string, options?: LeadOptions): Promise<Hold> {
     return lead(this.#context, name, options);
   }
 
-  /** The present leader, then each new one; undefined while there is none. */
+  /** Yields the current leader, and then each new one. Yields undefined while there is no leader. */
   leaders(name: string, options?: FollowOptions): AsyncGenerator<Leader | undefined, void, undefined> {
     return leaders(this.#context, name, options);
   }
 
-  /** Runs the service in one of the processes that call this, until `stop`. */
+  /** Runs the service in one of the processes that call this method, until `stop` is called. */
   singleton(name: string, service: Service, options?: SingletonOptions): Singleton {
     return new Singleton(this.#context, name, service, options);
   }
 
-  /** Resolves when the job of this name is done, here or elsewhere, now or earlier. */
+  /**
+   * Runs a named job once across all processes. Resolves when the job has completed, whether in this process or another
+   * one, and even if it completed earlier.
+   */
   once(name: string, job: OnceJob, options?: WaitOptions): Promise<OnceResult> {
     return once(this.#context, name, job, options);
   }
 
-  /** Runs the job at each of these times in one of the processes that call this. Cron expressions are in UTC unless `timezone` is given. */
+  /**
+   * Runs the job at each of the given times, in one of the processes that call this method. Cron expressions use UTC
+   * unless `timezone` is given.
+   */
   schedule(name: string, times: string | CronTimes, job: ScheduledJob, options?: ScheduleOptions): Schedule {
     return new Schedule(...this.#context.prepareSchedule({ name, times, job }, options?.timezone), options);
   }
 
-  /** For `setRunCoordinator` of the package node-cron. */
+  /** Returns a coordinator to pass to node-cron's `setRunCoordinator`. */
   nodeCron(): RunCoordinator {
     return nodeCron(this.#context);
   }
 
-  /** Resolves when the key is there, which it stays as long as this process. */
+  /** Creates a key that exists for as long as this process is alive. Resolves when the key has been created. */
   ephemeral(key: string, value: KvBytes, options?: EphemeralOptions): Promise<EphemeralKey> {
     return EphemeralKey.make(this.#context, this.#context.key(key), value, options);
   }
 
-  /** Adds an instance to a service, as long as this process lives. */
+  /** Registers an instance of a service for as long as this process is alive. */
   announce(service: string, value: KvBytes, options?: EphemeralOptions): Promise<EphemeralKey> {
     return announce(this.#context, service, value, options);
   }
 
-  /** All instances of a service, the oldest first; again after each change. */
+  /** Yields all instances of a service, oldest first, and yields them again after each change. */
   track(service: string, options?: FollowOptions): AsyncGenerator<readonly KeyEntry[], void, undefined> {
     return track(this.#context, service, options);
   }
 
-  /** Whether the store answers: now, then each change. */
+  /** Reports whether the store is responding. Yields the current state, and then each change. */
   health(options?: HealthOptions): AsyncGenerator<Health, void, undefined> {
     return health(this.#context, options);
   }
 
-  /** All keys that begin with `prefix`, then every change of them. */
+  /** Yields all keys that start with `prefix`, and then every change to them. */
   observe(prefix: string, options?: FollowOptions): AsyncGenerator<KeyChange, void, undefined> {
     return follow(this.#context, this.#area(prefix), options);
   }
 
-  /** Resolves with a local copy of all keys that begin with `prefix`. */
+  /** Resolves with a local copy of all keys that start with `prefix`. The copy is kept up to date. */
   sync(prefix: string, options?: FollowOptions): Promise<Mirror> {
     return Mirror.open(this.#context, this.#area(prefix), options);
   }
 
-  /** Runs the function again until nobody else has changed what it has read. Resolves with what it returns. */
+  /**
+   * Runs the function as a transaction, retrying it if another writer changes a key that it has read. Resolves with the
+   * function's result.
+   */
   transaction<T>(run: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T> {
     return transaction(this.#context, run, options);
   }
@@ -220,12 +230,12 @@ export class Coordination implements AsyncDisposable {
     return new Queue(this.#context, name, options);
   }
 
-  /** Resolves when `count` processes have called this. */
+  /** Resolves when `count` processes have reached the barrier. */
   barrier(name: string, count: number, options?: WaitOptions): Promise<void> {
     return barrier(this.#context, name, count, options);
   }
 
-  /** Gives back all that is held, and disconnects. Loops over changes end. */
+  /** Releases everything that this coordination holds, and disconnects. Any iterations over changes end. */
   close(): Promise<void> {
     return this.#context.close();
   }
@@ -240,6 +250,8 @@ export class Coordination implements AsyncDisposable {
 }
 
 /**
+ * Creates a {@link Coordination} on the given store.
+ *
  * ```ts
  * const shared = coordination(['10.0.0.1:2379', '10.0.0.2:2379'], { namespace: 'shop' });
  * await using lock = await shared.lock('invoice-17');

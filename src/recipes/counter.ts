@@ -1,4 +1,4 @@
-/** A number that all processes count on. */
+/** An integer counter that all processes share. */
 import { type Check, InvalidArgumentError, optional, wholeNumber } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import type { Context } from './context.ts';
@@ -19,7 +19,7 @@ export class Counter {
     this.#key = `.counter/${name}`;
   }
 
-  /** Resolves with the new number. */
+  /** Adds `step` to the counter, and resolves with the new value. */
   add(step = 1): Promise<number> {
     return transaction(this.#context, async (tx) => {
       const sum = (await this.#read(tx)) + step;

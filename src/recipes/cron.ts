@@ -1,20 +1,23 @@
-/** The times of a cron expression. The package croner computes them; this file fixes the dialect and rejects misleading expressions. */
+/**
+ * Computes the times of a cron expression, using the croner package. This file defines the dialect and rejects
+ * misleading expressions.
+ */
 import { Cron } from 'croner';
 import { InvalidArgumentError } from '../base/arguments.ts';
 
-/** A source of times; `Cron` of the package croner is one. */
+/** A source of scheduled times, such as croner's `Cron`. */
 export interface CronTimes {
-  /** The first time after this one; null: there is none. */
+  /** Returns the first time after `after`, or null if there is none. */
   nextRun(after: Date): Date | null;
 }
 
 interface Field {
   readonly name: string;
-  /** The property `field` of croner's errors. */
+  /** The value of the `field` property in croner's errors. */
   readonly id: string;
   readonly min: number;
   readonly max: number;
-  /** The number of different values. */
+  /** The number of distinct values. */
   readonly size: number;
 }
 
@@ -24,7 +27,7 @@ const FIELDS: readonly Field[] = [
   { name: 'hour', id: 'hour', min: 0, max: 23, size: 24 },
   { name: 'day of the month', id: 'day', min: 1, max: 31, size: 31 },
   { name: 'month', id: 'month', min: 1, max: 12, size: 12 },
-  // 0 and 7 are Sunday.
+  // Both 0 and 7 mean Sunday.
   { name: 'weekday', id: 'dayOfWeek', min: 0, max: 7, size: 7 },
 ];
 
@@ -41,7 +44,10 @@ const NICKNAMES: ReadonlyMap<string, string> = new Map([
 export class CronExpression implements CronTimes {
   readonly #cron: Cron;
 
-  /** Five fields from the minute on, six from the second on, or a nickname. Throws an InvalidArgumentError that names the cause. */
+  /**
+   * Accepts five fields (starting with the minute), six fields (starting with the second), or a nickname. Throws an
+   * `InvalidArgumentError` that gives the cause if the expression is invalid.
+   */
   constructor(text: string, timezone?: string) {
     const invalid = (why: string): InvalidArgumentError =>
       new InvalidArgumentError(`invalid cron expression ${JSON.stringify(text)}: ${why}`);
@@ -50,9 +56,10 @@ export class CronExpression implements CronTimes {
     try {
       this.#cron = new Cron(fields.map((field, at) => closeRanges(field, FIELDS[at] as Field)).join(' '), {
         ...(timezone === undefined ? { utcOffset: 0 } : { timezone }),
-        // As in Vixie cron: either day field is enough, unless one of them starts with a wildcard.
+        // As in Vixie cron, a date needs to match only one of the two day fields, unless one of them starts with a
+        // wildcard.
         domAndDow: [fields[3], fields[5]].some((field = '') => /^[*?]/.test(field)),
-        // Also as in Vixie cron: `30 2,14 * * *` is neither skipped nor repeated when daylight saving time changes.
+        // As in Vixie cron, `30 2,14 * * *` is neither skipped nor repeated when daylight saving time starts or ends.
         fixedTimeRule: 'no-wildcard',
       });
     } catch (error) {
@@ -69,7 +76,7 @@ export class CronExpression implements CronTimes {
   }
 }
 
-/** Returns six fields. */
+/** Splits an expression into fields. The result always has six fields. */
 function splitFields(text: string, invalid: (why: string) => Error): string[] {
   const trimmed = text.trim();
   const given = (NICKNAMES.get(trimmed.toLowerCase()) ?? trimmed).split(/\s+/);
@@ -78,7 +85,7 @@ function splitFields(text: string, invalid: (why: string) => Error): string[] {
   const fields = given.length === 6 ? given : ['0', ...given];
   for (const [at, value] of fields.entries()) {
     const field = FIELDS[at] as Field;
-    // croner would read a text with a colon as a date.
+    // croner would interpret a string that contains a colon as a date.
     if (!/^[\w*?,/#+-]+$/.test(value)) throw invalid(describeInvalid(value, field));
     const step = [...value.matchAll(/\/(\d+)/g)].find(([, digits]) => Number(digits) > field.size);
     if (step !== undefined)
@@ -89,7 +96,10 @@ function splitFields(text: string, invalid: (why: string) => Error): string[] {
   return fields;
 }
 
-/** `5/10` means from 5 to the end of the field. For weekdays that is 7, where croner would stop at 6. */
+/**
+ * Expands `5/10` to a range from 5 to the field's maximum. For weekdays the maximum is 7, whereas croner would stop
+ * at 6.
+ */
 function closeRanges(text: string, { max }: Field): string {
   return text.replace(/(^|,)(\w+)\//g, `$1$2-${max}/`);
 }

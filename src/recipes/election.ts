@@ -1,4 +1,4 @@
-/** One leader at a time, and others that know it. */
+/** Elects one leader at a time, and lets other processes observe it. */
 import type { KvBytes } from '../api/kv/kv-arguments.ts';
 import type { Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
@@ -9,15 +9,15 @@ import { Mirror } from './mirror.ts';
 import type { WaitOptions } from './waiting.ts';
 
 export interface LeadOptions extends WaitOptions {
-  /** What other processes see as the leader's value, such as its address. Default: the host name and process id. */
+  /** The value that other processes see for the leader, such as its address. Default: the host name and process ID. */
   readonly value?: KvBytes;
 }
 
 export interface Leader {
   readonly token: Revision;
-  /** The `value` that it gave. */
+  /** The `value` that the leader passed to `lead`. */
   readonly value: Uint8Array;
-  /** `value` as UTF-8 text. */
+  /** The value as UTF-8 text. */
   readonly text: string;
 }
 
@@ -33,7 +33,7 @@ export function lead(
   );
 }
 
-/** The present leader, then each new one; undefined while there is none. */
+/** Yields the current leader, and then each new one. Yields undefined while there is no leader. */
 export async function* leaders(
   context: Context,
   name: string,
@@ -43,7 +43,7 @@ export async function* leaders(
   using candidates = await Mirror.open(context, { prefix: room, base: room }, options);
   let last: string | undefined = '';
   for await (const [first] of candidates.changes(options)) {
-    // A restored etcd uses revisions again.
+    // Include the key, because a restored etcd reuses revisions.
     const identity = first && `${first.createRevision} ${first.keyText}`;
     if (last === identity) continue;
     last = identity;

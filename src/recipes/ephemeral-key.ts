@@ -1,4 +1,4 @@
-/** A key that is there as long as this process: made again after a loss. */
+/** A key that exists for as long as this process is alive. It is recreated if it is lost. */
 import { textOrBytes } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { TimedOutError } from '../client/client-errors.ts';
@@ -15,9 +15,12 @@ import { Waiting, type WaitOptions } from './waiting.ts';
 const AGAIN_MS = 1_000;
 
 export interface EphemeralOptions extends WaitOptions {
-  /** Called when the key is or may be gone, because the lease was lost or the key was deleted. Default: none. */
+  /**
+   * Called when the key has been or may have been removed, because the lease was lost or the key was deleted. Default:
+   * none.
+   */
   readonly onLost?: (error: LostError) => void;
-  /** Called when the key has been created again after it was lost. Default: none. */
+  /** Called when the key has been recreated after it was lost. Default: none. */
   readonly onRestored?: () => void;
 }
 
@@ -34,7 +37,7 @@ export class EphemeralKey implements AsyncDisposable {
   #session: Session | undefined;
   #hold: Hold | undefined;
 
-  /** Resolves when the key is there. While somebody else has it, this waits. */
+  /** Resolves when the key has been created. If another process holds the key, this waits until it is removed. */
   static async make(
     context: Context,
     key: string,
@@ -56,7 +59,7 @@ export class EphemeralKey implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Changes the value. While the key is lost, it gets the newest value when it is made again. */
+  /** Changes the value. If the key is currently lost, it gets the latest value when it is recreated. */
   async set(value: KvBytes): Promise<void> {
     this.#value = bytesOf(value);
     const [session, hold] = [this.#session, this.#hold];
@@ -119,7 +122,8 @@ export class EphemeralKey implements AsyncDisposable {
         else callGuarded(`onRestored of ${this.key}`, () => this.#options.onRestored?.());
         return;
       } catch {
-        // The store is away, or refuses for the time being: there is nobody to tell beyond `onLost`.
+        // The store is unreachable or is temporarily rejecting requests. `onLost` has already been called, so there is
+        // nothing more to report.
         await pause(this.#context, AGAIN_MS);
       }
     }

@@ -1,12 +1,18 @@
-/** Errors of the recipes. `code` is stable. */
+/** The errors that recipes throw. Their `code` values are stable. */
 import { FunkError } from '../base/errors.ts';
 
-/** What was held is not held any more: the lease has run out, or somebody deleted its key. The message says which. */
+/**
+ * A lock, permit, leadership or key has been lost, because the lease expired or its key was deleted. The message gives
+ * the cause.
+ */
 export class LostError extends FunkError {
   readonly code = 'FUNK_LOST';
 }
 
-/** The store refused the request: no permission, no space, a wrong password. Nothing changed. */
+/**
+ * The store rejected the request, for example because of missing permissions, lack of space, or a wrong password.
+ * Nothing has changed.
+ */
 export class StoreRefusedError extends FunkError {
   readonly code = 'FUNK_STORE_REFUSED';
 }
@@ -16,12 +22,18 @@ export class CoordinationClosedError extends FunkError {
   readonly code = 'FUNK_COORDINATION_CLOSED';
 }
 
-/** A scheduled run or a queue's item was aborted, skipped or given up. The message names it and the cause. Passed to `onError`. */
+/**
+ * A scheduled run or a queue item was aborted, skipped or abandoned. The message identifies the work and gives the
+ * cause. This error is passed to `onError`.
+ */
 export class WorkFailedError extends FunkError {
   readonly code = 'FUNK_WORK_FAILED';
 }
 
-/** The clock of this process was set, or disagrees with that of another process of the schedule. Passed to `onError`; the schedule continues. */
+/**
+ * This process's clock was changed, or disagrees with the clock of another process that runs the schedule. This error
+ * is passed to `onError`, and the schedule continues.
+ */
 export class ClockSkewError extends FunkError {
   readonly code = 'FUNK_CLOCK_SKEW';
 }

@@ -1,4 +1,7 @@
-/** Calls to the endpoints of a store with etcd's API: the next one when one is silent, again when all are, with a name and password if need be. */
+/**
+ * Calls the endpoints of an etcd-compatible store. It fails over when an endpoint does not respond, retries when none
+ * does, and authenticates with a user name and password if necessary.
+ */
 import type * as grpc from '@grpc/grpc-js';
 import { backoffMs } from '../base/backoff.ts';
 import { UnreachableError } from '../client/client-errors.ts';
@@ -19,31 +22,37 @@ import { StoreRefusedError } from './errors.ts';
 import type { ResolvedSource } from './source.ts';
 import { NO_LOG, openStoreTls, type StoreTls } from './store-tls.ts';
 
-/** Another endpoint is asked after `hedgeMs`. */
+/** The timeouts of one attempt. Another endpoint is tried after `hedgeMs`. */
 const PATIENCE: Patience = { hedgeMs: 500, limitMs: 3_000 };
 const PAUSE_MS = 50;
 const PAUSE_MS_MAX = 1_000;
 const TLS_PROBE_MS = 2_000;
-/** An answer from another cluster is accepted when all endpoints agree on it, as after a restore, or when the known cluster was silent for this long. */
+/**
+ * A response from a different cluster is accepted if all endpoints agree on that cluster, as they do after a restore,
+ * or if the known cluster has not responded for this long.
+ */
 const STRANGER_AFTER_MS = 30_000;
 
 export interface Terms {
-  /** So long the request is repeated while nobody answers. */
+  /** How long the request is retried while no endpoint responds. */
   readonly limitMs: number;
-  /** It changes something: after a silent attempt, a refusal does not say that nothing has changed. */
+  /**
+   * Whether the request is a write. If an attempt got no response, a later rejection does not prove that nothing has
+   * changed.
+   */
   readonly isWrite?: boolean;
 }
 
 export interface Answered<Response> {
   readonly response: Response;
-  /** There was an earlier attempt without an answer. */
+  /** Whether an earlier attempt got no response. */
   readonly isRepeated: boolean;
-  /** For a while, no endpoint answered. */
+  /** Whether there was a period in which no endpoint responded. */
   readonly wasDelayed: boolean;
 }
 
 interface Tally {
-  /** Attempts that have or may have taken effect. */
+  /** The number of attempts that have or may have taken effect. */
   doubtful: number;
 }
 
@@ -56,7 +65,7 @@ interface Question<Path extends EtcdPath> {
 interface Opened {
   readonly members: EtcdMembers;
   readonly tls: StoreTls;
-  /** What `members` connect with. */
+  /** The credentials that `members` use to connect. */
   credentials: grpc.ChannelCredentials;
   readonly address: ResolvedSource;
 }
@@ -68,11 +77,14 @@ export class EtcdCalls {
   #token: string | undefined;
   #cluster: string | undefined;
   #heardAt = 0;
-  /** The cluster for which each endpoint last answered, by URL. */
+  /** The ID of the cluster that each endpoint last responded for, keyed by URL. */
   readonly #clusters: Map<string, string> = new Map();
   #isClosed = false;
 
-  /** `find` is called with the first request, and again after it has thrown. `onMoved`: another endpoint is used from now on. */
+  /**
+   * `find` is called on the first request, and again on the next one if it throws. `onMoved` is called when a different
+   * endpoint comes into use.
+   */
   constructor(find: () => ResolvedSource, onMoved: () => void) {
     this.#find = find;
     this.#onMoved = onMoved;
@@ -106,7 +118,7 @@ export class EtcdCalls {
     }
   }
 
-  /** The endpoint that is in use. */
+  /** Returns the endpoint that is currently in use. */
   async member(): Promise<EtcdMember> {
     return (await this.#open()).members.current;
   }
@@ -121,7 +133,7 @@ export class EtcdCalls {
       members[Symbol.dispose]();
       tls.close();
     };
-    // What could not be opened need not be closed.
+    // If opening failed, there is nothing to close.
     this.#opening?.then(close, () => undefined);
   }
 
@@ -148,7 +160,10 @@ export class EtcdCalls {
     return { members, tls, credentials, address };
   }
 
-  /** Exchanges name and password for a token, which the store may forget. Resolves with what went wrong. */
+  /**
+   * Exchanges the user name and password for a token, which the store may later invalidate. Resolves with the failure,
+   * if there is one.
+   */
   async #introduce({ user, password = '' }: ResolvedSource, until: number): Promise<EtcdFailure | undefined> {
     if (user === undefined || this.#token !== undefined) return undefined;
     const answer = await this.#once({ path: RPC.authenticate, request: { name: user, password }, until });
@@ -157,7 +172,7 @@ export class EtcdCalls {
     return undefined;
   }
 
-  /** Asks the endpoints one after the other until one answers. */
+  /** Tries the endpoints in turn until one responds. */
   async #once<Path extends EtcdPath>(
     { path, request, until }: Question<Path>,
     tally: Tally = { doubtful: 0 },
@@ -184,7 +199,10 @@ export class EtcdCalls {
     return last === undefined ? answer : { ...last, isRefused: true };
   }
 
-  /** Endpoints of two clusters in one list would let two processes hold the same lock. */
+  /**
+   * Rejects a response from a different cluster. A list that mixes the endpoints of two clusters would let two
+   * processes hold the same lock.
+   */
   #checked<Path extends EtcdPath>(
     response: ResponseFor<Path>,
     { url }: EtcdMember,
@@ -211,7 +229,10 @@ export class EtcdCalls {
   }
 }
 
-/** A port that requires TLS only closes a plain connection, which says nothing about the cause. */
+/**
+ * Returns advice if the endpoint requires TLS. Such a port simply closes a plaintext connection, which gives no hint of
+ * the cause.
+ */
 async function adviseTls({ endpoints }: ResolvedSource, reason: string): Promise<string> {
   const plain = endpoints.find((url) => url.startsWith('http:'));
   const at = plain === undefined ? undefined : parseEndpoint(plain.slice('http://'.length));

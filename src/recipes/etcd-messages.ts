@@ -1,4 +1,4 @@
-/** Converts requests and answers of the store to messages of etcd's v3 API and back. */
+/** Converts the store's requests and responses to and from the messages of etcd's v3 API. */
 import { unreachable } from '../base/assert.ts';
 import type {
   Compare,
@@ -112,7 +112,7 @@ export function eventOf({ type, kv, prevKv }: Event): KvEvent {
   return { kind: type === 'PUT' ? 'put' : 'delete', kv: told, ...(prevKv && { prev: keyValueOf(prevKv) }) };
 }
 
-/** Protobuf can leave out what etcd always sends. */
+/** A fallback for a field that is optional in protobuf, although etcd always sends it. */
 const NOTHING: KeyValue = {
   key: new Uint8Array(0),
   value: new Uint8Array(0),

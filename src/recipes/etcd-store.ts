@@ -1,4 +1,4 @@
-/** The store that answers etcd's v3 API: an etcd, or a cluster of funknodes. */
+/** Implements the store on top of etcd's v3 API, which either etcd or a funknode cluster can serve. */
 import { LEASE_EXISTS, NO_LEASE } from '../io/etcd-client/etcd-failures.ts';
 import { RPC } from '../io/etcd-client/etcd-rpc.ts';
 import type { LeaseId, StoreQuery, StoreTransaction } from '../model/kv.ts';
@@ -11,14 +11,14 @@ import type { ResolvedSource } from './source.ts';
 import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from './store.ts';
 
 const TERMS: Terms = { limitMs: 10_000 };
-/** Nobody waits for longer at the end. */
+/** Revoking uses a shorter timeout, so that it does not delay shutdown. */
 const REVOKE_TERMS: Terms = { limitMs: 2_000 };
 
 export class EtcdStore implements Store {
   readonly #calls: EtcdCalls;
   readonly #watches: Set<EtcdWatch> = new Set();
 
-  /** `find` is called with the first request, and again after it has thrown. */
+  /** `find` is called on the first request, and again on the next one if it throws. */
   constructor(find: () => ResolvedSource) {
     this.#calls = new EtcdCalls(find, () => {
       for (const watch of this.#watches) watch.move();
@@ -42,7 +42,7 @@ export class EtcdStore implements Store {
       const { response } = await this.#calls.ask(RPC.leaseGrant, { ID: lease, TTL: ttlSeconds }, TERMS);
       return response.TTL;
     } catch (error) {
-      // An earlier attempt has succeeded without an answer.
+      // An earlier attempt succeeded, but its response was lost.
       if (!(error instanceof StoreRefusedError && LEASE_EXISTS.test(error.message))) throw error;
       return await this.renew(lease, TERMS.limitMs);
     }

@@ -1,4 +1,7 @@
-/** One watch on one connection. When that is lost, or another endpoint is in use, it waits for the store and ends with `reconnected`. */
+/**
+ * A single watch on a single connection. If the connection is lost or the endpoint changes, the watch waits for the
+ * store and then ends with `reconnected`.
+ */
 import { backoffMs } from '../base/backoff.ts';
 import type { EtcdMember } from '../io/etcd-client/etcd-members.ts';
 import { type WatchEnd, watchEtcd } from '../io/etcd-client/etcd-rpc.ts';
@@ -11,7 +14,10 @@ const AGAIN_MS = 100;
 const AGAIN_MS_MAX = 2_000;
 
 export interface WatchParts {
-  /** Resolves when an endpoint answers, with that one; rejects when it refuses, or nobody answers for a while. */
+  /**
+   * Resolves with the first endpoint that responds. Rejects if the endpoint rejects the request, or if none responds in
+   * time.
+   */
   readonly member: () => Promise<{ readonly member: EtcdMember; readonly mayBeRestored: boolean }>;
   readonly token: () => string | undefined;
   readonly onOutcome: (outcome: StoreWatchOutcome) => void;
@@ -32,7 +38,7 @@ export class EtcdWatch {
     void this.#open();
   }
 
-  /** Leaves an endpoint that is no longer in use. */
+  /** Moves the watch off an endpoint that is no longer in use. */
   move(): void {
     if (this.#cancel === undefined) return;
     this.#cancel();
@@ -63,7 +69,7 @@ export class EtcdWatch {
     const request = { key, rangeEnd, prevKv, filters, startRevision };
     this.#cancel = watchEtcd(member.bulk, request, {
       token: this.#parts.token(),
-      // The endpoint ends the watch when it is cut off from the others.
+      // This makes the endpoint cancel the watch if it is cut off from the other members.
       requiresLeader: true,
       onEvents: (events, revision) => this.#parts.onOutcome({ kind: 'events', revision, events: events.map(eventOf) }),
       onEnd: (end) => this.#onStreamEnd(end),

@@ -1,18 +1,21 @@
-/** Where the errors of background work go. Neither an error nor a failing callback may end the process. */
+/** Reports errors from background work. Neither an error nor a failing callback may crash the process. */
 import { errorMessage } from '../model/text/error-text.ts';
 
 export type ErrorListener = (error: unknown) => void;
 
-/** Longest error text that is written to the store. */
+/** The maximum length of an error message that is written to the store. */
 const STORED_CHARS_MAX = 1_000;
 
-/** Passes errors to `onError`. Without one, or when it fails itself, they become process warnings. `what` names the recipe: `schedule report`. */
+/**
+ * Returns a listener that passes errors to `onError`. If there is no `onError`, or if it fails itself, a process
+ * warning is emitted instead. `what` names the recipe, as in `schedule report`.
+ */
 export function errorReporter(what: string, onError?: ErrorListener): ErrorListener {
   if (onError === undefined) return (error) => warn(what, error);
   return (error) => callGuarded(`onError of ${what}`, () => onError(error));
 }
 
-/** What the callback throws or rejects with becomes a process warning. */
+/** Calls the callback. If it throws or rejects, the error is emitted as a process warning. */
 export function callGuarded(what: string, callback: () => unknown): void {
   try {
     Promise.resolve(callback()).catch((error: unknown) => warn(what, error));
@@ -21,7 +24,7 @@ export function callGuarded(what: string, callback: () => unknown): void {
   }
 }
 
-/** For anything that can be thrown. */
+/** Converts any thrown value to a message. */
 export function describeError(error: unknown): string {
   return errorMessage(error).slice(0, STORED_CHARS_MAX);
 }

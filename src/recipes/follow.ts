@@ -1,4 +1,7 @@
-/** All changes of some keys, in order: the keys as they are, then what happens from that revision on. */
+/**
+ * Follows the changes to a set of keys in order. It reports the current keys first, and then every change after that
+ * revision.
+ */
 import { type Check, fields, optional, signal } from '../base/arguments.ts';
 import { binaryText, utf8 } from '../base/bytes.ts';
 import { entryOf, type KvText } from '../api/kv/kv-entries.ts';
@@ -9,34 +12,40 @@ import { patiently } from './patience.ts';
 import { isMissingRevision, reading, type StoreWatchOutcome } from './store.ts';
 import { ToldState } from './told-state.ts';
 
-/** A key of the store, without the namespace: `keyText` and `text` are key and value as text. */
+/** A key in the store, with the namespace removed. `keyText` and `text` are the key and the value as strings. */
 export type KeyEntry = KeyValue & KvText;
 
 export type KeyChange =
-  /** The keys as they are: at the start, and after `compacted`. */
+  /** The current keys. They are reported at the start, and again after `compacted`. */
   | { readonly kind: 'list'; readonly entries: readonly KeyEntry[]; readonly revision: Revision }
   | { readonly kind: 'put'; readonly entry: KeyEntry; readonly revision: Revision }
   | { readonly kind: 'delete'; readonly keyText: string; readonly revision: Revision }
-  /** The store has compacted changes that were not reported yet, or was restored from a backup; `list` follows. `revision`: one that it still has. */
+  /**
+   * The store has compacted changes that had not been reported yet, or was restored from a backup. A `list` follows.
+   * `revision` is a revision that the store still has.
+   */
   | { readonly kind: 'compacted'; readonly revision: Revision };
 
 export interface Area {
   readonly prefix: string;
-  /** What is cut off the keys at their beginning. */
+  /** The prefix that is stripped from reported keys. */
   readonly base: string;
 }
 
 export interface FollowOptions {
-  /** Ends the iteration, which then throws the reason of the signal. */
+  /** Aborts the iteration, which then throws the signal's abort reason. */
   readonly signal?: AbortSignal;
 }
 
 export const FOLLOW_OPTIONS: Check = optional(fields({ signal: optional(signal) }));
 
-/** Changes that wait for a slow reader; beyond, the watch is closed until it has read them. */
+/**
+ * The maximum number of changes that are buffered for a slow consumer. Beyond this, the watch is closed until the
+ * consumer has caught up.
+ */
 const WAITING_MAX = 1_000;
 
-/** Ends when the coordination is closed. */
+/** Yields the changes until the coordination is closed. */
 export async function* follow(
   context: Context,
   { prefix, base }: Area,
@@ -75,11 +84,14 @@ export async function* follow(
 
 interface Position {
   readonly prefix: string;
-  /** The reader has all changes up to this one. */
+  /** The revision up to which the consumer has received all changes. */
   readonly revision: Revision;
 }
 
-/** A restored etcd reports nothing to a watch: it waits for revisions that it has used before, or continues with the changes of another history. */
+/**
+ * Checks that the store's history still matches what was reported. A watch cannot detect a restored etcd. It would wait
+ * for revisions that were already used once, or continue with changes from a different history.
+ */
 async function isStillAt({ store }: Context, { prefix, revision }: Position, told: ToldState): Promise<boolean> {
   try {
     return told.matches((await store.read(reading({ prefix }, { revision }))).kvs);
@@ -89,7 +101,10 @@ async function isStillAt({ store }: Context, { prefix, revision }: Position, tol
   }
 }
 
-/** The outcomes of one watch. It also ends when it was closed for a slow reader, and that has caught up. */
+/**
+ * Yields the outcomes of one watch. The iteration also ends if the watch was closed for a slow consumer that has since
+ * caught up.
+ */
 async function* outcomes(
   { store, closed }: Context,
   { prefix, revision }: Position,
@@ -128,7 +143,7 @@ async function* outcomes(
   }
 }
 
-/** For maps: one text for each key, whatever its bytes. */
+/** Returns a unique string for any key, including a binary one, for use as a map key. */
 export function nameOf({ key }: KeyValue): string {
   return binaryText(key);
 }

@@ -1,4 +1,4 @@
-/** Whether the store answers. */
+/** Monitors whether the store is responding. */
 import { errorMessage } from '../model/text/error-text.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
@@ -15,11 +15,11 @@ export interface HealthOptions extends FollowOptions {
 
 export interface Health {
   readonly state: 'healthy' | 'unhealthy';
-  /** Why it is not; empty while it is. */
+  /** The reason why the store is unhealthy, or an empty string while it is healthy. */
   readonly reason: string;
 }
 
-/** The present state, then each change of it. Ends when the coordination is closed. */
+/** Yields the current state, and then each change, until the coordination is closed. */
 export async function* health(
   context: Context,
   { everyMs = EVERY_MS, signal }: HealthOptions = {},
@@ -37,7 +37,7 @@ export async function* health(
 
 async function problem(context: Context, limitMs: number): Promise<string> {
   try {
-    // As `etcdctl endpoint health` does: the answer needs a majority.
+    // Read a key, as `etcdctl endpoint health` does, because the response requires a quorum.
     await context.store.read(reading(context.key('health')), limitMs);
     return '';
   } catch (error) {

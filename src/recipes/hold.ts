@@ -1,15 +1,18 @@
-/** What a process has: a lock, a permit, the leadership. */
+/** Something that a process holds, such as a lock, a permit or leadership. */
 import type { Revision, StoreCompare } from '../model/kv.ts';
 import { LostError } from './errors.ts';
 import type { Session } from './session.ts';
 
-/** Under what a job or a service runs. */
+/** The period of exclusive ownership during which a job or a service runs. */
 export interface Term {
-  /** The fencing token: higher than that of each former run. */
+  /** The fencing token, which is higher than the token of any previous run. */
   readonly token: Revision;
-  /** Fires when the work must end: another process may begin it. */
+  /** Aborted when the work must stop, because another process may start it. */
   readonly signal: AbortSignal;
-  /** Whether the work may go on at this moment, by the clock. Once false, it stays so. */
+  /**
+   * Returns true if the work may continue at this moment, according to the clock. Once it has returned false, it always
+   * does.
+   */
   held(): boolean;
 }
 
@@ -19,18 +22,21 @@ export interface HoldParts {
   readonly key: string;
   /** The revision that created the key. */
   readonly token: Revision;
-  /** A release deletes the key only if this is true. By default: the key is still the one that `token` created. */
+  /**
+   * The condition under which a release deletes the key. By default, the key must still be the one that was created at
+   * `token`.
+   */
   readonly releaseIf?: StoreCompare;
-  /** The key is gone after a release. */
+  /** Called when the key has been removed after a release. */
   readonly onRemoved?: () => void;
 }
 
 export class Hold implements Term, AsyncDisposable {
-  /** As it was asked for. */
+  /** The name under which it was requested. */
   readonly name: string;
-  /** Its key in the store. */
+  /** The key that represents it in the store. */
   readonly key: string;
-  /** The fencing token: higher than that of each former holder. */
+  /** The fencing token, which is higher than the token of any previous holder. */
   readonly token: Revision;
   readonly #parts: HoldParts;
   readonly #lost: AbortController = new AbortController();
@@ -48,17 +54,23 @@ export class Hold implements Term, AsyncDisposable {
     else parts.session.signal.addEventListener('abort', this.#onSessionLost);
   }
 
-  /** Fires when it is lost, with a {@link LostError} that says why; not when it is released. */
+  /** Aborted when the hold is lost, with a {@link LostError} that gives the cause. It is not aborted by a release. */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
 
-  /** Whether it is held at this moment, by the clock. Once false, it stays so. */
+  /**
+   * Returns true if it is still held at this moment, according to the clock. Once it has returned false, it always
+   * does.
+   */
   held(): boolean {
     return !this.#isReleased && this.#parts.session.held() && !this.#lost.signal.aborted;
   }
 
-  /** Lets the next one have it. Resolves when the store knows, or the lease is over. Never rejects; a second call does nothing. */
+  /**
+   * Releases the hold, so that the next waiter can acquire it. Resolves when the store has recorded the release or the
+   * lease has expired. It never rejects, and further calls have no effect.
+   */
   async release(): Promise<void> {
     if (this.#isReleased) return;
     this.#isReleased = true;
@@ -83,7 +95,7 @@ export class Hold implements Term, AsyncDisposable {
   }
 }
 
-/** Why it is not held any more. */
+/** Returns the error that explains why a hold was lost. */
 export function lossOf(hold: Hold): LostError {
   return hold.signal.aborted ? (hold.signal.reason as LostError) : new LostError('its key was deleted');
 }

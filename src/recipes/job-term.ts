@@ -1,4 +1,4 @@
-/** The term under which a job runs, and whether the job was interrupted. */
+/** Tracks the term under which a job runs, and whether the job was interrupted. */
 import type { Hold, Term } from './hold.ts';
 
 export class JobTerm {
@@ -6,7 +6,7 @@ export class JobTerm {
   readonly #signal: AbortSignal;
   #isObserved = false;
 
-  /** The job's signal fires when the hold is lost, or when `stopped` fires. */
+  /** The job's signal is aborted when the hold is lost, or when `stopped` is aborted. */
   constructor(hold: Hold, stopped: AbortSignal) {
     this.#hold = hold;
     this.#signal = AbortSignal.any([hold.signal, stopped]);
@@ -17,8 +17,8 @@ export class JobTerm {
   }
 
   /**
-   * A job that honours its signal may return normally with its work half done, so its result does not count after an abort. A job that has used
-   * neither `signal` nor `held` cannot have ended early because of them.
+   * A job that honors its signal may return normally with its work half done, so its result is discarded after an
+   * abort. A job that has used neither `signal` nor `held` cannot have returned early because of them.
    */
   get mayHaveEndedEarly(): boolean {
     return this.#isObserved && this.isAborted;

@@ -1,11 +1,11 @@
-/** Until when a lease lasts for sure, by the clocks of this process. */
+/** Tracks how long a lease is guaranteed to remain valid, according to this process's clocks. */
 import type { Clock } from '../model/ports/clock.ts';
 
 export type Clocks = Pick<Clock, 'monotonic' | 'wall'>;
 
-/** Part of the lease by which it ends earlier here, since clocks run at slightly different speeds. */
+/** The fraction by which the lease expires earlier in this process, because clocks run at slightly different rates. */
 const MARGIN = 0.02;
-/** The two clocks are read one after the other. */
+/** The tolerance for the fact that the two clocks are not read at the same instant. */
 const NOISE_MS = 5;
 
 export interface Instant {
@@ -27,16 +27,19 @@ export class LeaseClock {
     return { monotonic: this.#clocks.monotonic(), wall: this.#clocks.wall() };
   }
 
-  /** The store has renewed the lease; it counts from `asked`, when the request was sent, or later. */
+  /** Records a renewal. The store starts the TTL no earlier than `asked`, the time at which the request was sent. */
   renewed(asked: Instant, ttlSeconds: number): void {
     this.#renewed = asked;
     this.#lastsMs = ttlSeconds * 1_000 * (1 - MARGIN);
   }
 
-  /** Not above 0: the store may have given what hangs on the lease to others. */
+  /**
+   * Returns the remaining time. If it is not positive, the store may have given whatever is attached to the lease to
+   * other processes.
+   */
   remainingMs(): number {
     const { monotonic, wall } = this.now();
-    // The monotonic clock stands still while a machine is suspended; the wall clock then jumps.
+    // The monotonic clock stops while a machine is suspended, whereas the wall clock jumps ahead.
     const passed = Math.max(monotonic - this.#renewed.monotonic, wall - this.#renewed.wall - NOISE_MS);
     return this.#lastsMs - passed;
   }

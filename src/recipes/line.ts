@@ -1,6 +1,6 @@
 /**
- * Waiting in line, as `etcdctl lock` does: each one makes a key, and it is its turn when few enough older keys are left. The revision that made
- * the key is the fencing token.
+ * A wait queue that works like `etcdctl lock`. Each waiter creates a key, and its turn comes when few enough older keys
+ * remain. The revision that created the key is the fencing token.
  */
 import { EMPTY_BYTES } from '../base/bytes.ts';
 import { TimedOutError } from '../client/client-errors.ts';
@@ -15,27 +15,30 @@ import { putting, type ReadAnswer, reading, type Store } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
 export interface Place {
-  /** For messages: `lock invoice-17`. */
+  /** A description for messages, such as `lock invoice-17`. */
   readonly what: string;
   readonly name: string;
-  /** Prefix of the own key. */
+  /** The prefix of this waiter's key. */
   readonly room: string;
-  /** Prefix of the keys that must be waited for; `room` unless given. */
+  /** The prefix of the keys to wait for. Default: `room`. */
   readonly before?: string;
-  /** How many may have their turn at a time; 1 unless given. */
+  /** The number of waiters that may proceed at the same time. Default: 1. */
   readonly permits?: number;
-  /** Who this is, for the others. */
+  /** The value that identifies this waiter to the others. */
   readonly value: KvBytes;
 }
 
-/** Resolves when it is this one's turn. A session that is lost meanwhile costs the place: it begins anew at the end of the line. */
+/**
+ * Resolves when it is this waiter's turn. If the session is lost in the meantime, the waiter loses its position and
+ * rejoins at the back of the queue.
+ */
 export async function takeTurn(context: Context, place: Place, options?: WaitOptions): Promise<Hold> {
   const waiting = new Waiting(context, options);
   for (;;) {
     const joining = joinLine(context, place);
     const { hold, nearest } = await abortable<Joined>(options?.signal, (resolve, reject) => {
       joining.then(resolve, reject);
-      // Whoever gives up meanwhile leaves no key behind.
+      // If the caller aborts in the meantime, remove the key once it has been created.
       return () =>
         void joining.then(
           (late) => late.hold.release(),
@@ -55,11 +58,11 @@ export async function takeTurn(context: Context, place: Place, options?: WaitOpt
 
 interface Joined {
   readonly hold: Hold;
-  /** The newest keys in the line after the own one was made; undefined if that answer was lost. */
+  /** The newest keys in the queue right after this waiter's key was created, or undefined if that response was lost. */
   readonly nearest: ReadAnswer | undefined;
 }
 
-/** Resolves when the own key is there: behind all others. */
+/** Resolves when this waiter's key has been created at the back of the queue. */
 export async function joinLine(
   context: Context,
   place: Pick<Place, 'name' | 'room' | 'value' | 'before' | 'permits'>,
@@ -77,7 +80,7 @@ export async function joinLine(
       const onRemoved = (): void => session.giveNumber(number);
       return { hold: new Hold({ name, session, key, token: revision, onRemoved }), nearest };
     } catch (error) {
-      // A key that was made is gone with the lease.
+      // Retry if the session was lost, because any key that was created is deleted with the lease.
       if (!session.signal.aborted || context.closed.aborted) throw error;
     }
   }
@@ -92,16 +95,17 @@ interface Turn extends Joined {
   readonly waiting: Waiting;
 }
 
-/** False when time is up. */
+/** Waits for this waiter's turn. Resolves with false on timeout. */
 async function isTurnOf({ store }: Context, { hold, nearest, place, waiting }: Turn): Promise<boolean> {
   const { room, before = room, permits = 1 } = place;
   for (let seen = nearest; ; seen = undefined) {
-    // Those directly in front: the last of them goes last, so that a release wakes one waiter and not all.
+    // Read the waiters directly ahead. Waiting for the closest one means that a release wakes one waiter rather than
+    // all of them.
     const { kvs, revision } = seen ?? (await store.read(newest(before, permits, hold.token - 1)));
     const older = kvs.filter(({ createRevision }) => createRevision < hold.token);
     hold.signal.throwIfAborted();
     const isFirst = older.length < permits;
-    // The own key may have vanished during the wait: then an empty line means nothing.
+    // This waiter's own key may have been deleted during the wait, in which case an empty queue proves nothing.
     if (isFirst && seen === undefined) await checkStillThere(store, hold);
     if (isFirst && hold.held()) return true;
     const [last] = older;

@@ -1,4 +1,4 @@
-/** One holder at a time. */
+/** An exclusive lock, which has one holder at a time. */
 import type { Context } from './context.ts';
 import type { Hold } from './hold.ts';
 import { takeTurn } from './line.ts';

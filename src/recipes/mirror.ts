@@ -1,4 +1,4 @@
-/** A local copy of some keys that follows the store. */
+/** A local copy of a set of keys, which is kept in sync with the store. */
 import { text } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { binaryText, utf8 } from '../base/bytes.ts';
@@ -20,7 +20,7 @@ export class Mirror implements Disposable {
   #failure: unknown;
   #hasEnded = false;
 
-  /** Resolves when it has the present state. */
+  /** Resolves when the mirror has loaded the current state. */
   static async open(context: Context, area: Area, { signal }: FollowOptions = {}): Promise<Mirror> {
     const mirror = new Mirror(context, area);
     const ready = abortable<void>(signal, (resolve) => {
@@ -45,19 +45,25 @@ export class Mirror implements Disposable {
     void this.#follow(context, area);
   }
 
-  /** As the store was a moment ago; during an outage, at its beginning. Throws when the store has refused to tell more. */
+  /**
+   * Returns a key's entry as it was in the store a moment ago or, during an outage, when the outage began. Throws if
+   * the store has rejected the request for further changes.
+   */
   get(key: string): KeyEntry | undefined {
     this.#check();
     return this.#entries?.get(binaryText(utf8(key)));
   }
 
-  /** All entries, the oldest key first. */
+  /** Returns all entries, with the oldest key first. */
   entries(): KeyEntry[] {
     this.#check();
     return [...(this.#entries?.values() ?? [])].sort((a, b) => a.createRevision - b.createRevision);
   }
 
-  /** All entries, now and after each change. A slow reader gets the newest state. Ends when the copy is closed. */
+  /**
+   * Yields all entries, and yields them again after each change. A slow consumer skips to the latest state. The
+   * iteration ends when the mirror is closed.
+   */
   async *changes({ signal }: FollowOptions = {}): AsyncGenerator<readonly KeyEntry[], void, undefined> {
     let shown = -1;
     const take = (): readonly KeyEntry[] | undefined => {
@@ -70,7 +76,7 @@ export class Mirror implements Disposable {
     this.#check();
   }
 
-  /** Ends the copy, which keeps its last state. */
+  /** Stops updating the mirror, which keeps its last state. */
   close(): void {
     this.#ended.abort();
   }

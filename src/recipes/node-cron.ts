@@ -1,4 +1,4 @@
-/** For the package node-cron, which asks a coordinator of this shape in which process a task runs. */
+/** The coordinator interface that the node-cron package uses to decide which process runs a task. */
 import { InvalidArgumentError } from '../base/arguments.ts';
 import type { Context } from './context.ts';
 import { errorReporter } from './failure-reports.ts';
@@ -6,15 +6,17 @@ import { RunArbiter } from './run-arbiter.ts';
 import { type Attempt, ScheduleKeys } from './schedule-keys.ts';
 
 export interface RunCoordinator {
-  /** `key`: the name of the task and the planned time. */
+  /**
+   * Resolves with true if this process should run the task. `key` consists of the task's name and the scheduled time.
+   */
   shouldRun(key: string): Promise<boolean>;
   onComplete(key: string): Promise<void>;
 }
 
-/** `name:2026-01-31T03:00:00.000Z`. */
+/** Matches a key such as `name:2026-01-31T03:00:00.000Z`. */
 const KEY = /^(.*):(\d{4}-[^:]+:\d\d:[^:]+)$/s;
 
-/** node-cron does not pass on a task's expression, so its period is taken from the times that it asks about. */
+/** node-cron does not pass on a task's expression, so the period is inferred from the times that it asks about. */
 class CronTask {
   readonly keys: ScheduleKeys;
   readonly #context: Context;
@@ -64,7 +66,7 @@ export function nodeCron(context: Context): RunCoordinator {
       const run = runs.get(key);
       runs.delete(key);
       try {
-        // node-cron handles the task's errors itself, and does not say how it ended.
+        // node-cron handles the task's errors itself, and does not report the outcome.
         await run?.task.keys.finish(run.attempt, { state: 'done' });
       } finally {
         await run?.attempt.hold.release();

@@ -1,4 +1,4 @@
-/** A job that is done once, whoever comes first. */
+/** Runs a job once, in whichever process gets to it first. */
 import { utf8 } from '../base/bytes.ts';
 import { entryOf } from '../api/kv/kv-entries.ts';
 import type { Context } from './context.ts';
@@ -8,9 +8,11 @@ import { created, putting, reading } from './store.ts';
 import type { WaitOptions } from './waiting.ts';
 
 export interface OnceResult {
-  /** Whether this call has done the job. */
+  /** Whether this call ran the job. */
   readonly ranHere: boolean;
-  /** What the job has returned, here or elsewhere; empty for nothing. */
+  /**
+   * The value that the job returned, in this process or another one. It is an empty string if the job returned nothing.
+   */
   readonly result: string;
 }
 
@@ -33,7 +35,7 @@ export async function once(context: Context, name: string, job: OnceJob, options
   const meanwhile = await former();
   if (meanwhile !== undefined) return meanwhile;
   const result = (await job(turn)) ?? '';
-  // The job may have returned early because of its signal, while the store still has the key.
+  // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
   const isStillHeld = await context.write([created(turn.key, turn.token)], [putting(doneKey, utf8(result))]);
   if (!isStillHeld) throw lossOf(turn);

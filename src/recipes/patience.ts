@@ -1,4 +1,4 @@
-/** For what must survive an outage of the store. */
+/** Helpers for operations that must survive an outage of the store. */
 import { abortable } from '../api/abortable.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
 import { UnreachableError } from '../client/client-errors.ts';
@@ -7,7 +7,10 @@ import { LostError } from './errors.ts';
 
 const AGAIN_MS = 500;
 
-/** Repeats `work` until the store answers; undefined when the coordination is closed. Refusals and other errors are passed on. */
+/**
+ * Retries `work` until the store responds. Resolves with undefined if the coordination is closed. Rejections by the
+ * store and other errors are rethrown.
+ */
 export async function patiently<T>(
   context: Context,
   work: () => Promise<T>,
@@ -26,12 +29,12 @@ export async function patiently<T>(
   return undefined;
 }
 
-/** The store did not answer, or the lease was lost meanwhile: another try may succeed. */
+/** Returns true if the store did not respond or the lease was lost, in which case a retry may succeed. */
 export function isOutage(error: unknown): boolean {
   return error instanceof UnreachableError || error instanceof OutcomeUnknownError || error instanceof LostError;
 }
 
-/** Resolves after that time, or when the coordination is closed. */
+/** Resolves after `ms`, or earlier if the coordination is closed. */
 export function pause({ closed, timers }: Context, ms: number, signal?: AbortSignal): Promise<void> {
   return abortable<void>(signal, (resolve) => {
     const end = (): void => {

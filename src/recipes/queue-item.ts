@@ -1,4 +1,4 @@
-/** One delivery of a queue's item, and the ways in which it ends. */
+/** One delivery of a queue item, and the ways to complete it. */
 import { utf8 } from '../base/bytes.ts';
 import type { Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
@@ -11,7 +11,7 @@ import { formatLog, type QueueKeys } from './queue-keys.ts';
 import { backoffMs, type RetryOptions } from './retry-policy.ts';
 import { deleting, putting, unchanged } from './store.ts';
 
-/** For an item that cannot be moved to the failed ones, so that it does not block the queue. */
+/** The delay for an item that cannot be moved to the failed items, so that it does not block the queue. */
 const PARKED_MS = 60_000;
 const RELEASED = 'it was released before it was done';
 
@@ -26,17 +26,17 @@ export interface Delivery {
   readonly id: string;
   readonly entry: KeyEntry;
   readonly attempt: number;
-  /** Holds the item's key in `taken/`. Its release deletes that key only if nothing has changed it. */
+  /** Holds the item's key in `taken/`. Releasing it deletes that key only if it has not been modified. */
   readonly claim: Hold;
 }
 
 export class QueueItem implements Term, AsyncDisposable {
-  /** The same in every attempt, so it can serve as an idempotency key. */
+  /** The item's ID. It is the same in every attempt, so it can serve as an idempotency key. */
   readonly id: string;
   readonly value: Uint8Array;
-  /** `value` as UTF-8 text. */
+  /** The value as UTF-8 text. */
   readonly text: string;
-  /** 1 for the first delivery. */
+  /** The attempt number, which is 1 for the first delivery. */
   readonly attempt: number;
   readonly #context: Context;
   readonly #queue: QueueSettings;
@@ -65,7 +65,10 @@ export class QueueItem implements Term, AsyncDisposable {
     return this.#ending === undefined && this.#claim.held();
   }
 
-  /** Removes the item. Rejects with a LostError when another process may have it already. */
+  /**
+   * Marks the item as done and removes it from the queue. Rejects with a `LostError` if another process may already
+   * have taken it.
+   */
   async done(): Promise<void> {
     if (this.#ending === 'done') return;
     if (this.#ending === 'released') throw new LostError('the item was already released');
@@ -75,20 +78,23 @@ export class QueueItem implements Term, AsyncDisposable {
     await this.#claim.release();
   }
 
-  /** Ends the attempt as failed, unless the item is done. It is delivered again after its back-off, or given up after its last attempt. Never rejects. */
+  /**
+   * Marks this attempt as failed, unless the item is already done. The item is redelivered after its back-off or, if
+   * this was its last attempt, moved to the failed items. Never rejects.
+   */
   async fail(error?: unknown): Promise<void> {
     if (this.#ending !== undefined) return;
     this.#ending = 'released';
     try {
       if (this.#claim.held()) await this.#recordFailure(error === undefined ? RELEASED : describeError(error));
     } catch (problem) {
-      // The attempt is counted already; only its back-off and its error text are lost.
+      // The attempt has already been counted, so only its back-off and its error message are lost.
       if (!isOutage(problem) && !this.#context.closed.aborted) this.#queue.report(problem);
     }
     await this.#claim.release();
   }
 
-  /** {@link fail} without an error. */
+  /** Calls {@link fail} without an error. */
   async release(): Promise<void> {
     await this.fail();
   }
@@ -118,7 +124,7 @@ export class QueueItem implements Term, AsyncDisposable {
     await this.#writeIfClaimed([taken, putting(`${this.#queue.keys.attempts}${this.id}`, log)]);
   }
 
-  /** Every such write changes the claim, so a repeated request has no effect. */
+  /** Writes only if the claim is unchanged. Every such write modifies the claim, so a retried request has no effect. */
   async #writeIfClaimed(success: readonly StoreOperation[]): Promise<void> {
     const compares = [unchanged(this.#claim.key, this.token)];
     const { succeeded, isRepeated } = await this.#context.store.txn({ kind: 'txn', compares, success, failure: [] });

@@ -1,6 +1,7 @@
 /**
- * The keys of one queue. Processes of 0.2.0 know `items/` and `taken/` only. They respect a back-off all the same, because it is a key in `taken/` that
- * is attached to a lease of its own. So the store measures it, and no clock of a process matters.
+ * The keys of one queue. Processes that run 0.2.0 know only `items/` and `taken/`. They still respect a back-off,
+ * because it is a key in `taken/` that is attached to its own lease. The store therefore measures the back-off, and no
+ * process's clock is involved.
  */
 import { utf8 } from '../base/bytes.ts';
 import { entryOf } from '../api/kv/kv-entries.ts';
@@ -9,22 +10,22 @@ import type { Context } from './context.ts';
 import { isInteger, parseDetails } from './run-record.ts';
 
 export interface AttemptLog {
-  /** How often the item was delivered. */
+  /** The number of times that the item has been delivered. */
   readonly attempts: number;
-  /** Why the last delivery did not finish, if that is known. */
+  /** The reason why the last delivery did not complete, if it is known. */
   readonly error: string;
 }
 
-/** Prefixes, which an item's ID completes. */
+/** The key prefixes, to which an item's ID is appended. */
 export interface QueueKeys {
   readonly all: string;
-  /** The values. */
+  /** The items' values. */
   readonly items: string;
-  /** Items that a process has, or that wait for their next attempt. */
+  /** The items that a process has claimed, or that are waiting for their next attempt. */
   readonly taken: string;
-  /** The {@link AttemptLog} of each item that was delivered. */
+  /** The {@link AttemptLog} of each item that has been delivered. */
   readonly attempts: string;
-  /** The values of items that were given up, and their logs. */
+  /** The values and logs of the items that have exhausted their attempts. */
   readonly failed: string;
   readonly errors: string;
 }

@@ -1,4 +1,7 @@
-/** Work that any process may do: each item goes to one at a time, the oldest first, until it is done or has failed too often. */
+/**
+ * A work queue that any process can consume. Items are delivered oldest first, each to one consumer at a time, until
+ * they are done or have failed too often.
+ */
 import { fields, optional, textOrBytes, wholeNumber } from '../base/arguments.ts';
 import { TimedOutError } from '../client/client-errors.ts';
 import { checkArguments } from '../api/checked-methods.ts';
@@ -19,12 +22,15 @@ import { WAIT_OPTIONS, Waiting, type WaitOptions } from './waiting.ts';
 const ATTEMPTS = 10;
 const FAILED_LISTED = 100;
 const SWEEP_EVERY_MS = 60_000;
-/** Below etcd's limit of 128 operations in a transaction. */
+/** This is below etcd's limit of 128 operations per transaction. */
 const SWEPT_MAX = 100;
 const OLDEST_FIRST = { target: 'createRevision', order: 'ascend' } as const;
 const VANISHED = 'its consumer died or lost its lease';
 
-/** For the consumer's side. `maxAttempts` defaults to 10. The store rounds delays up to whole seconds, and to its shortest lease. */
+/**
+ * Options for a queue's consumers. `maxAttempts` defaults to 10. The store rounds delays up to whole seconds, and to
+ * its minimum lease TTL.
+ */
 export interface QueueOptions extends RetryOptions {
   /**
    * Receives a `WorkFailedError` for each item that this process gives up on, and errors from which the loop recovers.
@@ -33,16 +39,19 @@ export interface QueueOptions extends RetryOptions {
   readonly onError?: (error: unknown) => void;
 }
 
-/** An item that was given up. It stays in the store until it is retried or removed. */
+/** An item that has exhausted its attempts. It stays in the store until it is retried or removed. */
 export interface FailedItem {
   readonly id: string;
   readonly value: Uint8Array;
-  /** `value` as UTF-8 text. */
+  /** The value as UTF-8 text. */
   readonly text: string;
   readonly attempts: number;
-  /** Why the last attempt failed. */
+  /** The reason why the last attempt failed. */
   readonly error: string;
-  /** Puts it at the end of the queue, with a new count of attempts. Does nothing if somebody has retried or removed it already. */
+  /**
+   * Puts the item at the back of the queue, and resets its attempt count. Does nothing if the item has already been
+   * retried or removed.
+   */
   retry(): Promise<void>;
   remove(): Promise<void>;
 }
@@ -76,7 +85,10 @@ export class Queue implements AsyncIterable<QueueItem> {
     await this.#context.write([], [putting(session.newKey(this.#settings.keys.items), bytesOf(value))]);
   }
 
-  /** Waits for an item that nobody else has and that is not waiting for a retry. */
+  /**
+   * Takes the next item, waiting until there is one that no other consumer has claimed and that is not waiting for a
+   * retry.
+   */
   async take(options?: WaitOptions): Promise<QueueItem> {
     const { store, closed } = this.#context;
     const { keys } = this.#settings;
@@ -99,8 +111,8 @@ export class Queue implements AsyncIterable<QueueItem> {
   }
 
   /**
-   * Item after item. Each is done when the loop asks for the next one, unless it was failed or lost, and is released when the loop is left. Ends when the
-   * coordination is closed.
+   * Yields items one at a time. An item is marked as done when the loop requests the next one, unless it was failed or
+   * lost. It is released if the loop exits early. The iteration ends when the coordination is closed.
    */
   async *items({ signal }: FollowOptions = {}): AsyncGenerator<QueueItem, void, undefined> {
     for (;;) {
@@ -119,7 +131,7 @@ export class Queue implements AsyncIterable<QueueItem> {
     return this.items();
   }
 
-  /** The items that were given up, the oldest first. `limit` defaults to 100. */
+  /** Returns the items that have exhausted their attempts, oldest first. `limit` defaults to 100. */
   async failed({
     limit = FAILED_LISTED,
   }: {
@@ -148,7 +160,10 @@ export class Queue implements AsyncIterable<QueueItem> {
     });
   }
 
-  /** A body that stopped at the item's signal has not done its work. An outage does not end the loop: the item is delivered again. */
+  /**
+   * Marks an item as done, unless it was lost, because a loop body that stopped on the item's signal has not finished
+   * its work. An outage does not end the loop, and the item is redelivered.
+   */
   async #acknowledge(item: QueueItem): Promise<void> {
     try {
       if (item.held()) await item.done();
@@ -160,7 +175,10 @@ export class Queue implements AsyncIterable<QueueItem> {
     }
   }
 
-  /** The attempt is counted now, so that an item that kills its consumers reaches the limit too. Undefined: somebody was faster, or the item was given up. */
+  /**
+   * Claims an item and counts the attempt immediately, so that an item that crashes its consumers also reaches the
+   * limit. Returns undefined if another consumer was faster or the item has exhausted its attempts.
+   */
   async #claim(id: string): Promise<QueueItem | undefined> {
     const { keys, maxAttempts } = this.#settings;
     const [logKey, key] = [`${keys.attempts}${id}`, `${keys.taken}${id}`];
@@ -186,7 +204,10 @@ export class Queue implements AsyncIterable<QueueItem> {
     return undefined;
   }
 
-  /** Deletes the logs of items that a process of 0.2.0 or an operator has removed. Called when all remaining items are taken. */
+  /**
+   * Deletes the logs of items that were removed by an operator or by a process that runs 0.2.0. It is called when all
+   * remaining items are taken.
+   */
   async #sweep(taken: ReadonlySet<string>): Promise<void> {
     const { store, clocks } = this.#context;
     const { keys } = this.#settings;

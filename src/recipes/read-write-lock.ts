@@ -1,4 +1,7 @@
-/** Many readers or one writer. A reader waits for the writers before it, a writer for all before it. */
+/**
+ * A lock for either many readers or one writer. A reader waits for the writers ahead of it, and a writer waits for all
+ * readers and writers ahead of it.
+ */
 import type { Context } from './context.ts';
 import type { Hold } from './hold.ts';
 import { takeTurn } from './line.ts';

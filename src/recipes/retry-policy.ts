@@ -1,15 +1,15 @@
-/** How often failed work is attempted, and how long it waits in between. */
+/** Determines how often failed work is retried, and the delay between attempts. */
 import { type ArgumentChecks, callback, optional, wholeNumber } from '../base/arguments.ts';
 
 const RETRY_DELAY_MS = 1_000;
 const RETRY_DELAY_MS_MAX = 86_400_000;
-/** The delay stops growing at this multiple of the first one. */
+/** The delay stops growing at this multiple of the initial delay. */
 const GROWTH_MAX = 64;
 
 export interface RetryOptions {
   /**
-   * The number of failed attempts after which the work is given up. Default: 10 for a queue; for a schedule, 5 with
-   * `catchUp` and otherwise 1.
+   * The number of failed attempts after which the work is abandoned. Default: 10 for a queue. For a schedule, it is 5
+   * with `catchUp` and 1 otherwise.
    */
   readonly maxAttempts?: number;
   /**

@@ -1,6 +1,7 @@
 /**
- * Decides whether this process starts a planned time, also when the processes' clocks disagree. Nobody can tell whose clock is wrong, so each process
- * trusts its own, and the record's history keeps a time from running twice. If no run starts for a whole period, a process starts one in any case.
+ * Decides whether this process starts a scheduled run, even when the processes' clocks disagree. There is no way to
+ * tell which clock is wrong, so each process trusts its own, and the record's history prevents a scheduled time from
+ * running twice. If no run starts for a whole period, a process starts one regardless.
  */
 import type { Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
@@ -9,19 +10,24 @@ import type { ErrorListener } from './failure-reports.ts';
 import { type RunRecord, type Span, spanAround, spanBefore } from './run-record.ts';
 import { formatDuration } from '../model/text/durations.ts';
 
-/** Clocks that differ by less count as equal. */
+/** Clocks that differ by less than this are considered equal. */
 const SKEW_MS_MAX = 5_000;
-/** A run that started this long before its time is repeated at its time, unless its process is still there. Vixie cron has the same limit for steps. */
+/**
+ * A run that started more than this long before its scheduled time is repeated at that time, unless its process is
+ * still alive. Vixie cron uses the same limit for clock changes.
+ */
 const EARLY_MS_MAX = 3 * 3_600_000;
 const REPORT_EVERY_MS = 3_600_000;
 
 export interface Candidate {
   readonly at: number;
-  /** The time of this process. */
+  /** The current time according to this process. */
   readonly now: number;
-  /** `at` has come while this process was waiting, and is the next planned time after that of the record. */
+  /**
+   * Whether `at` arrived while this process was waiting, and is the scheduled time that directly follows the record's.
+   */
   readonly isSuccessor: boolean;
-  /** From the record's time to the next planned time. */
+  /** The interval from the record's time to the next scheduled time. */
   readonly periodMs: number;
 }
 
@@ -29,7 +35,7 @@ export class RunArbiter {
   readonly #context: Context;
   readonly #report: ErrorListener;
   #revision: Revision = 0;
-  /** Monotonic, like `#reportedAt`. */
+  /** The time at which the record was last seen to change. Like `#reportedAt`, it is monotonic. */
   #changedAt = 0;
   #reportedAt = Number.NEGATIVE_INFINITY;
   /** The wall clock minus the monotonic clock. */
@@ -41,12 +47,12 @@ export class RunArbiter {
     this.#offset = context.clocks.wall() - context.clocks.monotonic();
   }
 
-  /** For how long this process has seen the same record. */
+  /** How long the record has been unchanged, as observed by this process. */
   get unchangedMs(): number {
     return this.#context.clocks.monotonic() - this.#changedAt;
   }
 
-  /** Whether the clock of this process was set since the last call. A step is reported. */
+  /** Returns true if this process's clock has jumped since the last call, and reports the jump. */
   takeStep(): boolean {
     const { clocks, me } = this.#context;
     const offset = clocks.wall() - clocks.monotonic();
@@ -58,7 +64,10 @@ export class RunArbiter {
     return true;
   }
 
-  /** Called after each read of the record, with the revision of its last change. Reports a run that lies in the future. */
+  /**
+   * Called after each read of the record, with the revision of its last change. Reports a run whose time is in the
+   * future.
+   */
   observe(record: RunRecord | undefined, revision: Revision, now: number): void {
     const monotonic = this.#context.clocks.monotonic();
     if (revision !== this.#revision) this.#changedAt = monotonic;
@@ -71,7 +80,10 @@ export class RunArbiter {
     this.#report(new ClockSkewError(`${started}, but ${here}: one of the two clocks is or was wrong`));
   }
 
-  /** The time until the record counts as abandoned, because the run after it is overdue by any clock. */
+  /**
+   * Returns the time until the record is considered abandoned, because the next run is overdue according to every
+   * clock.
+   */
   untilAbandonedMs(periodMs: number): number {
     return periodMs + SKEW_MS_MAX - this.unchangedMs;
   }
@@ -84,7 +96,8 @@ export class RunArbiter {
     if (spanAround(record.history, at) !== undefined) return false;
     if (record.at < at) return true;
     if (record.at <= now + SKEW_MS_MAX) return false;
-    // The record is in the future, and nobody has run `at`. This process defers only to a living one whose clock has a longer history of runs.
+    // The record is in the future, and no process has run `at`. This process defers only to a live process whose clock
+    // has a longer history of runs.
     if (lengthOf(spanAround(record.history, record.at)) <= lengthOf(spanBefore(record.history, at))) return true;
     return !(await this.#context.isOtherSessionAlive(record.lease));
   }

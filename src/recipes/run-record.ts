@@ -1,32 +1,42 @@
 /**
- * The record of a schedule's latest run: `2030-01-01T03:00:00.000Z done {"attempt":1,…}`. Release 0.2.0 writes and reads the first two words only, and
- * treats every state but `done` as unfinished.
+ * The record of a schedule's latest run, such as `2030-01-01T03:00:00.000Z done {"attempt":1,…}`. Release 0.2.0 reads
+ * and writes only the first two words, and treats every state except `done` as unfinished.
  */
 import { isObject } from '../base/arguments.ts';
 
-/** Spans that a record remembers. Each clock that disagrees needs one, and so does each time when no process was running. */
+/**
+ * The maximum number of spans in a record. Each disagreeing clock needs one, and so does each period in which no
+ * process was running.
+ */
 const SPANS_MAX = 8;
 const STATES = ['begun', 'done', 'failed', 'aborted'] as const;
 
-/** The first and last of consecutive planned times that were started. All times are milliseconds since 1970. */
+/**
+ * The first and last of a series of consecutive scheduled times that were started. All times are in Unix milliseconds.
+ */
 export type Span = readonly [from: number, to: number];
 
 export interface RunRecord {
   readonly at: number;
-  /** `begun`: it is running, or its process died and nobody has noticed yet. */
+  /** `begun` means that the run is in progress, or that its process died and no other process has noticed yet. */
   readonly state: (typeof STATES)[number];
-  /** Counts from 1. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** Attempts that threw, died or lost their lease. An attempt that `stop()` interrupted is not a failure. */
+  /**
+   * The number of attempts that threw, died or lost their lease. An attempt that `stop()` interrupted is not a failure.
+   */
   readonly failures: number;
-  /** No planned time after this one and before `at` has run to its end. */
+  /** No scheduled run after this time and before `at` has completed. */
   readonly missedAfter: number;
-  /** The process that started the attempt, and its lease. Both are empty in a record of 0.2.0. */
+  /** The process that started the attempt, and its lease. Both are empty in a record written by 0.2.0. */
   readonly by: string;
   readonly lease: string;
-  /** Lets processes on the same machine see that this one has ended (`LocalProcesses`). Empty if unknown. */
+  /**
+   * Lets other processes on the same machine detect that this one has exited (`LocalProcesses`). It is empty if
+   * unknown.
+   */
   readonly process: string;
-  /** The span that was extended most recently is last. */
+  /** The spans of started times, with the most recently extended one last. */
   readonly history: readonly Span[];
 }
 
@@ -34,7 +44,7 @@ export function formatRecord({ at, state, ...details }: RunRecord): string {
   return `${new Date(at).toISOString()} ${state} ${JSON.stringify(details)}`;
 }
 
-/** Undefined for a text that no release has written. */
+/** Returns undefined if the text is not in a format that any release writes. */
 export function parseRecord(text: string): RunRecord | undefined {
   const [time = '', word, ...rest] = text.split(' ');
   const at = Date.parse(time);
@@ -53,7 +63,7 @@ export function parseRecord(text: string): RunRecord | undefined {
   };
 }
 
-/** The fields of a JSON object from the store; none if somebody has stored anything else there. */
+/** Returns the fields of a JSON object from the store, or an empty object if the key holds anything else. */
 export function parseDetails(text: string): Readonly<Record<string, unknown>> {
   try {
     const parsed: unknown = JSON.parse(text);
@@ -75,12 +85,15 @@ export function spanAround(history: readonly Span[], at: number): Span | undefin
   return history.find(([from, to]) => from <= at && at <= to);
 }
 
-/** The span that ends last, but not after `at`. */
+/** Returns the span with the latest end that is not after `at`. */
 export function spanBefore(history: readonly Span[], at: number): Span | undefined {
   return history.filter(([, to]) => to <= at).sort((a, b) => b[1] - a[1])[0];
 }
 
-/** Adds a planned time to the span before it, if that ends at `joinsFrom` or later, and otherwise as a new span. */
+/**
+ * Adds a scheduled time to the preceding span if that span ends at or after `joinsFrom`. Otherwise, the time starts a
+ * new span.
+ */
 export function addToHistory(history: readonly Span[], at: number, joinsFrom: number): Span[] {
   const before = spanBefore(history, at);
   const joined = spanAround(history, at) ?? (before !== undefined && before[1] >= joinsFrom ? before : undefined);

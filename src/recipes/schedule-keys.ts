@@ -1,4 +1,7 @@
-/** The keys of one schedule, and every change to them. Processes of 0.2.0 use `last` and `running` in the same way. */
+/**
+ * The keys of one schedule, and all operations that change them. Processes that run 0.2.0 use `last` and `running` in
+ * the same way.
+ */
 import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
 import { entryOf } from '../api/kv/kv-entries.ts';
 import type { Revision, StoreCompare, StoreOperation } from '../model/kv.ts';
@@ -16,29 +19,31 @@ import {
 } from './run-record.ts';
 import { created, deleting, putting, reading, unchanged } from './store.ts';
 
-/** Older failed runs are deleted. */
+/** The maximum number of failed runs that are kept. Older ones are deleted. */
 const FAILED_RUNS_MAX = 100;
 
-/** A planned time whose latest attempt did not finish. */
+/** A scheduled run whose latest attempt did not complete. */
 export interface FailedRun {
   readonly at: Date;
-  /** `failed`: the job threw. `aborted`: it was stopped, lost its lease, or its process died. */
+  /** `failed` means that the job threw. `aborted` means that it was stopped, lost its lease, or its process died. */
   readonly state: 'failed' | 'aborted';
   readonly attempts: number;
   readonly error: string;
-  /** Asks for one more attempt, in any process that has the schedule. The entry disappears when that attempt finishes. */
+  /**
+   * Requests one more attempt, in any process that runs the schedule. The entry is removed when that attempt succeeds.
+   */
   retry(): Promise<void>;
   /** Deletes the entry. */
   remove(): Promise<void>;
 }
 
 export interface ScheduleState {
-  /** Of the store at the read. */
+  /** The store's revision at the time of the read. */
   readonly revision: Revision;
   readonly record: RunRecord | undefined;
-  /** The revision of the record's last change; 0 without one. */
+  /** The revision of the record's last change, or 0 if there is no record. */
   readonly recordRevision: Revision;
-  /** The token of the run in progress; 0 without one. */
+  /** The token of the run in progress, or 0 if there is none. */
   readonly runningToken: Revision;
   /** The oldest time for which {@link FailedRun.retry} was called. */
   readonly requested: number | undefined;
@@ -47,26 +52,26 @@ export interface ScheduleState {
 export interface Attempt {
   readonly hold: Hold;
   readonly record: RunRecord;
-  /** Started by {@link FailedRun.retry}: its record is not the schedule's latest. */
+  /** Whether {@link FailedRun.retry} requested this attempt, in which case its record is not the schedule's latest. */
   readonly isRequested: boolean;
 }
 
 export type Outcome =
   | { readonly state: 'done' }
-  /** `isFailure`: it counts against the limit of attempts. */
+  /** `isFailure` is true if the attempt counts toward the attempt limit. */
   | { readonly state: 'failed' | 'aborted'; readonly error: string; readonly isFailure: boolean };
 
 type Unclaimed = Omit<RunRecord, 'state' | 'by' | 'lease' | 'process'>;
 
 export class ScheduleKeys {
-  /** All keys that a waiting process watches start with it. */
+  /** The prefix of all keys that a waiting process watches. */
   readonly prefix: string;
   readonly #context: Context;
   readonly #name: string;
   readonly #last: string;
   readonly #running: string;
   readonly #requests: string;
-  /** Outside `prefix`, which is read before every run. */
+  /** The prefix of the failed runs. It is outside `prefix`, because everything under that is read before every run. */
   readonly #failed: string;
 
   constructor(context: Context, name: string) {
@@ -92,7 +97,10 @@ export class ScheduleKeys {
     };
   }
 
-  /** Starts a planned time. Like the other claims, it resolves with undefined when another process was faster. `joinsFrom`: see `addToHistory`. */
+  /**
+   * Claims the run for a scheduled time. Like the other claim methods, it resolves with undefined if another process
+   * was faster. For `joinsFrom`, see `addToHistory`.
+   */
   claim(state: ScheduleState, at: number, joinsFrom: number): Promise<Attempt | undefined> {
     const { record } = state;
     const history = record?.history ?? [];
@@ -123,7 +131,9 @@ export class ScheduleKeys {
     );
   }
 
-  /** Records how an attempt ended, also after its lease was lost, and lets the next one start. Safe to repeat. */
+  /**
+   * Records an attempt's outcome, even if its lease was lost, and allows the next attempt to start. It is idempotent.
+   */
   async finish({ hold, record, isRequested }: Attempt, outcome: Outcome): Promise<void> {
     for (let isWritten = false; !isWritten; ) {
       const state = await this.read();
@@ -140,7 +150,10 @@ export class ScheduleKeys {
     if (outcome.state !== 'done') await this.#trimFailed();
   }
 
-  /** For a record that says `begun` while nobody runs it, though its lease may still be valid. False when another process has changed it first. */
+  /**
+   * Marks a `begun` record as aborted when no process is running it, even though its lease may still be valid. Returns
+   * false if another process changed the record first.
+   */
   async markAborted(state: ScheduleState, record: RunRecord, error: string): Promise<boolean> {
     const operations = this.#recordUnfinished(record, { state: 'aborted', error, isFailure: true });
     if (state.runningToken !== 0) operations.push(deleting(this.#running));
@@ -149,7 +162,7 @@ export class ScheduleKeys {
     return true;
   }
 
-  /** The oldest first. */
+  /** Returns the failed runs, oldest first. */
   async failed(): Promise<FailedRun[]> {
     const { kvs } = await this.#context.store.read(reading({ prefix: this.#failed }));
     return kvs.map(entryOf).flatMap(({ keyText, text }) => {
@@ -178,7 +191,7 @@ export class ScheduleKeys {
     return { hold: new Hold({ name: this.#name, session, key: this.#running, token: revision }), record, isRequested };
   }
 
-  /** Needs no lease, which may be lost. */
+  /** This does not use the lease, which may have been lost. */
   async #writeUnlessChanged(state: ScheduleState, success: readonly StoreOperation[]): Promise<boolean> {
     const compares = this.#unchangedSince(state);
     return (await this.#context.store.txn({ kind: 'txn', compares, success, failure: [] })).succeeded;
@@ -238,7 +251,7 @@ function exists(key: string): StoreCompare {
   return { ...created(key, 0), relation: 'greater' };
 }
 
-/** Undefined unless the key is the prefix and a time, exactly as this file writes it. */
+/** Returns undefined unless the key consists of the prefix and a time, in exactly the format that this file writes. */
 function timeIn(key: string, prefix: string): number | undefined {
   const at = Date.parse(key.slice(prefix.length));
   return !Number.isNaN(at) && key === `${prefix}${formatTime(at)}` ? at : undefined;

@@ -1,4 +1,4 @@
-/** A job at planned times, each in one of the processes. */
+/** Runs a job at scheduled times, each time in one of the participating processes. */
 import { InvalidArgumentError } from '../base/arguments.ts';
 import { abortable } from '../api/abortable.ts';
 import type { Revision } from '../model/kv.ts';
@@ -18,31 +18,43 @@ import { Timetable } from './timetable.ts';
 import { formatDuration } from '../model/text/durations.ts';
 
 const STORE_RETRY_MS = 500;
-/** How often a waiting process checks whether its clock was set. */
+/** The interval at which a waiting process checks whether its clock has been changed. */
 const CLOCK_CHECK_MS = 1_000;
-/** Without `catchUp`, a run that cannot start within this time is skipped. Waiting for the previous run does not count. */
+/**
+ * Without `catchUp`, a run that cannot start within this time is skipped. Time spent waiting for the previous run does
+ * not count.
+ */
 const LATE_MS_MAX = 3_600_000;
 const MISSED_MAX = 1_000;
 const CATCH_UP_ATTEMPTS = 5;
 
 export interface Run extends Term {
-  /** The planned time; the run may start later. */
+  /** The scheduled time. The run may start later. */
   readonly at: Date;
-  /** Planned times before this one and since the last finished run: skipped, failed or aborted. The first 1,000. */
+  /**
+   * The scheduled times since the last completed run that were skipped, failed or were aborted. At most the first 1,000
+   * are listed.
+   */
   readonly missed: readonly Date[];
-  /** 1 for the first attempt at this planned time. */
+  /** The attempt number, which is 1 for the first attempt at this scheduled time. */
   readonly attempt: number;
 }
 
 export type ScheduledJob = (run: Run) => Promise<void> | void;
 
-/** `maxAttempts` defaults to 5 with `catchUp`, and to 1 without. Retries end when the next planned time comes. */
+/**
+ * Options for a schedule. `maxAttempts` defaults to 5 with `catchUp`, and to 1 without it. Retries stop when the next
+ * scheduled time arrives.
+ */
 export interface ScheduleOptions extends RetryOptions {
   /** Runs the latest missed time immediately, and retries a run that failed or was aborted. Default: false. */
   readonly catchUp?: boolean;
-  /** The IANA time zone of a cron expression, such as `Europe/Berlin`. Default UTC. */
+  /** The IANA time zone of a cron expression, such as `Europe/Berlin`. Default: UTC. */
   readonly timezone?: string;
-  /** Receives what the job throws, refusals of the store, WorkFailedError and ClockSkewError. By default they become process warnings. */
+  /**
+   * Receives errors that the job throws, requests that the store rejects, `WorkFailedError` and `ClockSkewError`.
+   * Default: they are emitted as process warnings.
+   */
   readonly onError?: (error: unknown) => void;
 }
 
@@ -64,11 +76,14 @@ export class Schedule implements AsyncDisposable {
   readonly #arbiter: RunArbiter;
   readonly #stopped: AbortController = new AbortController();
   readonly #done: Promise<void>;
-  /** Planned times up to this one are not due here: they passed before the schedule started, or this process has handled them. */
+  /**
+   * Scheduled times up to this one are not due in this process, because they passed before the schedule started or have
+   * already been handled.
+   */
   #handledUpTo: number;
-  /** Since when this process has followed the schedule without a step of its clock. */
+  /** The time since which this process has followed the schedule without a clock jump. */
   #steadySince: number;
-  /** When this process last waited for a run to end. */
+  /** The time at which this process last finished waiting for a run to end. */
   #busyUntil = Number.NEGATIVE_INFINITY;
 
   constructor(context: Context, { name, times, job }: ScheduleParts, options: ScheduleOptions = {}) {
@@ -89,12 +104,18 @@ export class Schedule implements AsyncDisposable {
     this.#done = this.#run();
   }
 
-  /** The planned times whose latest attempt failed or was aborted, in any process. The newest 100, oldest first. */
+  /**
+   * Returns the scheduled runs whose latest attempt failed or was aborted, in any process. It returns at most the 100
+   * most recent ones, oldest first.
+   */
   failed(): Promise<FailedRun[]> {
     return this.#keys.failed();
   }
 
-  /** Plans no more runs here. Resolves when a run in progress has ended; its `signal` fires. */
+  /**
+   * Stops scheduling runs in this process. If a run is in progress, this aborts its `signal` and resolves when the run
+   * has finished.
+   */
   async stop(): Promise<void> {
     this.#stopped.abort();
     await this.#done;
@@ -111,7 +132,7 @@ export class Schedule implements AsyncDisposable {
   async #run(): Promise<void> {
     for (let errors = 0; !this.#isOver; ) {
       try {
-        // `stop` does not wait for a store that is unreachable.
+        // Make the read abortable, so that `stop` does not wait for an unreachable store.
         const state = await abortable<ScheduleState>(this.#stopped.signal, (resolve, reject) => {
           this.#keys.read().then(resolve, reject);
           return () => undefined;
@@ -127,14 +148,14 @@ export class Schedule implements AsyncDisposable {
     }
   }
 
-  /** Does the one thing that the state calls for, or waits until there may be one. */
+  /** Performs the single action that the state calls for, or waits until there may be one. */
   async #advance(state: ScheduleState): Promise<'exhausted' | void> {
     const { record, requested } = state;
     const { clocks, processes } = this.#context;
     this.#noticeStep();
     const now = clocks.wall();
     this.#arbiter.observe(record, state.recordRevision, now);
-    // The lease of a process that has ended on this machine need not expire first.
+    // If the process has exited on this machine, there is no need to wait for its lease to expire.
     const isOrphaned = (): boolean => record?.state === 'begun' && processes?.hasEnded(record.process) === true;
     if (state.runningToken !== 0 && !isOrphaned()) {
       await this.#wait(state.revision, Number.POSITIVE_INFINITY, isOrphaned);
@@ -157,7 +178,7 @@ export class Schedule implements AsyncDisposable {
     await this.#wait(state.revision, abandonedInMs > 0 ? Math.min(until, now + abandonedInMs) : until);
   }
 
-  /** The planned time that this process should start now, if there is one. */
+  /** Returns the scheduled time that this process should run now, if there is one. */
   async #findDue(record: RunRecord | undefined, now: number): Promise<number | undefined> {
     const awaited = this.#times.newest(this.#handledUpTo, now);
     if (record === undefined) return awaited;
@@ -173,7 +194,7 @@ export class Schedule implements AsyncDisposable {
     return this.#times.next(at) - at;
   }
 
-  /** Infinity when the record's run is not to be repeated. */
+  /** Returns the time until the record's run is retried, or Infinity if it will not be. */
   #untilRetry({ at, state, failures }: RunRecord, now: number): number {
     const mayRepeat = (this.#options.catchUp === true || this.#maxAttempts > 1) && failures < this.#maxAttempts;
     const isCurrent = at <= now && this.#times.next(at) > now;
@@ -208,7 +229,10 @@ export class Schedule implements AsyncDisposable {
     }
   }
 
-  /** Closing the coordination does not wait for the job. A job that is just returning gets the time of one request. */
+  /**
+   * Waits for the job's outcome. Closing the coordination does not wait for the job, but a job that is about to return
+   * is given the duration of one request.
+   */
   async #awaitOutcome({ record }: Attempt, calling: Promise<Outcome>): Promise<Outcome> {
     const { closed } = this.#context;
     try {
@@ -230,7 +254,7 @@ export class Schedule implements AsyncDisposable {
       await this.#job(term.addTo({ at: new Date(record.at), missed, attempt: record.attempt }));
       if (!term.mayHaveEndedEarly) return { state: 'done' };
     } catch (error) {
-      // A job may throw anything once its signal has fired.
+      // Once its signal has been aborted, a job may throw anything.
       if (!term.isAborted) {
         this.#report(error);
         const isLast = !isRequested && this.#maxAttempts > 1 && record.failures + 1 >= this.#maxAttempts;
@@ -244,7 +268,7 @@ export class Schedule implements AsyncDisposable {
     return { state: 'aborted', error, isFailure: true };
   }
 
-  /** Outlasts an outage, so that a finished run is not taken for an aborted one. */
+  /** Records the outcome, retrying during an outage so that a completed run is not mistaken for an aborted one. */
   async #finish(attempt: Attempt, outcome: Outcome): Promise<void> {
     while (!this.#context.isDisconnected) {
       try {
@@ -272,7 +296,10 @@ export class Schedule implements AsyncDisposable {
     return true;
   }
 
-  /** Waits until that time, a change of the schedule's keys after that revision, a step of the clock, or `isDone`, which is polled. */
+  /**
+   * Waits until the time `until` arrives, the schedule's keys change after `revision`, the clock jumps, or `isDone`,
+   * which is polled, returns true.
+   */
   async #wait(revision: Revision, until: number, isDone?: () => boolean): Promise<void> {
     const { store, clocks, closed } = this.#context;
     const woken = new AbortController();
@@ -298,7 +325,7 @@ export class Schedule implements AsyncDisposable {
   }
 
   async #sleep(ms: number, signal: AbortSignal = this.#stopped.signal): Promise<void> {
-    // The signal only ends the sleep early.
+    // An abort only ends the sleep early, and is not an error.
     await pause(this.#context, ms, signal).catch(() => undefined);
   }
 }
@@ -307,7 +334,10 @@ function stoppedBy({ by }: RunRecord): Outcome {
   return { state: 'aborted', error: `${by} stopped the schedule`, isFailure: false };
 }
 
-/** A schedule may be created before its embedded node has started. After some seconds that is worth a report. */
+/**
+ * A schedule may be created before its embedded node has started. That is reported only if it persists for several
+ * seconds.
+ */
 function isNodeStarting(error: unknown, errors: number): boolean {
   return errors < 8 && error instanceof Error && 'code' in error && error.code === 'FUNK_NOT_RUNNING';
 }

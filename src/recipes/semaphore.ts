@@ -1,4 +1,4 @@
-/** So many holders at a time. */
+/** A semaphore, which has at most `permits` holders at a time. */
 import type { Context } from './context.ts';
 import type { Hold } from './hold.ts';
 import { takeTurn } from './line.ts';

@@ -1,11 +1,11 @@
-/** The instances of a service, as they come and go. */
+/** Registers and tracks the instances of a service. */
 import type { KvBytes } from '../api/kv/kv-arguments.ts';
 import type { Context } from './context.ts';
 import { EphemeralKey, type EphemeralOptions } from './ephemeral-key.ts';
 import type { KeyEntry, FollowOptions } from './follow.ts';
 import { Mirror } from './mirror.ts';
 
-/** Each call announces an instance of its own. */
+/** Each call announces a separate instance. */
 export async function announce(
   context: Context,
   service: string,
@@ -16,7 +16,7 @@ export async function announce(
   return await EphemeralKey.make(context, session.newKey(context.room('service', service)), value, options);
 }
 
-/** All instances, the oldest first; again after each change. */
+/** Yields all instances, oldest first, and yields them again after each change. */
 export async function* track(
   context: Context,
   service: string,

@@ -1,6 +1,8 @@
 /**
- * Notices that the store has lost writes of a session. A restored backup contains the leases of its time, so a renewal can succeed while newer keys are
- * missing and released ones are back. Those would block others for as long as the lease is renewed. If any write is lost, then so is the last one.
+ * Detects when the store has lost a session's writes. A restored backup contains the leases that existed when it was
+ * taken, so a renewal can succeed even though newer keys are missing and released keys have reappeared. Those keys
+ * would block other processes for as long as the lease is renewed. It is enough to check the latest write, because it
+ * is lost if any write is.
  */
 import type { Revision } from '../model/kv.ts';
 import { reading, type Store } from './store.ts';
@@ -14,7 +16,7 @@ export class SessionAudit {
   #written: Write | undefined;
   #deleted: Write | undefined;
 
-  /** For a key that is never deleted before the lease ends. */
+  /** Records a write to a key that is never deleted before the lease ends. */
   wrote(key: string, revision: Revision): void {
     if (revision > (this.#written?.revision ?? 0)) this.#written = { key, revision };
   }

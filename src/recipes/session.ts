@@ -1,4 +1,4 @@
-/** A lease of this process at the store, kept alive, and all that hangs on it. */
+/** A session keeps one of this process's leases alive, and manages everything that is attached to it. */
 import { setMaxListeners } from 'node:events';
 import { binaryText, EMPTY_BYTES, utf8 } from '../base/bytes.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
@@ -10,36 +10,42 @@ import { type Clocks, LeaseClock } from './lease-clock.ts';
 import { SessionAudit } from './session-audit.ts';
 import { created, deleting, putting, reading, type Store, type TxnAnswer, unchanged } from './store.ts';
 
-/** The lease is renewed when this part of its time has passed. */
+/** The lease is renewed when this fraction of its TTL has passed. */
 const RENEW_AFTER = 1 / 3;
-/** Time between two tries to reach the store, for what must be tried until the lease is over. */
+/** The delay between attempts for operations that are retried until the lease expires. */
 const AGAIN_MS = 250;
-/** Each may take what is left of the lease. */
+/** The maximum number of attempts per write. Each attempt may take the lease's whole remaining time. */
 const WRITE_TRIES = 3;
 const NO_LEASE_TEXT = /requested lease not found/;
 
 export interface SessionParts {
   readonly store: Store;
   readonly clocks: Clocks;
-  /** Default: those of the process. */
+  /** The timers to use. Default: the process's timers. */
   readonly timers?: Timers | undefined;
   readonly lease: LeaseId;
-  /** Prefix of the keys by which repeated writes are recognized. */
+  /** The prefix of the keys that are used to detect duplicate writes. */
   readonly lanes: string;
 }
 
-/** A key that numbers the writes: each one changes it, so that a repeated or late copy of a write finds it changed and does nothing. */
+/**
+ * A key that sequences writes. Each write modifies it, so a retried or delayed copy of a write finds it changed and has
+ * no effect.
+ */
 interface Lane {
   readonly key: string;
   revision: Revision;
 }
 
 export interface Committed {
-  /** False: a compare was false, and nothing changed. */
+  /** False if a condition failed, in which case nothing has changed. */
   readonly succeeded: boolean;
-  /** Of the write. */
+  /** The revision of the write. */
   readonly revision: Revision;
-  /** Of the operations; empty when only an earlier, unanswered attempt of the write has succeeded. */
+  /**
+   * The results of the operations. The list is empty if the write succeeded in an earlier attempt whose response was
+   * lost.
+   */
   readonly results: readonly KvResult[];
 }
 
@@ -48,19 +54,19 @@ export class Session {
   readonly #parts: SessionParts;
   readonly #clock: LeaseClock;
   readonly #lost: AbortController = manyListeners(new AbortController());
-  /** By key: called when the store has the key no more. */
+  /** For each guarded key, the callback to call when the store no longer has the key. */
   readonly #keys: Map<string, (error: LostError) => void> = new Map();
   readonly #lanes: Lane[] = [];
   readonly #audit: SessionAudit = new SessionAudit();
   #isAuditing = false;
   #keyCount = 0;
-  /** Free ones below the count. */
+  /** The free numbers, up to `#numberCount`. */
   readonly #numbers: number[] = [];
   #numberCount = 0;
   #renewal: Timer | undefined;
   #end: Timer | undefined;
 
-  /** Rejects when the store cannot be reached or refuses. */
+  /** Rejects if the store is unreachable or rejects the request. */
   static async open(parts: SessionParts, ttlSeconds: number): Promise<Session> {
     const clock = new LeaseClock(parts.clocks);
     const asked = clock.now();
@@ -77,12 +83,12 @@ export class Session {
     this.#watchEnd();
   }
 
-  /** Fires with a {@link LostError} when the lease is over. */
+  /** Aborted with a {@link LostError} when the lease is lost. */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
 
-  /** Whether the lease lasts at this moment. Once false, it stays so. */
+  /** Returns true if the lease is valid at this moment. Once it has returned false, it always does. */
   held(): boolean {
     if (this.#lost.signal.aborted) return false;
     if (this.#clock.remainingMs() > 0) return true;
@@ -90,7 +96,10 @@ export class Session {
     return false;
   }
 
-  /** A number that no other place in a line has now. They are used again: each new key costs etcd time until its history is compacted. */
+  /**
+   * Returns a number that none of this session's other waiters is using. Numbers are reused because each new key slows
+   * etcd down until its history is compacted.
+   */
   takeNumber(): number {
     const free = this.#numbers.pop();
     if (free !== undefined) return free;
@@ -102,15 +111,16 @@ export class Session {
     this.#numbers.push(number);
   }
 
-  /** A key that nobody else uses, ever. */
+  /** Returns a key that is unique and never reused. */
   newKey(prefix: string): string {
     this.#keyCount += 1;
     return `${prefix}${this.lease}-${this.#keyCount}`;
   }
 
   /**
-   * Writes once, however often the request must be repeated. Rejects with a {@link LostError} when the lease was over before: then
-   * nothing has changed; with an OutcomeUnknownError when there was no answer: then no key of it stays on the lease.
+   * Applies a write at most once, regardless of how often the request is retried. Rejects with a {@link LostError} if
+   * the lease was lost before the write, in which case nothing has changed. Rejects with an `OutcomeUnknownError` if
+   * there was no response, in which case none of the write's keys remains attached to the lease.
    */
   async commit(compares: readonly StoreCompare[], operations: readonly StoreOperation[]): Promise<Committed> {
     if (!this.held()) throw this.#reason;
@@ -121,12 +131,13 @@ export class Session {
       success: [...operations, putting(lane.key, EMPTY_BYTES, this.lease)],
       failure: [{ kind: 'range', ...reading(lane.key) }],
     };
-    // After an error the lane is not used again, since a late copy of the write may still arrive.
+    // After an error, the lane is not reused, because a delayed copy of the write may still arrive.
     const makesKey = operations.some((one) => one.kind === 'put' && one.lease === this.lease);
     const answer = await this.#untilAnswered(transaction, makesKey);
     const { succeeded, results, isRepeated } = answer;
     const revision = succeeded ? answer.revision : revisionIn(results);
-    // The compares failed because an earlier copy of this write had succeeded, because the lane is gone with the lease, or because it was restored.
+    // If the lane has changed, either an earlier copy of this write succeeded, the lane was deleted with the lease, or
+    // the store was restored.
     const isOther = !succeeded && revision !== lane.revision;
     if (isOther && revision < lane.revision) {
       this.#lose(revision === 0 ? GONE : RESTORED);
@@ -138,7 +149,10 @@ export class Session {
     return { succeeded: succeeded || isOther, revision, results: succeeded ? results : [] };
   }
 
-  /** Tells when somebody else deletes the key, with the next renewal of the lease. Returns the function that ends this. */
+  /**
+   * Calls `onGone` if another client deletes the key. This is detected at the next lease renewal. Returns a function
+   * that stops the monitoring.
+   */
   guard(key: string, onGone: (error: LostError) => void): () => void {
     const name = binaryText(utf8(key));
     this.#keys.set(name, onGone);
@@ -149,7 +163,10 @@ export class Session {
     };
   }
 
-  /** Resolves when the key that was created at this revision is gone: deleted, or with the lease. Tries until then. */
+  /**
+   * Deletes the key that was created at the given revision. It retries until the key has been deleted or has expired
+   * with the lease.
+   */
   async remove(
     key: string,
     createRevision: Revision,
@@ -167,7 +184,7 @@ export class Session {
         if (succeeded) this.#audit.deleted(key, createRevision);
         return;
       } catch {
-        // Nobody answers, or the store has no space or no leader: without renewals the lease will end.
+        // The store is unreachable, out of space, or has no leader. If renewals fail too, the lease will expire.
         await new Promise<void>((resolve) => {
           timersOf(this.#parts).after(AGAIN_MS, resolve);
         });
@@ -175,12 +192,14 @@ export class Session {
     }
   }
 
-  /** Fires the signal, awaits `beforeRevoke`, and revokes the lease, which deletes the keys that are attached to it. */
+  /**
+   * Aborts the signal, awaits `beforeRevoke`, and revokes the lease, which deletes the keys that are attached to it.
+   */
   async close(beforeRevoke?: () => Promise<void>): Promise<void> {
     if (this.signal.aborted) return;
     this.#stop(new LostError('the coordination was closed'));
     await beforeRevoke?.();
-    // When nobody answers, the lease ends by itself.
+    // If the store does not respond, the lease expires on its own.
     await this.#parts.store.revoke(this.lease).catch(() => undefined);
   }
 
@@ -189,8 +208,8 @@ export class Session {
   }
 
   /**
-   * A key that a write may have made would stand in the way of others for as long as the lease is renewed. So a write without an answer is repeated, and
-   * when that does not clear it up, the lease is given up.
+   * Retries a write that got no response, and abandons the lease if the outcome remains unknown. A key that the write
+   * may have created would otherwise block other processes for as long as the lease is renewed.
    */
   async #untilAnswered(transaction: StoreTransaction, makesKey: boolean): Promise<TxnAnswer> {
     let doubt: OutcomeUnknownError | undefined;
@@ -212,7 +231,10 @@ export class Session {
     }
   }
 
-  /** Counted from the last request, not from its answer, which may have taken most of the lease. */
+  /**
+   * Returns the time until the next renewal. It is measured from the last request rather than from its response, which
+   * may have taken most of the TTL.
+   */
   #untilRenewal(ttlSeconds: number): number {
     return Math.max(0, this.#clock.remainingMs() - ttlSeconds * 1_000 * (1 - RENEW_AFTER));
   }
@@ -233,12 +255,12 @@ export class Session {
       this.#renewLater(this.#untilRenewal(ttlSeconds));
       if (!this.#isAuditing) void this.#auditKeys();
     } catch {
-      // Why does not matter: either a later try succeeds, or the lease ends.
+      // The cause does not matter, because either a later attempt succeeds or the lease expires.
       if (this.held()) this.#renewLater(AGAIN_MS);
     }
   }
 
-  /** Beside the renewals, so that a slow read does not cost the lease. */
+  /** Runs independently of the renewals, so that a slow read cannot cause the lease to expire. */
   async #auditKeys(): Promise<void> {
     const { store } = this.#parts;
     const guarded = [...this.#keys];
@@ -261,7 +283,7 @@ export class Session {
   #watchEnd(): void {
     const timers = timersOf(this.#parts);
     this.#end = timers.after(Math.max(1, Math.ceil(this.#clock.remainingMs())), () =>
-      // After a blocked event loop, an answer of the store may wait in a socket: it is read first.
+      // If the event loop was blocked, the store's response may be waiting in a socket, so let it be read first.
       timers.soon(() => {
         if (this.held()) this.#watchEnd();
       }),
@@ -272,7 +294,8 @@ export class Session {
   #lose(why: string): void {
     if (this.signal.aborted) return;
     this.#stop(new LostError(why));
-    // So that others need not wait for the lease to end at the store, which may last longer there. It ends without this, too.
+    // Revoke the lease, so that other processes need not wait for it to expire in the store, which may take longer. If
+    // this fails, it expires anyway.
     this.#parts.store.revoke(this.lease).catch(() => undefined);
   }
 
@@ -283,7 +306,7 @@ export class Session {
   }
 }
 
-/** When the key that was read was last written; 0: it does not exist. */
+/** Returns the revision at which the key that was read was last written, or 0 if it does not exist. */
 function revisionIn([found]: readonly KvResult[]): Revision {
   return found?.kind === 'range' ? (found.kvs[0]?.modRevision ?? 0) : 0;
 }
@@ -291,7 +314,10 @@ function revisionIn([found]: readonly KvResult[]): Revision {
 const RESTORED = 'the store has lost writes of this process: it was restored from a backup, or their keys were deleted';
 const GONE = 'the store expired or revoked the lease';
 
-/** Each lock listens to its session, and a process may have thousands. */
+/**
+ * Removes the listener limit, because each lock listens to its session's signal, and a process may hold thousands of
+ * locks.
+ */
 export function manyListeners(controller: AbortController): AbortController {
   setMaxListeners(0, controller.signal);
   return controller;

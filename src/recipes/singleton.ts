@@ -1,4 +1,4 @@
-/** A service that runs in one of the processes. */
+/** Runs a service in one of the participating processes at a time. */
 import type { Context } from './context.ts';
 import { errorReporter } from './failure-reports.ts';
 import type { Hold, Term } from './hold.ts';
@@ -6,12 +6,15 @@ import { takeTurn } from './line.ts';
 import { isOutage, pause } from './patience.ts';
 import { backoffMs } from './retry-policy.ts';
 
-/** Before this process takes part again after its service has ended: the next one has its turn first. */
+/**
+ * The delay before this process rejoins the queue after its service has ended, so that the next process gets its turn
+ * first.
+ */
 const AGAIN_MS = 1_000;
-/** A service that ran for this long before it failed starts again with the shortest back-off. */
+/** A service that ran for at least this long before it failed is restarted with the shortest back-off. */
 const STABLE_MS = 60_000;
 
-/** Runs until `signal` fires. */
+/** A service, which should run until its `signal` is aborted. */
 export type Service = (term: Term) => Promise<void> | void;
 
 export interface SingletonOptions {
@@ -35,12 +38,12 @@ export class Singleton implements AsyncDisposable {
     this.#done = this.#run(service, options);
   }
 
-  /** Whether the service may run here at this moment. */
+  /** Returns true if the service may run in this process at this moment. */
   held(): boolean {
     return !this.#ended.signal.aborted && this.#turn?.held() === true;
   }
 
-  /** Tells the service to end, waits for it, and lets the next process begin. */
+  /** Aborts the service's signal, waits for the service to finish, and lets the next process start it. */
   async stop(): Promise<void> {
     this.#ended.abort();
     await this.#done;
@@ -65,7 +68,7 @@ export class Singleton implements AsyncDisposable {
         await this.#serve(turn, service);
         failures = 0;
       } catch (error) {
-        // Whatever the service throws is a failure, even the error of an outage.
+        // Any error that the service throws is a failure, even one that indicates an outage.
         if (startedAt !== undefined || !(signal.aborted || this.#context.closed.aborted || isOutage(error))) {
           failures = startedAt !== undefined && clocks.monotonic() - startedAt >= STABLE_MS ? 1 : failures + 1;
           report(error);
@@ -81,7 +84,7 @@ export class Singleton implements AsyncDisposable {
     try {
       await service({ token: turn.token, signal, held: () => this.held() });
     } catch (error) {
-      // A service that was told to end may throw what it likes.
+      // Once its signal has been aborted, a service may throw anything.
       if (!signal.aborted) throw error;
     }
   }

@@ -1,4 +1,4 @@
-/** Where the store is, as applications say it. */
+/** The ways in which an application can specify the store's location. */
 import {
   type Check,
   either,
@@ -24,7 +24,7 @@ export interface StoreAddress extends EtcdCertificateFiles {
   readonly endpoints: readonly string[];
   /** The user name, for a store that has authentication enabled. Default: none. */
   readonly user?: string;
-  /** The password of `user`. Default: empty. */
+  /** The password for `user`. Default: empty. */
   readonly password?: string;
   /**
    * The credentials for a secured funknode cluster, as `readCredential` from `funknode/client` returns them, instead of
@@ -33,22 +33,22 @@ export interface StoreAddress extends EtcdCertificateFiles {
   readonly credentials?: ClusterCredentials;
 }
 
-/** A source with URLs as its endpoints. */
+/** A source whose endpoints have been converted to URLs. */
 export interface ResolvedSource extends StoreAddress {
-  /** The current TLS settings of a secured embedded node. */
+  /** Returns the current TLS settings of a secured embedded node. */
   readonly nodeTls?: () => ClusterTls | undefined;
 }
 
-/** A node of this process. */
+/** A node that is embedded in this process. */
 export interface NodeWithClients {
   view(): { readonly endpoints: ReadonlyMap<string, Endpoint> };
-  /** Defined when the node is secured. */
+  /** The node's TLS settings, if it is secured. */
   readonly tls?: ClusterTls | undefined;
 }
 
 export type StoreSource = NodeWithClients | string | readonly string[] | StoreAddress;
 
-/** The node does not serve clients of etcd: it has not started, has stopped, or has no `clientEndpoint`. */
+/** The node is not serving etcd clients, because it has not started, has stopped, or has no `clientEndpoint`. */
 export class NoClientEndpointError extends FunkError {
   readonly code = 'FUNK_NO_CLIENT_ENDPOINT';
 }
@@ -74,7 +74,10 @@ export const SOURCE: Check = either(
   [isObject, address],
 );
 
-/** Throws immediately for a source that cannot be used. The returned function finds the current address of a node. */
+/**
+ * Throws immediately if the source is invalid. For an embedded node, the returned function looks up the node's current
+ * address.
+ */
 export function resolveSource(source: StoreSource, credentials?: ClusterCredentials): () => ResolvedSource {
   if (isNode(source)) {
     if (credentials === undefined) return () => resolveNode(source);
@@ -90,7 +93,7 @@ export function resolveSource(source: StoreSource, credentials?: ClusterCredenti
   return () => resolved;
 }
 
-/** Undefined for a remote store, whose clients may be on machines that look identical. */
+/** Returns undefined for a remote store, whose clients may run on machines that look identical. */
 export function processesBeside(source: StoreSource): LocalProcesses | undefined {
   return isNode(source) ? localProcesses(() => source.view().endpoints.get(TAG_EP_SERF)?.host) : undefined;
 }

@@ -1,4 +1,6 @@
-/** TLS for connections to the store: from certificate files, from a credential, or with the certificate of an embedded node. */
+/**
+ * Sets up TLS for connections to the store, using certificate files, a credential, or an embedded node's certificate.
+ */
 import { randomInt } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
@@ -13,18 +15,18 @@ import type { Logger } from '../model/ports/logger.ts';
 import { errorMessage } from '../model/text/error-text.ts';
 import type { ResolvedSource } from './source.ts';
 
-/** How often a credential or the certificate of a node is checked for renewal, while requests are sent. */
+/** The interval at which a credential or a node's certificate is checked for renewal while requests are being sent. */
 const CHECK_EVERY_MS = 100;
 
 export const NO_LOG: Logger = { log: () => undefined, child: () => NO_LOG };
 
 export interface StoreTls {
-  /** For new connections. Returns the same object until the certificates change. */
+  /** Returns the credentials for new connections. The same object is returned until the certificates change. */
   credentials(): grpc.ChannelCredentials;
   close(): void;
 }
 
-/** Rejects with an InvalidArgumentError when the certificates cannot be used. */
+/** Rejects with an `InvalidArgumentError` if the certificates cannot be used. */
 export async function openStoreTls(source: ResolvedSource): Promise<StoreTls> {
   const { endpoints, credentials, nodeTls } = source;
   if (!endpoints.some((endpoint) => endpoint.startsWith('https:'))) {
@@ -51,7 +53,10 @@ async function fromFiles(source: ResolvedSource): Promise<StoreTls> {
   return { credentials: () => credentials, close: () => certificates[Symbol.dispose]() };
 }
 
-/** A credential of `funkctl login` is read again when its file changes, and is renewed at the management addresses that it names. */
+/**
+ * A credential from `funkctl login` is reloaded when its file changes, and is renewed through the management addresses
+ * that it lists.
+ */
 function renewing(given: ClusterCredentials & Partial<Pick<Credential, 'endpoints'>>): () => ClusterTls {
   const current = new CurrentCredentials(given);
   const management = (given.endpoints ?? []).map((endpoint) => parseEndpoint(endpoint));
@@ -62,7 +67,7 @@ function renewing(given: ClusterCredentials & Partial<Pick<Credential, 'endpoint
   };
 }
 
-/** When `read` returns nothing, as a stopped node does, the last settings stay in use. */
+/** If `read` returns undefined, as it does for a stopped node, the last settings remain in use. */
 function polled(read: () => ClusterTls | undefined): StoreTls {
   let channel = grpc.credentials.createInsecure();
   let loaded = '';

@@ -1,4 +1,4 @@
-/** What the recipes ask of a store with etcd's API. Tests have one in memory. */
+/** The interface that recipes use to access an etcd-compatible store. Tests use an in-memory implementation. */
 import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
 import { rangeOf } from '../api/kv/kv-arguments.ts';
 import type {
@@ -15,30 +15,37 @@ import type { WatchOutcome, WatchRequest } from '../model/store-request.ts';
 import { StoreRefusedError } from './errors.ts';
 
 /**
- * Calls go to another endpoint when one does not answer, for `limitMs` or 10 seconds; then they reject with an UnreachableError. A refusal is a StoreRefusedError.
- * An unanswered request may be executed more than once.
+ * Calls fail over to another endpoint when one does not respond. After `limitMs`, or 10 seconds by default, they reject
+ * with an `UnreachableError`. If the store rejects a request, the error is a `StoreRefusedError`. A request that gets
+ * no response may be executed more than once.
  */
 export interface Store {
-  /** Sees every write that was answered before. */
+  /** Reads keys. The result includes every write that was acknowledged earlier. */
   read(query: StoreQuery, limitMs?: number): Promise<ReadAnswer>;
   txn(transaction: StoreTransaction, limitMs?: number): Promise<TxnAnswer>;
-  /** Resolves with the seconds that were granted. A lease that exists already is renewed. */
+  /** Resolves with the granted TTL in seconds. If the lease already exists, it is renewed. */
   grant(lease: LeaseId, ttlSeconds: number): Promise<number>;
-  /** Resolves with its seconds from now; 0: there is no such lease. */
+  /** Resolves with the lease's new TTL in seconds, or 0 if there is no such lease. */
   renew(lease: LeaseId, limitMs: number): Promise<number>;
   revoke(lease: LeaseId): Promise<void>;
-  /** The keys that hang on the lease. */
+  /** Returns the keys that are attached to the lease. */
   keysOf(lease: LeaseId): Promise<readonly Uint8Array[]>;
-  /** Every outcome but `events` is the last one. An outage is silent until the store answers again. Returns the function that ends the watch. */
+  /**
+   * Starts a watch. Any outcome other than `events` is final. An outage is not reported until the store responds again.
+   * Returns a function that cancels the watch.
+   */
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): () => void;
   close(): void;
 }
 
-/** `reconnected`: the connection was lost and the store answers again. It may have been restored meanwhile, so revisions from before prove nothing. */
+/**
+ * `reconnected` means that the connection was lost and the store is responding again. The store may have been restored
+ * in the meantime, so earlier revisions cannot be trusted.
+ */
 export type StoreWatchOutcome = WatchOutcome | { readonly kind: 'reconnected' };
 
 export interface ReadAnswer {
-  /** Of the store at the read. */
+  /** The store's revision at the time of the read. */
   readonly revision: Revision;
   readonly kvs: readonly KeyValue[];
 }
@@ -47,18 +54,21 @@ export interface TxnAnswer {
   readonly revision: Revision;
   readonly succeeded: boolean;
   readonly results: readonly KvResult[];
-  /** There was an earlier attempt without an answer: what is seen may be its own effect. */
+  /** Whether an earlier attempt got no response, in which case the result may reflect that attempt's effect. */
   readonly isRepeated: boolean;
 }
 
-/** The revision of a read is not in the store: it was compacted, or the store was restored to an earlier one. */
+/**
+ * Returns true if a read's revision is not in the store, because it was compacted or the store was restored to an
+ * earlier revision.
+ */
 export function isMissingRevision(error: unknown): boolean {
   return error instanceof StoreRefusedError && /required revision (has been compacted|is a future)/.test(error.message);
 }
 
-// Parts of requests.
+// Helpers for building requests.
 
-/** One key, or all that begin with a prefix. */
+/** Builds a query for one key, or for all keys that start with a prefix. */
 export function reading(keys: string | { readonly prefix: string }, more: Partial<StoreQuery> = {}): StoreQuery {
   return { ...rangeOf(keys), limit: 0, keysOnly: false, countOnly: false, ...more };
 }
@@ -71,12 +81,15 @@ export function deleting(key: string): StoreOperation {
   return { kind: 'delete', key: utf8(key), rangeEnd: EMPTY_BYTES, prevKv: false };
 }
 
-/** The key was last written at this revision; 0: it does not exist. */
+/** Builds the condition that the key was last written at this revision. 0 means that the key must not exist. */
 export function unchanged(key: string, modRevision: Revision): StoreCompare {
   return { key: utf8(key), relation: 'equal', target: 'modRevision', operand: modRevision };
 }
 
-/** The key was created at this revision and not deleted since; 0: it does not exist. */
+/**
+ * Builds the condition that the key was created at this revision and has not been deleted since. 0 means that the key
+ * must not exist.
+ */
 export function created(key: string, createRevision: Revision): StoreCompare {
   return { key: utf8(key), relation: 'equal', target: 'createRevision', operand: createRevision };
 }

@@ -1,4 +1,4 @@
-/** Questions about the planned times of a schedule, in milliseconds since 1970. */
+/** Queries on a schedule's times, which are in Unix milliseconds. */
 import { InvalidArgumentError } from '../base/arguments.ts';
 import type { CronTimes } from './cron.ts';
 
@@ -11,17 +11,20 @@ export class Timetable {
     this.#times = times;
   }
 
-  /** Infinity when there is none. */
+  /** Returns the next scheduled time, or Infinity if there is none. */
   next(after: number): number {
     const time = this.#times.nextRun(new Date(after));
     if (time === null) return Number.POSITIVE_INFINITY;
-    // The searches below would never end.
+    // Without this check, the searches below would never terminate.
     if (!(time instanceof Date && time.getTime() > after))
       throw new InvalidArgumentError('times.nextRun(after) must return null or a Date later than its argument');
     return time.getTime();
   }
 
-  /** The newest planned time after one time and up to another. Looks back further and further, since there may be millions. */
+  /**
+   * Returns the latest scheduled time that is after `after` and no later than `upTo`. It searches backward in growing
+   * windows, because there may be millions of times.
+   */
   newest(after: number, upTo: number): number | undefined {
     const first = this.next(after);
     if (first > upTo) return undefined;
@@ -34,7 +37,7 @@ export class Timetable {
     }
   }
 
-  /** The first `limit` planned times between two times. */
+  /** Returns the first `limit` scheduled times between `after` and `before`. */
   between(after: number, before: number, limit: number): Date[] {
     const times: Date[] = [];
     for (let time = this.next(after); time < before && times.length < limit; time = this.next(time))

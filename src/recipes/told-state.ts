@@ -1,4 +1,7 @@
-/** A digest of the keys as a reader was told them. It shows whether the store still has the history that the reader followed. */
+/**
+ * A digest of the keys as they were reported to a consumer. It is used to check whether the store still has the history
+ * that the consumer followed.
+ */
 import { createHash } from 'node:crypto';
 import { binaryText } from '../base/bytes.ts';
 import type { KeyValue, KvEvent } from '../model/kv.ts';
@@ -20,7 +23,7 @@ export class ToldState {
   }
 }
 
-/** A restored etcd uses revisions again, so the value counts too. */
+/** Includes the value, because a restored etcd reuses revisions. */
 function digest({ modRevision, value }: KeyValue): string {
   return createHash('sha256').update(`${modRevision} `).update(value).digest('base64');
 }

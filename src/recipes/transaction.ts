@@ -1,4 +1,4 @@
-/** Reads and writes that belong together, repeated until nobody else has written what was read. */
+/** Optimistic transactions, which are retried until no other writer has changed the keys that they read. */
 import { anything, text, textOrBytes } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { randomInt } from 'node:crypto';
@@ -12,23 +12,23 @@ import { type Hold, lossOf } from './hold.ts';
 import { pause } from './patience.ts';
 import { created, deleting, isMissingRevision, putting, reading, unchanged } from './store.ts';
 
-/** After a lost race, so that not all try again at once. */
+/** The initial back-off after a conflict, so that the competing transactions do not all retry at the same time. */
 const AFTER_RACE_MS = 5;
 const AFTER_RACE_MS_MAX = 200;
 
 export interface TransactionOptions {
-  /** Aborts the call, which then rejects with the reason of the signal. */
+  /** Aborts the call, which then rejects with the signal's abort reason. */
   readonly signal?: AbortSignal;
   /**
-   * A lock, permit or leadership that must still be held when the transaction commits; otherwise it rejects with a
-   * `LostError`. Default: none.
+   * A lock, permit or leadership that must still be held when the transaction commits. Otherwise, the transaction
+   * rejects with a `LostError`. Default: none.
    */
   readonly holding?: Hold;
 }
 
-/** What a transaction may do. */
+/** The operations that are available in a transaction. */
 export interface Transaction {
-  /** The key as it was when this transaction began; its own writes are not seen. */
+  /** Returns the key as it was when this transaction began. The transaction does not see its own writes. */
   get(key: string): Promise<KeyEntry | undefined>;
   put(key: string, value: KvBytes): void;
   delete(key: string): void;
@@ -69,7 +69,7 @@ class OpenTransaction implements Transaction {
     this.#written.set(key, undefined);
   }
 
-  /** False: somebody else has written a key that was read. */
+  /** Resolves with false if another writer has changed a key that was read. */
   async commit(holding: Hold | undefined): Promise<boolean> {
     if (this.#written.size === 0) return true;
     const compares = [...this.#read].map(([key, entry]) => unchanged(this.#context.key(key), entry?.modRevision ?? 0));

@@ -1,4 +1,4 @@
-/** How long a caller waits for its turn. */
+/** Limits how long a caller waits for its turn. */
 import { type ArgumentChecks, type Check, fields, milliseconds, optional, signal } from '../base/arguments.ts';
 import { abortable } from '../api/abortable.ts';
 import { TIMER_MS_MAX } from '../base/timer-limit.ts';
@@ -7,7 +7,7 @@ import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 
 export interface WaitOptions {
-  /** Aborts the wait. The call then rejects with the reason of the signal, and holds nothing. */
+  /** Aborts the wait. The call then rejects with the signal's abort reason, and does not acquire anything. */
   readonly signal?: AbortSignal;
   /**
    * How long to wait, in milliseconds. With 0, the call succeeds only if it does not have to wait. Default: no limit.
@@ -31,8 +31,8 @@ export class Waiting {
   }
 
   /**
-   * True when `begin` has called `resolve` in time, false when time is up. Rejects with the reason when the caller's signal or one of `others` fires.
-   * `begin` returns the function that ends what it has begun.
+   * Resolves with true if `begin` calls `resolve` in time, and with false on timeout. Rejects with the abort reason if
+   * the caller's signal or `other` is aborted. `begin` returns a function that cancels what it started.
    */
   async #happens(
     begin: (resolve: () => void, reject: (error: unknown) => void) => () => void,
@@ -60,7 +60,10 @@ export class Waiting {
     });
   }
 
-  /** True when something has happened to these keys since a revision, or may have; false when time is up. */
+  /**
+   * Resolves with true when the keys have, or may have, changed after the given revision. Resolves with false on
+   * timeout.
+   */
   event({ key, rangeEnd, after, without }: Awaited, other: AbortSignal): Promise<boolean> {
     const request = {
       key,
@@ -81,6 +84,6 @@ export class Waiting {
 
 export interface Awaited extends KeyRange {
   readonly after: Revision;
-  /** Events that do not count. */
+  /** The kind of event to ignore. */
   readonly without?: KvEvent['kind'];
 }

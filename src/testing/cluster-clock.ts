@@ -1,6 +1,7 @@
 /**
- * The time of a test cluster, and the queue of everything that will happen in it. Time moves only from one task to the next, so a blocked event loop or
- * a breakpoint expires no lease. It normally keeps pace with real time, and skips ahead while a test waits for the cluster.
+ * The virtual clock of a test cluster, with the queue of its scheduled tasks. Time advances only from one task to the
+ * next, so a blocked event loop or a breakpoint never causes a lease to expire. The clock normally keeps pace with real
+ * time, and skips ahead while a test is waiting for the cluster.
  */
 import { DeadlineHeap } from '../base/deadline-heap.ts';
 import { SystemClock } from '../io/system-clock.ts';
@@ -11,7 +12,7 @@ const LAG_MS_MAX = 50;
 
 interface Task {
   readonly run: () => void;
-  /** It does not wait for real time. */
+  /** Whether the task runs without waiting for real time. */
   readonly isUrgent: boolean;
 }
 
@@ -20,28 +21,31 @@ export class ClusterClock {
   readonly #alarm: Alarm = new Alarm(() => this.#step());
   #now = 0;
   readonly #startedWallMs: number = new SystemClock().wall();
-  /** Cluster time minus real time. */
+  /** The cluster time minus the real time. */
   #offset: number = -realNow();
   #urgentCount = 0;
   #skipCount = 0;
   #holdCount = 0;
 
-  /** Milliseconds since the cluster was created. */
+  /** The number of milliseconds since the cluster was created. */
   get now(): number {
     return this.#now;
   }
 
-  /** Unix milliseconds, starting from what `Date` said when the cluster was created. */
+  /** The Unix time in milliseconds, which starts from the value of `Date` when the cluster was created. */
   get wall(): number {
     return this.#startedWallMs + Math.floor(this.#now);
   }
 
-  /** Schedules a timer. Returns the function that cancels it. */
+  /** Schedules a timer. Returns a function that cancels it. */
   after(ms: number, run: () => void): () => void {
     return this.#add(ms, { run, isUrgent: false });
   }
 
-  /** Schedules a task that takes cluster time but no real time, such as the delivery of a message. Returns the function that cancels it. */
+  /**
+   * Schedules a task that takes cluster time but no real time, such as the delivery of a message. Returns a function
+   * that cancels it.
+   */
   urgently(ms: number, run: () => void): () => void {
     this.#urgentCount += 1;
     return this.#add(ms, { run, isUrgent: true });
@@ -64,7 +68,10 @@ export class ClusterClock {
     }
   }
 
-  /** Keeps pace with real time until `work` settles, even during `skip`: the application's hooks need real time to meet their deadlines. */
+  /**
+   * Keeps pace with real time until `work` settles, even during `skip`, because the application's hooks need real time
+   * to meet their deadlines.
+   */
   async hold<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
     let isHeld = !signal.aborted;
     const release = (): void => {
@@ -93,7 +100,7 @@ export class ClusterClock {
     };
   }
 
-  /** Runs one task at most, so that the promise callbacks that it triggers run before time moves on. */
+  /** Runs at most one task, so that the promise callbacks that it triggers run before time advances. */
   #step(): void {
     const at = this.#tasks.next();
     if (at === Number.POSITIVE_INFINITY) return this.#alarm.release();
@@ -107,7 +114,7 @@ export class ClusterClock {
     task?.run();
   }
 
-  /** The cluster time that real time has reached. */
+  /** Returns the cluster time that corresponds to the current real time. */
   #pace(): number {
     const real = realNow();
     const paced = real + this.#offset;

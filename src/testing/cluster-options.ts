@@ -13,7 +13,9 @@ import type { Host } from '../config/host-interface.ts';
 import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../config/node-config.ts';
 import type { FunkNode, FunkNodeHooks } from '../node/library/funk-node.ts';
 
-/** All nodes share one thread, and the cost of a start grows faster than their number. */
+/**
+ * The size is limited because all nodes share one thread, and the startup cost grows faster than the number of nodes.
+ */
 export const SIZE_MAX = 100;
 
 /** The other options concern sockets, files, security or other programs, none of which a test cluster has. */
@@ -37,7 +39,10 @@ const SUPPORTED = [
   'voters',
 ] as const;
 
-/** The options that a node of a test cluster supports. Two defaults differ from production: `nodeId` is `node-0`, `node-1`, …, and `flapHold` is 0. */
+/**
+ * The options that a node in a test cluster supports. Two defaults differ from production: `nodeId` is `node-0`,
+ * `node-1` and so on, and `flapHold` is 0.
+ */
 export type TestNodeOptions = Pick<NodeOptions, (typeof SUPPORTED)[number]>;
 
 /** Receives a node that has not started yet, and may return the hooks that you would pass to `new FunkNode`. */
@@ -46,9 +51,15 @@ export type NodeSetup = (node: FunkNode) => Omit<FunkNodeHooks, 'onReload'> | un
 export interface TestClusterOptions {
   /** The number of nodes, from 1 to 100. Default: 3. */
   readonly size?: number | undefined;
-  /** The options of every node, or a function that returns them for an index in `cluster.nodes`. Default: none. */
+  /**
+   * The options for every node, or a function that returns the options for a given index in `cluster.nodes`. Default:
+   * none.
+   */
   readonly nodeOptions?: TestNodeOptions | ((index: number) => TestNodeOptions | undefined) | undefined;
-  /** Called before each start of a node, including added and restarted ones. Attach your application to the node here. Default: none. */
+  /**
+   * Called each time a node is about to start, including added and restarted nodes. Attach your application to the node
+   * here. Default: none.
+   */
   readonly setup?: NodeSetup | undefined;
 }
 
@@ -79,10 +90,14 @@ export const NODE_OPTIONS: Check = optional((value, name) => {
   );
 });
 
-/** @throws {InvalidArgumentError} if the function that the option `name` holds has returned a promise. */
+/**
+ * Rejects the result of an async callback option.
+ *
+ * @throws {InvalidArgumentError} if the function in the option `name` returned a promise.
+ */
 export function refusePromise(result: unknown, name: string): void {
   if (typeof (result as { readonly then?: unknown } | undefined)?.then !== 'function') return;
-  // Its outcome does not matter: the error below fails the start.
+  // The promise's outcome is ignored, because the error below fails the start.
   void Promise.allSettled([result]);
   throw new InvalidArgumentError(`${name} must not be async: it runs before the node starts`);
 }

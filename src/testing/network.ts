@@ -1,4 +1,7 @@
-/** The network of a test cluster: datagrams, gossip streams and peer links, delivered in memory. Each node has a host of its own. */
+/**
+ * The simulated network of a test cluster, which delivers datagrams, gossip streams and peer links in memory. Each node
+ * has its own host.
+ */
 import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';
 import type { Endpoint } from '../model/endpoint.ts';
 import type { StreamId } from '../model/ids.ts';
@@ -10,7 +13,7 @@ export const PORTS = { gossip: 7946, raft: 7947, liveness: 7949 } as const;
 const LATENCY_MS = 0.1;
 /** A TCP connection across a partition fails after this time. */
 const STREAM_TIMEOUT_MS = 10_000;
-/** A port that does not refuse a probe within this time counts as open. */
+/** A port that does not refuse a probe within this time is considered open. */
 const PROBE_TIMEOUT_MS = 500;
 
 export type NetworkEffect = Extract<
@@ -34,11 +37,14 @@ interface StreamEnd {
 export class Network {
   readonly #clock: ClusterClock;
   readonly #sockets: Map<string, Socket> = new Map();
-  /** Hosts reach each other when they are on the same side. A host without an entry is on side 0. */
+  /**
+   * The side of the partition that each host is on. Hosts can reach each other only if they are on the same side. A
+   * host without an entry is on side 0.
+   */
   readonly #sides: Map<string, number> = new Map();
   readonly #timeouts: Set<() => void> = new Set();
   #lastSide = 0;
-  /** Accepted streams have odd ids, and those that a node opens have even ones. */
+  /** Accepted streams have odd IDs, and streams that a node opens have even IDs. */
   #lastAccepted = -1;
 
   constructor(clock: ClusterClock) {
@@ -51,7 +57,7 @@ export class Network {
     return socket;
   }
 
-  /** The process has ended: its streams are reset, and its ports refuse connections. */
+  /** Disconnects a process that has exited. Its streams are reset, and its ports refuse connections. */
   detach(socket: Socket): void {
     if (this.#sockets.get(socket.host) === socket) this.#sockets.delete(socket.host);
     for (const stream of socket.streams.keys()) this.#closeStream(socket, stream, 'reset');
@@ -64,7 +70,7 @@ export class Network {
     return this.#sides.get(host) ?? 0;
   }
 
-  /** From now on these hosts reach only each other. */
+  /** Isolates these hosts so that they can reach only each other. */
   partition(hosts: readonly string[]): void {
     this.#lastSide += 1;
     for (const host of hosts) this.#sides.set(host, this.#lastSide);

@@ -1,4 +1,4 @@
-/** What a node of a test cluster would have in its data directory. It is kept in memory, and survives a restart of the node. */
+/** The contents of a test node's data directory. They are kept in memory, and survive a restart of the node. */
 import { type Random, randomBelow } from '../base/random.ts';
 import type { ClusterEffect, ClusterInput } from '../core/cluster/messages.ts';
 import type { AbandonedCluster } from '../model/abandoned-cluster.ts';
@@ -27,7 +27,7 @@ export class NodeData {
     return { ...this.#state, entries: [...this.#entries] };
   }
 
-  /** Returns the input that reports the write as durable. */
+  /** Performs a write, and returns the input that reports it as durable. */
   write(effect: StorageEffect): ClusterInput {
     switch (effect.kind) {
       case 'persist':

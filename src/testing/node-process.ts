@@ -1,4 +1,7 @@
-/** One start of a node in a test cluster: the production core, loop, handle and hooks, on the cluster's clock, network and storage. */
+/**
+ * One run of a node in a test cluster. It uses the production core, loop, handle and hooks with the cluster's simulated
+ * clock, network and storage.
+ */
 import { assert } from '../base/assert.ts';
 import type { Random } from '../base/random.ts';
 import { clusterConfigOf } from '../config/cluster-config.ts';
@@ -62,7 +65,7 @@ class TestNodeHandle extends LocalNodeHandle {
     this.#loop = loop;
   }
 
-  /** A killed node must not look `Operational` to the test, which outlives it. */
+  /** A killed node must not appear `Operational` to the test, which outlives it. */
   override view(): NodeView {
     return this.#loop.isStopped ? { ...super.view(), state: 'Stopping' } : super.view();
   }
@@ -105,12 +108,12 @@ export class NodeProcess implements NodeRunner {
   }
 
   async stop(): Promise<void> {
-    // It rejects only if the node is killed meanwhile, which also ends it.
+    // `leave` rejects only if the node is killed in the meantime, which also stops it.
     if (!this.loop.isStopped) await this.handle.leave().catch(() => undefined);
     this.end('left gracefully', 0);
   }
 
-  /** Ends the process without telling the other nodes. */
+  /** Terminates the process without notifying the other nodes. */
   end(reason: string, exitCode: number): void {
     this.#environment.network.detach(this.#socket);
     this.#environment.clock.resume();
@@ -121,7 +124,7 @@ export class NodeProcess implements NodeRunner {
     throw new NotRunningError('a node of a test cluster cannot reload its settings');
   }
 
-  /** A test cluster does not check the application. */
+  /** A test cluster does not perform application health checks. */
   heartbeat(): void {}
 
   #perform(effect: IoEffect): void {
@@ -135,7 +138,7 @@ export class NodeProcess implements NodeRunner {
         return this.loop.post(data.write(effect));
       case 'stop':
         return this.end(effect.reason, effect.exitCode);
-      // Idle streams do not time out, and a restarted node is given its peers.
+      // These effects are not needed, because idle streams do not time out and a restarted node is given its peers.
       case 'holdStream':
       case 'rememberPeers':
       case 'rememberCluster':
@@ -164,7 +167,7 @@ function createCore(config: NodeConfig, hooks: NodeRunnerHooks, environment: Pro
       startsLoading: hooks.onAcquire !== undefined && hooks.servesBeforeAcquired !== true,
     },
   );
-  // Unlike the option bootstrapExpect, this does not declare a minimum size of the cluster.
+  // Unlike the `bootstrapExpect` option, this does not declare a minimum cluster size.
   const creation = { ...settings.creation, expect: environment.founders ?? 0 };
   return new Cluster({ ...settings, creation }, data.recover(), data.clusterId, random);
 }

@@ -1,4 +1,7 @@
-/** The store for recipes in a test cluster. It calls the node directly, and retries and fails as the gRPC client does. */
+/**
+ * The store for recipes in a test cluster. It calls the node directly, and retries and fails in the same way as the
+ * gRPC client.
+ */
 import { assert } from '../base/assert.ts';
 import { UnreachableError } from '../client/client-errors.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
@@ -20,7 +23,7 @@ const TRANSIENT: readonly StoreRefusal[] = ['NO_LEADER', 'BUSY', 'NOT_A_MEMBER',
 interface Done<Kind extends StoreResult['kind']> {
   readonly revision: Revision;
   readonly result: Extract<StoreResult, { kind: Kind }>;
-  /** An earlier attempt may have taken effect. */
+  /** Whether an earlier attempt may have taken effect. */
   readonly isRepeated: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** The clock and the timers of one simulated process. While the process is paused, time passes but its callbacks wait. */
+/**
+ * The clock and timers of one simulated process. While the process is paused, time passes but its callbacks are
+ * deferred.
+ */
 import type { MonotonicMs } from '../base/machine.ts';
 import { SystemClock } from '../io/system-clock.ts';
 import type { Timer, Timers } from '../model/ports/timers.ts';
@@ -9,7 +12,7 @@ const STEP_MS = 0.02;
 
 export class ProcessClock extends SystemClock implements Timers {
   readonly #cluster: ClusterClock;
-  /** Defined while the process is paused. */
+  /** The deferred callbacks. This is defined only while the process is paused. */
   #deferred: (() => void)[] | undefined;
   #wakeUp: { readonly at: MonotonicMs; readonly timer: Timer } | undefined;
   #lateMs = 0;
@@ -88,7 +91,7 @@ export class ProcessClock extends SystemClock implements Timers {
         isCancelled = true;
         unschedule();
       },
-      // A running cluster keeps the process alive in any case, and a stopped one has no timers.
+      // A running cluster always keeps the process alive, and a stopped one has no timers.
       keepAlive: () => undefined,
     };
   }

@@ -1,12 +1,13 @@
 /**
- * Real time for a test cluster. A test may have replaced every timer function, `Date`, `performance` and `process.hrtime`, even before this module was
- * loaded, so none of them is used. Fake timers leave `process.uptime`, message ports and `Atomics.waitAsync` alone.
+ * Provides real time for a test cluster. A test may have replaced the timer functions, `Date`, `performance` and
+ * `process.hrtime`, even before this module was loaded, so none of them is used. Fake timers do not affect
+ * `process.uptime`, message ports or `Atomics.waitAsync`.
  */
 import { MessageChannel } from 'node:worker_threads';
 
 const BATCH = 16;
 
-/** Monotonic milliseconds. */
+/** Returns the monotonic time in milliseconds. */
 export function realNow(): number {
   return process.uptime() * 1_000;
 }
@@ -14,7 +15,7 @@ export function realNow(): number {
 /** Calls one function from the event loop, and keeps the process alive from the first wake-up until `release`. */
 export class Alarm {
   readonly #ring: () => void;
-  /** Nobody notifies it, so a wait on it always times out. */
+  /** This cell is never notified, so a wait on it always times out. */
   readonly #cell: Int32Array = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   #channel: MessageChannel | undefined;
   #isPosted = false;
@@ -26,11 +27,12 @@ export class Alarm {
     this.#ring = ring;
   }
 
-  /** Rings after all pending promise callbacks have run. */
+  /** Fires the alarm after all pending promise callbacks have run. */
   soon(): void {
     if (this.#isPosted) return;
     this.#isPosted = true;
-    // A port delivers up to 1,000 messages in one turn of the event loop, so changing ports lets the test's own I/O run in between.
+    // A port delivers up to 1,000 messages in one turn of the event loop, so alternating between ports lets the test's
+    // own I/O run in between.
     this.#postCount += 1;
     this.#open()[Math.floor(this.#postCount / BATCH) % 2 === 0 ? 'port1' : 'port2'].postMessage(undefined);
   }

@@ -1,7 +1,7 @@
 /**
- * Lets a test trigger schedules. Each schedule has a clock of its own, shared by all nodes, which a trigger moves to the next planned time. The
- * production code then decides which node runs the job. The clock starts at the previous planned time, so a job never runs early in a test just because
- * the test happened to start shortly before the hour.
+ * Lets a test trigger schedules. Each schedule has its own clock, shared by all nodes, which a trigger advances to the
+ * next scheduled time. The production code then decides which node runs the job. The clock starts at the previous
+ * scheduled time, so a job never runs early just because the test happened to start shortly before the hour.
  */
 import { InvalidArgumentError, shown } from '../base/arguments.ts';
 import { abortable } from '../api/abortable.ts';
@@ -13,9 +13,11 @@ import type { Timetable } from '../recipes/timetable.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 
 const POLL_MS = 10;
-/** Longer than an election, and than the default lease of a process that died during the previous run. */
+/**
+ * This is longer than an election, and longer than the default lease of a process that died during the previous run.
+ */
 const START_TIMEOUT_MS = 30_000;
-/** Enough time for a node to record the outcome of a run. */
+/** The time allowed for a node to record the outcome of a run. */
 const RECORD_MS = 250;
 
 export interface TriggerOptions {
@@ -26,7 +28,7 @@ export interface TriggerOptions {
 export interface TriggeredRun {
   /** The node that ran the job. */
   readonly node: FunkNode;
-  /** The planned time, which the job received as `run.at`. */
+  /** The scheduled time, which the job received as `run.at`. */
   readonly at: Date;
 }
 
@@ -37,10 +39,10 @@ interface StartedRun extends TriggeredRun {
 export class ScheduleControl {
   readonly name: string;
   readonly namespace: string;
-  /** The schedule's time minus the cluster's. */
+  /** The offset of the schedule's clock from the cluster's clock. */
   shiftMs: number;
   times: Timetable;
-  /** Each function ends one sleep of the schedule early. */
+  /** Functions that each wake one of the schedule's sleeps early. */
   readonly sleepers: Set<() => void> = new Set();
   readonly #clock: ClusterClock;
   readonly #running: Set<Run> = new Set();
@@ -55,7 +57,7 @@ export class ScheduleControl {
     this.shiftMs = (times.newest(-1, clock.wall) ?? clock.wall) - clock.wall;
   }
 
-  /** Wraps the job, so that a trigger learns when it starts and ends. */
+  /** Wraps the job, so that a trigger can detect when it starts and finishes. */
   observe(job: ScheduledJob, node: FunkNode): ScheduledJob {
     return async (run) => {
       this.#running.add(run);
@@ -66,7 +68,7 @@ export class ScheduleControl {
   }
 
   async trigger(stopped: AbortSignal): Promise<TriggeredRun> {
-    // Without this queue, concurrent triggers would skip all planned times but the last.
+    // Without this queue, concurrent triggers would skip every scheduled time except the last.
     const starting = this.#lastStart.then(() => this.#start(stopped));
     this.#lastStart = Promise.allSettled([starting]);
     const { node, at, result } = await starting;

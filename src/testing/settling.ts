@@ -1,4 +1,6 @@
-/** Waits until a test cluster has finished reacting to a change, so that a test can make its assertions without polling. */
+/**
+ * Waits until a test cluster has finished reacting to a change, so that a test can make its assertions without polling.
+ */
 import { nodeIdOf } from '../model/ids.ts';
 import type { MemberView, NodeView } from '../model/node-view.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
@@ -10,23 +12,26 @@ import type { TestNode } from './test-node.ts';
 const POLL_MS_MIN = 60;
 const POLL_MS_MAX = 500;
 const LEASE_POLL_MS = 250;
-/** Longer than any wait of the protocols with default options. A cluster that has not changed for this long will not change. */
+/**
+ * This is longer than any protocol timeout with the default options. A cluster that has not changed for this long will
+ * not change again.
+ */
 const QUIET_MS = 35_000;
 const TIMEOUT_MS = 600_000;
-/** Skipping the TTL of longer leases would take too much real time. */
+/** Skipping past the TTL of longer leases would take too much real time. */
 const TTL_MS_MAX = 60_000;
 
 export interface SettlingCluster {
   readonly clock: ClusterClock;
   readonly network: Network;
-  /** The latest start of each node. */
+  /** The most recent run of each node. */
   readonly nodes: readonly TestNode[];
-  /** Nodes that a restart has replaced. */
+  /** The earlier runs that were replaced by a restart. */
   readonly replaced: readonly TestNode[];
   readonly stopped: AbortSignal;
 }
 
-/** A node and its view, which is costly to build in a large cluster. */
+/** A node and its view, which is expensive to build in a large cluster. */
 export interface Reading {
   readonly source: TestNode;
   readonly node: FunkNode;
@@ -36,15 +41,18 @@ export interface Reading {
 interface Survey {
   /** The active nodes that can reach a majority of the voters. */
   readonly majority: readonly TestNode[];
-  /** Why the cluster does not work yet. */
+  /** The reason why the cluster is not working yet. */
   readonly problem: string | undefined;
-  /** It works, and nothing more is expected to happen. An application can prevent this for good, for example by excluding a node from the shards. */
+  /**
+   * Whether the cluster is working and no further changes are expected. An application can prevent this permanently,
+   * for example by excluding a node from owning shards.
+   */
   readonly isComplete: boolean;
-  /** Changes whenever the cluster makes progress. */
+  /** A value that changes whenever the cluster makes progress. */
   readonly fingerprint: string;
 }
 
-/** Resolves early if the cluster is stopped. */
+/** Waits until the cluster has settled. Resolves early if the cluster is stopped. */
 export async function settle(cluster: SettlingCluster): Promise<void> {
   const { clock, stopped } = cluster;
   const startedAt = clock.now;
@@ -59,7 +67,10 @@ export async function settle(cluster: SettlingCluster): Promise<void> {
   }
 }
 
-/** The active nodes on the side of the network that has a majority of the voters; empty if there is no such side. */
+/**
+ * Returns the active nodes on the side of the network that has a majority of the voters, or an empty array if there is
+ * no such side.
+ */
 export function findMajority({ nodes, replaced, network }: SettlingCluster): Reading[] {
   // A node that has just restarted does not know the voters yet, but its predecessor did.
   const all = [...nodes, ...replaced].filter(({ hasStarted }) => hasStarted).map(read);
@@ -113,7 +124,7 @@ function findProblem({ node, view }: Reading, views: readonly NodeView[]): strin
   return loading > 0 ? `onAcquire has not taken over ${loading} shards on ${view.id}` : undefined;
 }
 
-/** A node outside the majority that has not noticed it yet. */
+/** Describes a node that is outside the majority but has not noticed yet, if there is one. */
 function findStraggler(others: readonly Reading[]): string | undefined {
   const found = others.find(
     ({ source, view: { kind, holdsLease, state, leader } }) =>
@@ -134,7 +145,10 @@ function seeEachOther(views: readonly NodeView[]): boolean {
   return views.every((view) => listAlive(view).sort().join() === expected);
 }
 
-/** Nodes learn from tags who belongs to the cluster. One that stops before it has them would not hand its shards over. */
+/**
+ * Returns whether every node has the others' current tags, from which nodes learn who belongs to the cluster. A node
+ * that stops before it has them would not hand over its shards.
+ */
 function knowAllTags(views: readonly NodeView[]): boolean {
   const format = ({ tags }: MemberView): string => [...tags].sort().join();
   const own = new Map(
@@ -155,7 +169,7 @@ function hasPreferredLeader(majority: readonly Reading[]): boolean {
   );
 }
 
-/** The owners are exactly the nodes that want shards, as far as there are enough shards. */
+/** Returns whether the owners are exactly the nodes that want shards, provided that there are enough shards. */
 function allOwnShards(majority: readonly Reading[]): boolean {
   const map = majority.map(({ view }) => view.shardMap).find((one) => one !== undefined);
   const boots = majority
@@ -167,7 +181,9 @@ function allOwnShards(majority: readonly Reading[]): boolean {
   );
 }
 
-/** Until the other nodes have been promoted to voters, killing the first one would stop the cluster. */
+/**
+ * Returns whether all expected voters have been promoted. Until then, killing the first node would stop the cluster.
+ */
 function hasAllVoters(nodes: readonly Reading[]): boolean {
   const candidates = nodes.filter(({ view }) => view.kind === 'voter');
   const count = Math.min(candidates.length, ...candidates.map(({ node }) => node.config.voters));
@@ -188,15 +204,16 @@ async function expireLeases(cluster: SettlingCluster, majority: readonly TestNod
     .filter(({ lease, ttlMs }) => lease !== undefined && ttlMs <= TTL_MS_MAX);
   if (contexts.length === 0) return;
   const reader = majority.find(({ node }) => node.config.kind === 'voter');
-  // Without a majority no lease expires in the store, but the holders give theirs up.
+  // Without a majority, no lease expires in the store, but the holders give up their leases.
   if (reader === undefined) return await clock.sleep(Math.max(...contexts.map(({ ttlMs }) => ttlMs)));
   const store = reader.createStore();
   for (const until = clock.now + 2 * TTL_MS_MAX; clock.now < until && !stopped.aborted; ) {
-    // The read fails only if the test has caused another fault meanwhile, whose own call waits for the leases.
+    // The read fails only if the test has injected another fault in the meantime, and that call waits for the leases
+    // itself.
     const leases = await store.leases().catch(() => []);
     if (!leases.some((id) => contexts.some(({ lease }) => lease === id))) break;
     await clock.sleep(LEASE_POLL_MS);
   }
-  // Lets the waiters take over.
+  // Give the waiters time to take over.
   await clock.sleep(LEASE_POLL_MS);
 }

@@ -1,4 +1,4 @@
-/** A cluster inside the process of a test, and the faults that the test can cause in it. */
+/** A cluster that runs inside the test process, and the faults that the test can inject into it. */
 import { checkCall, fields, InvalidArgumentError, kind, optional, text, wholeNumber } from '../base/arguments.ts';
 import { SeededRandom } from '../base/random.ts';
 import type { NodeConfig } from '../config/node-config.ts';
@@ -25,13 +25,14 @@ import { Schedules, type TriggeredRun, type TriggerOptions } from './schedules.t
 import { findMajority, type SettlingCluster, settle } from './settling.ts';
 import { TestNode } from './test-node.ts';
 
-/** Every millisecond is simulated, so an hour already takes many seconds. */
+/** Every millisecond is simulated, so even one hour takes many seconds of real time. */
 const ADVANCE_MS_MAX = 3_600_000;
-/** What a shell reports for a process that SIGKILL has ended. */
+/** The exit code that a shell reports for a process that was killed by SIGKILL. */
 const EXIT_KILLED = 137;
 
 /**
- * Starts a cluster of `FunkNode`s in this process, on a simulated network and clock. Resolves when every node is ready and has its shards.
+ * Starts a cluster of `FunkNode`s in this process, on a simulated network and clock. Resolves when every node is ready
+ * and has its shards.
  *
  * ```ts
  * const cluster = await startCluster({ size: 3 });
@@ -45,15 +46,16 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
 }
 
 /**
- * A method that changes the cluster takes effect immediately, and resolves when the nodes have finished reacting: a leader is elected, shards have
- * moved, and the locks of unreachable nodes have expired. The cluster's clock skips ahead meanwhile.
+ * A cluster that runs inside the test process. Methods that change the cluster take effect immediately, and resolve
+ * once the nodes have finished reacting, which means that a leader has been elected, shards have moved, and the locks
+ * of unreachable nodes have expired. The cluster's clock skips ahead in the meantime.
  */
 export class TestCluster implements AsyncDisposable {
   readonly #options: TestClusterOptions;
   readonly #clock: ClusterClock = new ClusterClock();
   readonly #network: Network = new Network(this.#clock);
   readonly #schedules: Schedules = new Schedules(this.#clock);
-  /** Seeded, so that a test elects the same leaders in every run. */
+  /** The generator is seeded, so that a test elects the same leaders in every run. */
   readonly #random: SeededRandom = new SeededRandom(1);
   readonly #nodes: TestNode[] = [];
   readonly #replaced: TestNode[] = [];
@@ -63,7 +65,7 @@ export class TestCluster implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Use {@link startCluster}. */
+  /** Use {@link startCluster} instead. */
   static async start(options: TestClusterOptions): Promise<TestCluster> {
     const cluster = new TestCluster(options);
     try {
@@ -75,19 +77,29 @@ export class TestCluster implements AsyncDisposable {
     }
   }
 
-  /** All nodes in the order in which they were added, including killed ones. A restarted node takes the place of its predecessor. */
+  /**
+   * All nodes in the order in which they were added, including killed ones. A restarted node replaces its predecessor.
+   */
   get nodes(): readonly FunkNode[] {
     return this.#nodes.map(({ node }) => node);
   }
 
-  /** The node that leads the majority. @throws {NotReadyError} if there is none. */
+  /**
+   * The leader of the majority partition.
+   *
+   * @throws {NotReadyError} if there is no leader.
+   */
   get leader(): FunkNode {
     const leader = this.#findMajority().find((node) => node.leader === node.id);
     if (leader === undefined) throw new NotReadyError('the test cluster has no leader');
     return leader;
   }
 
-  /** The node that owns the shard of a key, as `FunkNode.ownerOf` computes it. @throws {NotReadyError} if no reachable node does. */
+  /**
+   * Returns the node that owns a key's shard, as computed by `FunkNode.ownerOf`.
+   *
+   * @throws {NotReadyError} if no reachable node owns the shard.
+   */
   ownerOf(key: ShardKey): FunkNode {
     const id = this.leader.ownerOf(key);
     const owner = this.#findMajority().find((node) => node.id === id);
@@ -95,7 +107,7 @@ export class TestCluster implements AsyncDisposable {
     return owner;
   }
 
-  /** Starts another node. `options` override the cluster's `nodeOptions`. */
+  /** Starts another node. `options` overrides the cluster's `nodeOptions`. */
   async add(options?: TestNodeOptions): Promise<FunkNode> {
     checkCall({ options: NODE_OPTIONS }, options);
     this.#checkRunning();
@@ -108,13 +120,19 @@ export class TestCluster implements AsyncDisposable {
     return added.node;
   }
 
-  /** Ends a node and the recipes on it as SIGKILL would: it releases nothing and calls no `onRelease`. For a graceful stop, call `node.stop()`. */
+  /**
+   * Terminates a node and its recipes as SIGKILL would. The node releases nothing and does not call `onRelease`. To
+   * stop it gracefully, call `node.stop()`.
+   */
   async kill(node: FunkNode): Promise<void> {
     this.#findRunning(node).end('killed by the test', EXIT_KILLED);
     await this.#settle();
   }
 
-  /** Starts a node again with its id and data, after killing it if it still runs. A `FunkNode` starts only once, so this resolves with a new one. */
+  /**
+   * Restarts a node with the same ID and data, killing it first if it is still running. A `FunkNode` can be started
+   * only once, so this resolves with a new instance.
+   */
   async restart(node: FunkNode): Promise<FunkNode> {
     const former = this.#find(node);
     const index = this.#nodes.indexOf(former);
@@ -130,7 +148,10 @@ export class TestCluster implements AsyncDisposable {
     return restarted.node;
   }
 
-  /** Freezes a node and the recipes on it as SIGSTOP would. Calls to it wait for `resume`; your own code keeps running. */
+  /**
+   * Freezes a node and its recipes as SIGSTOP would. Calls to the node wait until `resume`, but your own code keeps
+   * running.
+   */
   async pause(node: FunkNode): Promise<void> {
     const { clock } = this.#findRunning(node).environment;
     if (clock.isPaused) throw new InvalidArgumentError(`${node.id} is already paused`);
@@ -138,7 +159,7 @@ export class TestCluster implements AsyncDisposable {
     await this.#settle();
   }
 
-  /** Lets a paused node continue. */
+  /** Resumes a paused node. */
   async resume(node: FunkNode): Promise<void> {
     const { clock } = this.#findRunning(node).environment;
     if (!clock.isPaused) throw new InvalidArgumentError(`${node.id} is not paused`);
@@ -146,7 +167,10 @@ export class TestCluster implements AsyncDisposable {
     await this.#settle();
   }
 
-  /** Cuts one node or a group off from all others, until `heal`. The nodes of the group still reach each other. */
+  /**
+   * Isolates a node or a group of nodes from all others until `heal` is called. The nodes in the group can still reach
+   * each other.
+   */
   async partition(nodes: FunkNode | readonly FunkNode[], ...surplus: never[]): Promise<void> {
     if (surplus.some((one: unknown) => one instanceof FunkNode))
       throw new InvalidArgumentError('partition takes one argument: pass several nodes as an array');
@@ -158,32 +182,41 @@ export class TestCluster implements AsyncDisposable {
     await this.#settle();
   }
 
-  /** Ends all partitions. */
+  /** Removes all network partitions. */
   async heal(): Promise<void> {
     this.#checkRunning();
     this.#network.heal();
     await this.#settle();
   }
 
-  /** Runs the next planned time of a schedule now, on one of the nodes that have it. Resolves when the job has finished, or rejects with its error. */
+  /**
+   * Runs the next occurrence of a schedule immediately, on one of the nodes that have the schedule. Resolves when the
+   * job has finished, or rejects with its error.
+   */
   async trigger(name: string, options: TriggerOptions = {}): Promise<TriggeredRun> {
     checkCall({ name: text, options: fields({ namespace: optional(text) }) }, name, options);
     this.#checkRunning();
     return await this.#schedules.find(name, options).trigger(this.#stopped.signal);
   }
 
-  /** Moves the cluster's clock forward by up to an hour, for timeouts, retries and schedules. `Date` and your own timers are not affected. */
+  /**
+   * Advances the cluster's clock by up to an hour, to trigger timeouts, retries and schedules. `Date` and your own
+   * timers are not affected.
+   */
   async advance(ms: number): Promise<void> {
     checkCall({ ms: wholeNumber(0, ADVANCE_MS_MAX) }, ms);
     this.#checkRunning();
     await this.#clock.skip(this.#clock.sleep(ms));
   }
 
-  /** Ends all nodes and the recipes on them immediately, after which nothing keeps the process alive. Safe to call again. */
+  /**
+   * Terminates all nodes and their recipes immediately, after which the cluster does not keep the process alive. It is
+   * safe to call this more than once.
+   */
   async stop(): Promise<void> {
     this.#stopped.abort(new NotRunningError('the test cluster has been stopped'));
     for (const node of this.#nodes) node.end('the test cluster was stopped', 0);
-    // Calls that were waiting to retry fail now.
+    // Let calls that were waiting to retry fail now.
     await this.#clock.skip(this.#clock.sleep(1_000));
   }
 
@@ -200,7 +233,8 @@ export class TestCluster implements AsyncDisposable {
       throw new InvalidArgumentError('a test cluster needs at least one node with the role voter');
     if (!configs.some(({ wantsShards }) => wantsShards))
       throw new InvalidArgumentError('a test cluster needs at least one node without noShards');
-    // The smallest id creates the cluster after all voters have joined it, so the first shard map is also the final one.
+    // The node with the smallest ID creates the cluster after all voters have joined it, so the first shard map is also
+    // the final one.
     const seeds = [hostAt(configs.indexOf(founder))];
     for (const [index, config] of configs.entries())
       this.#nodes.push(
@@ -210,7 +244,9 @@ export class TestCluster implements AsyncDisposable {
     await this.#start(this.#nodes);
   }
 
-  /** If the application's `setup` throws, `undo` takes the node out of the cluster again, so that the test can retry. */
+  /**
+   * Runs the application's `setup`. If it throws, `undo` removes the node from the cluster, so that the test can retry.
+   */
   #setUp(node: TestNode, undo: () => void): void {
     try {
       node.setUp(this.#options.setup);
@@ -304,7 +340,7 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-/** Loopback addresses, in case an application dials one. */
+/** Returns a loopback address, in case an application connects to it. */
 function hostAt(index: number): string {
   return `127.0.0.${index + 1}`;
 }

@@ -1,4 +1,4 @@
-/** What `coordination(node)` runs on when the node belongs to a test cluster. */
+/** The context that `coordination(node)` uses when the node belongs to a test cluster. */
 import type { LeaseId } from '../model/kv.ts';
 import type { Timers } from '../model/ports/timers.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
@@ -44,7 +44,10 @@ export class TestContext extends Context {
   }
 }
 
-/** Has the schedule's clock, but shares the session of its coordination, whose lease a trigger must not expire. */
+/**
+ * A context that uses the schedule's clock but shares its parent's session, because a trigger must not expire that
+ * session's lease.
+ */
 class ScheduleContext extends Context {
   readonly #parent: Context;
 
@@ -74,7 +77,7 @@ class ScheduleContext extends Context {
   }
 }
 
-/** Timers that also fire on a trigger. A schedule reads its clock again after each sleep. */
+/** Returns timers that also fire on a trigger. A schedule rereads its clock after each sleep. */
 function wakeableTimers(timers: Timers, { sleepers }: ScheduleControl): Timers {
   return {
     now: () => timers.now(),

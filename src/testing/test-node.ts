@@ -1,4 +1,4 @@
-/** A `FunkNode` that runs in a test cluster, and what the cluster controls it with. */
+/** A `FunkNode` in a test cluster, together with the controls that the cluster uses for it. */
 import { checkCall, optional } from '../base/arguments.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { FunkNode, type FunkNodeHooks } from '../node/library/funk-node.ts';
@@ -59,7 +59,7 @@ export class TestNode {
     return this.#process?.loop.isStopped === false;
   }
 
-  /** It runs and is not paused. */
+  /** Whether the node is running and not paused. */
   get isActive(): boolean {
     return this.isRunning && !this.environment.clock.isPaused;
   }
@@ -77,7 +77,7 @@ export class TestNode {
     return new NodeStore(this.#loop, this.environment.clock);
   }
 
-  /** Ends the node and the recipes on it, as the death of their process would. Nothing is released in the store. */
+  /** Terminates the node and its recipes as if their process had died. Nothing is released in the store. */
   end(reason: string, exitCode: number): void {
     this.#isEnded = true;
     this.#process?.end(reason, exitCode);

@@ -3,7 +3,7 @@ import { DecodeError } from '../base/errors.ts';
 
 const ID_BYTES_MAX = 128;
 
-/** Runs a decoder. A {@link DecodeError} is returned; other errors are bugs and are thrown on. */
+/** Runs a decoder and returns its result or its {@link DecodeError}. Any other error is a bug and is rethrown. */
 export function decoded<T>(decode: () => T): T | DecodeError {
   try {
     return decode();
@@ -13,14 +13,14 @@ export function decoded<T>(decode: () => T): T | DecodeError {
   }
 }
 
-/** Reads a node, member or cluster id, checked by `isId`. Throws {@link DecodeError}. */
+/** Reads a node, member or cluster ID, and validates it with `isId`. Throws {@link DecodeError}. */
 export function readId<T extends string>(reader: ByteReader, isId: (text: string) => text is T): T {
   const id = readOptionalId(reader, isId);
   if (id === undefined) throw new DecodeError('an id is missing');
   return id;
 }
 
-/** Undefined for an empty text. */
+/** Returns undefined for an empty string. */
 export function readOptionalId<T extends string>(reader: ByteReader, isId: (text: string) => text is T): T | undefined {
   const text = reader.text(ID_BYTES_MAX);
   if (text === '') return undefined;

@@ -1,6 +1,7 @@
 /**
- * LZW as Go's compress/lzw writes it: bits packed from the least significant end, 8-bit literals, codes of 9 to 12 bits (the GIF
- * flavour). The encoder gives the same bytes as Go's, clear codes and width changes included. serf-wire.md section 5.
+ * Implements LZW in the format of Go's compress/lzw (the GIF variant), with LSB-first bit packing, 8-bit literals, and
+ * codes of 9 to 12 bits. The encoder produces the same bytes as Go's, including clear codes and width changes. See
+ * serf-wire.md section 5.
  */
 import { ByteWriter } from '../base/bytes.ts';
 import { DecodeError } from '../base/errors.ts';
@@ -21,7 +22,7 @@ export function lzwCompress(input: Uint8Array): Uint8Array {
   let overflow = FIRST_OVERFLOW;
   const first = input[0];
   if (first === undefined) return bits.put(END, width).finish();
-  /** Key: prefix code and next byte. */
+  /** The dictionary, keyed by the prefix code and the next byte. */
   const table = new Map<number, number>();
   let code: number = first;
   for (let i = 1; i < input.length; i++) {
@@ -59,7 +60,10 @@ export function lzwCompress(input: Uint8Array): Uint8Array {
   return bits.put(END, width).finish();
 }
 
-/** Throws {@link DecodeError} on wrong codes, on a missing end code and beyond `outputBytesMax`. Bytes after the end code are ignored. */
+/**
+ * Throws {@link DecodeError} for an invalid code, a missing end code, or output that exceeds `outputBytesMax`. Bytes
+ * after the end code are ignored.
+ */
 export function lzwDecompress(input: Uint8Array, outputBytesMax: number): Uint8Array {
   const table = new CodeTable(Math.min(outputBytesMax, Math.max(1_024, input.length * 4)), outputBytesMax);
   let width = FIRST_WIDTH;
@@ -106,16 +110,19 @@ export function lzwDecompress(input: Uint8Array, outputBytesMax: number): Uint8A
   }
 }
 
-/** Shared by all calls, which follow each other: no code is read that the call has not written. */
+/**
+ * All calls share these tables. That is safe because calls never overlap, and a call reads only the codes that it has
+ * written.
+ */
 const starts: Int32Array = new Int32Array(CODE_MAX + 2);
 const lengths: Int32Array = new Int32Array(CODE_MAX + 2);
 
-/** The strings behind the codes. Each is a stretch of the output written so far, so that emitting one is a copy. */
+/** Maps codes to their strings. Each string is a range of the output written so far, so emitting it is just a copy. */
 class CodeTable {
   readonly #outputBytesMax: number;
   #out: Uint8Array;
   #size = 0;
-  /** Where the last emitted string begins. */
+  /** The offset of the last emitted string. */
   #lastStart = 0;
 
   constructor(initialSize: number, outputBytesMax: number) {
@@ -123,12 +130,15 @@ class CodeTable {
     this.#outputBytesMax = outputBytesMax;
   }
 
-  /** Writes the string of `code`; when a string came before it (`last`), makes `high` stand for that one plus our first byte. */
+  /**
+   * Writes the string for `code`. If there was a previous string (`last`), defines `high` as that string plus the first
+   * byte of this one.
+   */
   emit(step: { readonly code: number; readonly last: number; readonly high: number }): void {
     const { code, last, high } = step;
     const begin = this.#size;
     if (last !== NO_CODE) {
-      // The new entry is the last string and the byte after it, which is the first one we are about to write.
+      // The new entry is the last string plus the byte after it, which is the first byte that is about to be written.
       starts[high] = this.#lastStart;
       lengths[high] = begin - this.#lastStart + 1;
     }
@@ -140,7 +150,8 @@ class CodeTable {
       const from = starts[code] as number;
       const length = lengths[code] as number;
       this.#reserve(length);
-      // Byte by byte where source and target overlap: the entry just made may end in the byte we write first.
+      // Copy byte by byte if the source and target overlap, because the new entry may end with the first byte that is
+      // written.
       if (from + length <= begin) this.#out.copyWithin(begin, from, from + length);
       else for (let i = 0; i < length; i++) this.#out[begin + i] = this.#out[from + i] as number;
       this.#size = begin + length;

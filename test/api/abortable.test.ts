@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { abortable, withTimeLimit } from '../../src/api/abortable.ts';
 
-describe('a call that can be aborted', () => {
-  it('settles as its work does, and listens no longer', async () => {
+describe('an abortable call', () => {
+  it('settles with the result of its work, and removes its abort listener', async () => {
     const controller = new AbortController();
     const abandoned: string[] = [];
     const begin = (resolve: (value: string) => void): (() => void) => {
@@ -20,7 +20,7 @@ describe('a call that can be aborted', () => {
     assert.deepEqual(abandoned, []);
   });
 
-  it('rejects with the reason of the signal, and abandons the work', async () => {
+  it('rejects with the signal’s reason, and abandons the work', async () => {
     const controller = new AbortController();
     let isAbandoned = false;
     const call = abortable(controller.signal, () => () => {
@@ -33,7 +33,7 @@ describe('a call that can be aborted', () => {
     await assert.rejects(abortable(controller.signal, unused), /changed my mind/);
   });
 
-  it('rejects with what its beginning throws', async () => {
+  it('rejects with the error that its start function throws', async () => {
     const begin = (): never => {
       throw new Error('it is closed');
     };
@@ -42,7 +42,7 @@ describe('a call that can be aborted', () => {
 });
 
 describe('a time limit', () => {
-  it('leaves work alone that is done in time, and rejects when time is over first', async () => {
+  it('passes on the result of work that finishes in time, and rejects if the limit expires first', async () => {
     const late = (): Error => new Error('too late');
     assert.equal(await withTimeLimit(Promise.resolve(7), 60_000, late), 7);
     await assert.rejects(withTimeLimit(Promise.reject(new Error('failed')), 60_000, late), /failed/);

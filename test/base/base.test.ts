@@ -8,14 +8,14 @@ import { DecodeError } from '../../src/base/errors.ts';
 import { SeededRandom } from '../../src/base/random.ts';
 import { formatEndpoint, parseEndpoint } from '../../src/model/endpoint.ts';
 
-describe('base', () => {
-  it('checksums with the Castagnoli polynomial', () => {
+describe('base utilities', () => {
+  it('computes checksums with the Castagnoli polynomial', () => {
     assert.equal(crc32c(utf8('123456789')).toString(16), 'e3069283');
     const whole = utf8('a longer text that spans more than one slice of eight bytes');
     assert.equal(crc32c(whole.subarray(11), crc32c(whole.subarray(0, 11))), crc32c(whole));
   });
 
-  it('reads back every integer it writes, and refuses bytes that are missing', () => {
+  it('round-trips integers and rejects truncated input', () => {
     fc.assert(
       fc.property(fc.maxSafeNat(), (value) => {
         const bytes = new ByteWriter(1).u64(value).varint(value).text('ö').finish();
@@ -29,7 +29,7 @@ describe('base', () => {
     );
   });
 
-  it('keeps deadlines in order, equal ones in the order they were set', () => {
+  it('orders deadlines by time, and equal deadlines by insertion order', () => {
     fc.assert(
       fc.property(fc.array(fc.record({ key: fc.nat(20), at: fc.nat(50), drop: fc.boolean() })), (steps) => {
         const heap = new DeadlineHeap<number>();
@@ -54,7 +54,7 @@ describe('base', () => {
     );
   });
 
-  it('gives the same chance for the same seed', () => {
+  it('generates the same random numbers from the same seed', () => {
     const draw = (seed: number): number[] =>
       Array.from(
         { length: 5 },
@@ -68,7 +68,7 @@ describe('base', () => {
     assert.ok(draw(9).every((x) => x >= 0 && x < 1));
   });
 
-  it('reads endpoints as people write them', () => {
+  it('parses endpoints in the common notations', () => {
     assert.deepEqual(parseEndpoint('10.0.0.1:80'), { host: '10.0.0.1', port: 80 });
     assert.deepEqual(parseEndpoint('[fe80::1]:80'), { host: 'fe80::1', port: 80 });
     assert.deepEqual(parseEndpoint('seed.example', 7946), { host: 'seed.example', port: 7946 });

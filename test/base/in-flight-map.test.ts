@@ -1,11 +1,11 @@
-/** The map of what is under way answers like a `Map`, also across the exchanges of its own. */
+/** Tests that `InFlightMap` behaves like a `Map`, even when it replaces its underlying map. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { InFlightMap } from '../../src/base/in-flight-map.ts';
 import { randomBelow, SeededRandom } from '../../src/base/random.ts';
 
-describe('the map of what is in flight', () => {
-  it('has the entries of a Map, in its order', () => {
+describe('InFlightMap', () => {
+  it('has the same entries in the same order as a Map', () => {
     const random = new SeededRandom(1);
     const [ours, plain] = [new InFlightMap<number, string>(), new Map<number, string>()];
     for (let id = 0; id < 20_000; id++) {
@@ -21,7 +21,7 @@ describe('the map of what is in flight', () => {
     assert.equal(ours.size, plain.size);
   });
 
-  it('leaves out what is deleted while it is gone through, however much is added meanwhile', () => {
+  it('skips entries that are deleted during iteration, regardless of how many are added', () => {
     const map = new InFlightMap<number, number>();
     for (const id of [1, 2, 3]) map.set(id, id);
     const seen: number[] = [];

@@ -12,7 +12,7 @@ describe('once', () => {
     assert.equal(load.mock.callCount(), 1);
   });
 
-  it('tries again after a failure', () => {
+  it('retries after a failure', () => {
     const load = mock.fn(() => 'loaded');
     load.mock.mockImplementationOnce(() => {
       throw new Error('not yet');

@@ -7,7 +7,7 @@ function matches(pattern: string, text: string): boolean | undefined {
   return compilePattern(pattern)?.(text);
 }
 
-describe('patterns of query filters', () => {
+describe('query filter patterns', () => {
   it('match anywhere in the text, as RE2 does', () => {
     const table: readonly (readonly [pattern: string, text: string, wanted: boolean])[] = [
       ['', '', true],
@@ -37,7 +37,7 @@ describe('patterns of query filters', () => {
     for (const [pattern, text, wanted] of table) assert.equal(matches(pattern, text), wanted, `${pattern} on ${text}`);
   });
 
-  it('that are not understood are no patterns', () => {
+  it('are rejected if their syntax is invalid or unsupported', () => {
     const bad = [
       '(',
       ')',
@@ -61,7 +61,7 @@ describe('patterns of query filters', () => {
     assert.equal(compilePattern('('.repeat(100) + ')'.repeat(100)), undefined);
   });
 
-  it('take no more time for a hostile pattern than for an honest one', () => {
+  it('match quickly even if crafted to cause backtracking', () => {
     const text = `${'a'.repeat(500)}!`;
     const before = performance.now();
     for (const pattern of ['(a+)+$', '(a|a)*b', '((((){1000}){1000}){1000}){1000}', '(a?){90}a{90}$', '(.*)*x']) {
@@ -70,7 +70,7 @@ describe('patterns of query filters', () => {
     assert.ok(performance.now() - before < 2_000);
   });
 
-  it('agree with the engine of the language where both have the same syntax', () => {
+  it('agree with JavaScript regular expressions on their common syntax', () => {
     const atom = fc.constantFrom('a', 'b', '.', '[ab]', '[^a]', '\\d', '\\w', '^', '$', '\\b', '-');
     const { pattern } = fc.letrec<{ pattern: string }>((tie) => ({
       pattern: fc.oneof(

@@ -20,7 +20,7 @@ const others = new TestAuthority();
 const store = new FakeAuthStore();
 const listening: ManagementServer[] = [];
 
-/** Where the management server of a node with this identity listens. */
+/** Starts a management server with the given identity, and returns its endpoint. */
 async function secured(identity: TlsIdentity | undefined): Promise<Endpoint> {
   const issuer = {
     authority: ours.authority,
@@ -45,8 +45,8 @@ after(async () => {
   for (const server of listening) await server.close();
 });
 
-describe('a certificate by a token', () => {
-  it('is issued by the cluster whose fingerprint the token has, with the difference of the clocks', async () => {
+describe('a certificate requested with a token', () => {
+  it("is issued by the cluster that matches the token's fingerprint, along with the clock offset", async () => {
     const at = await secured(ours.node('n1'));
     const now = Date.now() - 3_600_000;
     const issued = await certificateByToken(at, joinToken(), SUBJECT, { now });
@@ -55,7 +55,7 @@ describe('a certificate by a token', () => {
     assert.ok(Math.abs(issued.clockAheadMs - 3_600_000) < 10_000, `${issued.clockAheadMs} ms`);
   });
 
-  it('is renewed by itself, for the same node and role, whatever name is asked for', async () => {
+  it('authenticates its own renewal, and keeps its node ID and role regardless of the requested name', async () => {
     const at = await secured(ours.node('n1'));
     const follower = ours.node('n9', 'non-voter').material;
     const renewed = await renewedCertificate(
@@ -73,13 +73,13 @@ describe('a certificate by a token', () => {
     await assert.rejects(renewedCertificate(at, pretended, SUBJECT, { now: Date.now() }), /present the certificate/);
   });
 
-  it('is refused with the reason of the cluster', async () => {
+  it('is refused with the reason that the cluster gave', async () => {
     const at = await secured(ours.node('n1'));
     const asked = certificateByToken(at, newToken(ours.authority.certificate).text, SUBJECT, { now: Date.now() });
     await assert.rejects(asked, (error) => error instanceof CallRefusedError && error.reason === 'FUNK_BAD_TOKEN');
   });
 
-  it('is not asked of another cluster, one that pretends, or one whose certificate is not valid by the clock', async () => {
+  it('is not requested from another cluster, an impostor, or a node whose certificate is not currently valid', async () => {
     const token = joinToken();
     const ask = async (identity: TlsIdentity | undefined, now = Date.now()): Promise<unknown> =>
       await certificateByToken(await secured(identity), token, SUBJECT, { now });
@@ -98,7 +98,7 @@ describe('a certificate by a token', () => {
     await assert.rejects(ask(undefined), { name: NodeNotReachedError.name, message: /is not a secured node/ });
   });
 
-  it('names why nobody is reached', async () => {
+  it('fails with the cause if no node is reachable', async () => {
     const at = await secured(ours.node('n1'));
     await listening.pop()?.close();
     const asked = certificateByToken(at, joinToken(), SUBJECT, { now: Date.now() });

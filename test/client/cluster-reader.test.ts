@@ -1,4 +1,4 @@
-/** What a reader hands out, from a painted cluster. */
+/** Tests what a cluster reader returns, using a fake cluster. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -26,8 +26,8 @@ async function next<T>(stream: AsyncGenerator<T, void, undefined>): Promise<T> {
   return value as T;
 }
 
-describe('a reader of a cluster', () => {
-  it('has empty readings before the first picture, and those of the last one from then on', async () => {
+describe('a cluster reader', () => {
+  it('returns empty values before the first update, and the latest state after it', async () => {
     const source = new FakeSource();
     const reader = readerOf(source);
     assert.deepEqual(
@@ -44,7 +44,7 @@ describe('a reader of a cluster', () => {
     assert.equal(source.listenerCount, 0);
   });
 
-  it('ready and waitForEndpoint wait, and end by a signal or the close', async () => {
+  it('waits in ready and waitForEndpoint, which a signal or closing the reader cancels', async () => {
     const source = new FakeSource();
     const reader = readerOf(source);
     const ready = reader.ready();
@@ -65,7 +65,7 @@ describe('a reader of a cluster', () => {
     await assert.rejects(unready, ReaderClosedError);
   });
 
-  it('waitForEndpoint answers inside an observer that unsubscribes itself: nothing is held meanwhile', async () => {
+  it('resolves waitForEndpoint inside an observer that unsubscribes itself, without deadlocking', async () => {
     const source = new FakeSource();
     const reader = readerOf(source);
     const found = new Promise<string>((resolve, reject) => {
@@ -79,7 +79,7 @@ describe('a reader of a cluster', () => {
     await reader.close();
   });
 
-  it('streams give the present, then changes, each once', async () => {
+  it('streams the current value and then each change exactly once', async () => {
     const source = new FakeSource();
     const reader = readerOf(source);
     source.showNodes({ a: shop(1) });
@@ -98,7 +98,7 @@ describe('a reader of a cluster', () => {
     assert.deepEqual(await leaders.next(), { value: undefined, done: true });
   });
 
-  it('endpoint streams begin with what is there, then tell added, changed and removed', async () => {
+  it('streams the existing endpoints, followed by added, changed and removed events', async () => {
     const source = new FakeSource();
     source.showNodes({ a: { ...shop(1), 'ep.other': '10.0.0.1:9' } });
     const reader = readerOf(source);
@@ -109,13 +109,13 @@ describe('a reader of a cluster', () => {
     assert.equal(told(await next(changes)), 'added b ep.shop 1');
     source.showNodes({ b: shop(1) });
     assert.equal(told(await next(changes)), 'removed a ep.shop 2');
-    // What failed is gone, too.
+    // The endpoints of a failed member are also removed.
     source.showNodes({ b: shop(1) }, 'failed');
     assert.equal(told(await next(changes)), 'removed b ep.shop 1');
     await reader.close();
   });
 
-  it('a slow reader finds many changes folded into what is true now', async () => {
+  it('coalesces many changes into the current state for a slow consumer', async () => {
     const source = new FakeSource();
     const reader = readerOf(source);
     const changes = reader.endpointChanges({ name: 'shop' });
@@ -129,7 +129,7 @@ describe('a reader of a cluster', () => {
     await reader.close();
   });
 
-  it('an observer is called in turns of its own, and not once more after it has ended, not even within one round', async () => {
+  it('calls an observer asynchronously, and never after it has unsubscribed, even within the same batch', async () => {
     const source = new FakeSource();
     source.showNodes({ a: shop(1), b: shop(2), c: shop(3) });
     const reader = readerOf(source);
@@ -151,14 +151,14 @@ describe('a reader of a cluster', () => {
     await reader.close();
   });
 
-  it('refuses addresses that are none', () => {
+  it('rejects invalid addresses', () => {
     assert.throws(() => openClusterReader('not an address'), InvalidEndpointError);
     assert.throws(() => openClusterReader([]), InvalidEndpointError);
   });
 });
 
-describe('the reader of a node', () => {
-  it('shows what the node sees, and ends when the node has stopped', async () => {
+describe('a node’s own reader', () => {
+  it('shows what the node sees, and closes when the node stops', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2' }));
     const reader = readerOfNode(handle);
     assert.deepEqual([reader.leader, reader.members.length], ['n2', 3]);

@@ -1,4 +1,4 @@
-/** Credentials of the management client, before a gRPC server that asks for certificates. */
+/** Tests the management client's credentials against a gRPC server that requests client certificates. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { Server, ServerCredentials, type ServerUnaryCall, type sendUnaryData } from '@grpc/grpc-js';
@@ -9,7 +9,7 @@ import { TestAuthority } from '../io/tls/test-authority.ts';
 const ours = new TestAuthority();
 const theirs = new TestAuthority();
 
-describe('credentials of the management client', () => {
+describe('management client credentials', () => {
   const server = new Server();
   let address = '';
   before(async () => {
@@ -37,12 +37,12 @@ describe('credentials of the management client', () => {
     );
   }
 
-  it('are shown to a node of the cluster: a certificate, and a token with each call', async () => {
+  it('are presented to a cluster node as a certificate, plus a token on each call', async () => {
     assert.equal(await seenAs(ours.user('ann').material), 'ann undefined');
     assert.equal(await seenAs({ ...ours.user('bob').material, token: 'secret' }), 'bob Bearer secret');
   });
 
-  it('are not shown to anybody else', async () => {
+  it('are not presented to any other server', async () => {
     await assert.rejects(seenAs(theirs.user('ann').material), UnreachableError);
     const pretender = { ...ours.user('ann').material, domain: theirs.domain };
     await assert.rejects(seenAs(pretender), UnreachableError);

@@ -1,4 +1,4 @@
-/** Clients that were given the credential of `funkctl login`, while its file and the authority of the cluster change. */
+/** Tests clients that use a credential from `funkctl login` while the credential file and the cluster's CA change. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
@@ -13,7 +13,7 @@ import { serve } from '../servers/management/cluster-of-two.ts';
 import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
-/** For a busy machine. */
+/** Generous timeouts for busy machines. */
 const PATIENT = { timeoutMs: 100_000, connectTimeoutMs: 100_000 };
 const ours = new TestAuthority();
 const folder = tempDir('renewed-credentials');
@@ -31,7 +31,7 @@ function keep(material: TlsMaterial): void {
   writeCredential({ ...material, clusterName: 'shop', user: 'root', endpoints: [node.address] }, path);
 }
 
-/** Repeats a call until the client has seen the new file. */
+/** Retries a call until the client has picked up the new file. */
 async function untilDone(call: () => Promise<unknown>): Promise<void> {
   for (;;) {
     try {
@@ -43,12 +43,12 @@ async function untilDone(call: () => Promise<unknown>): Promise<void> {
   }
 }
 
-it('a reader without credentials is told so, and does not wait for a secured cluster for ever', async () => {
+it('a reader without credentials fails with a clear error instead of waiting forever for a secured cluster', async () => {
   await using reader = openClusterReader(node.address);
   await assert.rejects(reader.ready(), /secured cluster, but the client has no credentials/);
 });
 
-it('whose clock is far behind is told to set it', async () => {
+it('a client whose clock is far behind gets an error that says to set the clock', async () => {
   const late = ours.node('n2', 'voter', { now: Date.now() + 3 * 86_400_000 });
   const { server, address } = await serve(new FakeNodeHandle(fakeView({ id: 'n2' })), {
     store,
@@ -63,15 +63,15 @@ it('whose clock is far behind is told to set it', async () => {
   await server.close();
 });
 
-describe('the credentials of a client that runs for long', { timeout: 120_000 }, () => {
-  it('are renewed while it is in use', async () => {
+describe('the credentials of a long-running client', { timeout: 120_000 }, () => {
+  it('are renewed while the client is in use', async () => {
     keep(ours.user('root', { lifeMs: 3_600_000 }).material);
     using client = await connectManagement(node.address, { ...PATIENT, credentials: readCredential(path) });
     while (endOf(readCredential(path)).endsAt < Date.now() + 86_400_000) await client.status();
     await client.status();
   });
 
-  it('are renewed when another authority takes the place of theirs', async () => {
+  it('are renewed when the CA is rotated', async () => {
     keep(ours.user('root').material);
     const next = ours.next();
     const { material } = next.node('n1');
@@ -82,7 +82,7 @@ describe('the credentials of a client that runs for long', { timeout: 120_000 },
       await client.status();
   });
 
-  it('are read again from their file; until then the error says that they count no more', async () => {
+  it('are reloaded from their file, and are reported as no longer valid until it is updated', async () => {
     keep(ours.user('root').material);
     identity.replace(ours.node('n1').material);
     const credentials = readCredential(path);
@@ -94,7 +94,7 @@ describe('the credentials of a client that runs for long', { timeout: 120_000 },
     const isClear = (error: unknown): boolean =>
       error instanceof CallRefusedError &&
       /rotated its certificate authority.* in .*shop\.json .*log in again/.test(error.message);
-    // Far more time than it needs.
+    // The timeout is much longer than the call needs.
     await assert.rejects(kv.get('a', { timeoutMs: 100_000 }), isClear);
     await assert.rejects(client.status(), isClear);
     await assert.rejects(connectManagement(node.address, { ...PATIENT, credentials }), isClear);

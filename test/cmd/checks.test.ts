@@ -1,4 +1,4 @@
-/** What `funkctl check` makes of the answers of the nodes. */
+/** Tests how `funkctl check` evaluates the nodes' responses. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
@@ -19,7 +19,7 @@ const LIMITS: Thresholds = {
   certificate: { warning: 20_000, critical: 7_000 },
 };
 
-/** Three healthy nodes with ten shards each, but for these changes. */
+/** Grades a cluster of three healthy nodes with ten shards each, after applying the given changes. */
 function grades(
   changes: Readonly<Record<string, Partial<NodeStatus> & Partial<NodeReading>>>,
   others: { readonly silent?: string; readonly members?: Readonly<Record<string, Partial<ClusterMember>>> } = {},
@@ -54,17 +54,17 @@ function grades(
   return { all: worstOf(findings), ...Object.fromEntries(bad) };
 }
 
-describe('a check of the cluster', () => {
-  it('explains the voters figure of the performance data in the first line', () => {
+describe('the cluster check', () => {
+  it('explains the voters value of the performance data in the first line', () => {
     const [summary] = plainLines('ok', [{ name: 'voters', grade: 'ok', text: '3 voters: 1 can fail', value: 1 }]);
     assert.match(summary ?? '', /^FUNKNODE OK - .*3 voters: 1 can fail \| voters=1$/);
   });
 
-  it('finds nothing where all is well', () => {
+  it('reports no problems for a healthy cluster', () => {
     assert.deepEqual(grades({}), { all: 'ok' });
   });
 
-  it('counts voters that may still be lost, as the leader knows them', () => {
+  it('counts how many more voters can fail, according to the leader', () => {
     assert.deepEqual(grades({ n1: { votersDown: 1 } }), { all: 'warning', voters: 'warning' });
     assert.deepEqual(grades({ n1: { votersDown: 2 } }), { all: 'critical', voters: 'critical' });
     assert.deepEqual(grades({ n1: { role: 'Follower' } }), { all: 'critical', voters: 'critical' });
@@ -76,7 +76,7 @@ describe('a check of the cluster', () => {
     assert.deepEqual(grades({}, { silent: 'n3' }), { all: 'critical', shards: 'critical', nodes: 'warning' });
   });
 
-  it('compares disks, clocks, timers, certificates, versions and applications with their limits', () => {
+  it('compares disks, clocks, timers, certificates, versions and applications with their thresholds', () => {
     assert.deepEqual(grades({ n1: { room: 'low' }, n2: { ailment: 'disk' } })['disk'], 'critical');
     assert.deepEqual(grades({ n1: { aheadMs: -400 }, n2: { aheadMs: 300, roundTripMs: 100 } })['clocks'], 'warning');
     assert.deepEqual(grades({ n1: { aheadMs: -400 }, n2: { aheadMs: 300, roundTripMs: 600 } })['clocks'], undefined);

@@ -1,4 +1,4 @@
-/** `funkctl` before a secured node: log in, be known, make tokens, log out. */
+/** Tests `funkctl` against a secured node: logging in, authenticating, creating tokens and logging out. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -41,7 +41,7 @@ async function loggedIn(user: string): Promise<Ended> {
   return await funkctl('login', '--token', file);
 }
 
-describe('funkctl and a secured node', () => {
+describe('funkctl with a secured node', () => {
   before(async () => {
     for (const user of ['root', 'ann']) store.change({ kind: 'addUser', user, passwordHash: '' });
     const issuer = { authority: ours.authority, clusterName: 'shop', gossipKeys: [], isRemoved: () => false };
@@ -52,7 +52,7 @@ describe('funkctl and a secured node', () => {
     await node.server.close();
   });
 
-  it('without a credential it says how to get one, and a wrong token is refused with the reason', async () => {
+  it('explains how to get a missing credential, and why an invalid token is rejected', async () => {
     const unknown = await funkctl('status');
     assert.deepEqual([unknown.code, unknown.out], [1, '']);
     assert.match(unknown.err, /no credential: log in with "funkctl --endpoint [\d.:]+ login" and a token/);
@@ -66,12 +66,13 @@ describe('funkctl and a secured node', () => {
     for (const [token, reason] of wrong) assert.match((await funkctl('login', '--token', token)).err, reason);
   });
 
-  it('a token makes a credential, which all commands find; another user does not destroy it', async () => {
+  it("exchanges a token for a credential that all commands use and that another user's login does not overwrite", async () => {
     assert.match(
       (await loggedIn('root')).out,
       /^Logged in as root to cluster shop\. Your credential is in .*shop\.json\.\n$/,
     );
-    // Not before: a refused login ends its process at once, and the node may count that connection a little later.
+    // Read the count only here, because a rejected login exits immediately and the node may count its connection
+    // slightly later.
     const { connectionsMalformed } = node.server.stats();
     assert.match((await funkctl('status')).out, /Certificate: +expires in 89d/);
     const other = { host: '127.0.0.3', port: 7948 };
@@ -95,7 +96,7 @@ describe('funkctl and a secured node', () => {
     assert.equal((await funkctl('members')).code, 1);
   });
 
-  it('tells a node that is silent from one that answers without TLS, and sends nothing to either', {
+  it('distinguishes an unresponsive node from one that does not use TLS, and sends nothing to either', {
     skip: skipWithoutLoopback('127.0.0.2'),
   }, async () => {
     const plain = createServer((socket) => socket.destroy());

@@ -1,4 +1,4 @@
-/** What `funkctl` says of an endpoint that is not the one that was meant. Nothing may be changed there. */
+/** Tests what `funkctl` reports when it is given the wrong endpoint. It must not change anything there. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
@@ -18,7 +18,7 @@ import { again } from './funkctl-program.ts';
 
 const ALPHA = `alpha-${process.pid}`;
 
-describe('funkctl at an endpoint that was not meant', () => {
+describe('funkctl with the wrong endpoint', () => {
   const node = new FunkNode({
     clusterName: ALPHA,
     interface: '127.0.0.1',
@@ -39,7 +39,7 @@ describe('funkctl at an endpoint that was not meant', () => {
   });
   after(() => node.stop());
 
-  it('refuses to touch a cluster of another name than --cluster-name says, and names both', async () => {
+  it('refuses to act on a cluster whose name differs from --cluster-name, and prints both names', async () => {
     const management = at('ep.clusterfunk.management');
     const verbs = [['kv', 'put', 'a', '1'], ['status'], ['drain'], ['shards', 'set', '--replicas', '1']];
     for (const verb of verbs) {
@@ -51,7 +51,7 @@ describe('funkctl at an endpoint that was not meant', () => {
     assert.equal((await ask(management, '-n', ALPHA, 'kv', 'get', 'a')).err, 'funkctl: key a does not exist\n');
   });
 
-  it('says which port it was given, and which to use', async () => {
+  it('reports which kind of port it was given, and which one to use', async () => {
     const ports = {
       'ep.serf': 'a gossip port',
       'ep.raft': 'the Raft port',
@@ -67,15 +67,15 @@ describe('funkctl at an endpoint that was not meant', () => {
       }
   });
 
-  it('says that a port is out of range', async () => {
+  it('reports a port that is out of range', async () => {
     const { code, err } = await ask('127.0.0.1:79480', 'status');
     assert.equal(code, 2);
     assert.match(err, /port 79480 is above 65535/);
   });
 });
 
-describe('funkctl where nobody leads', () => {
-  it('says of a backup, in JSON too, that it may lack the latest changes', async () => {
+describe('funkctl without a leader', () => {
+  it('warns that a backup may lack the latest changes, in JSON output too', async () => {
     const folder = tempDir('funkctl-backup');
     const creation = { clusterName: 'demo', createdMs: 1_700_000_000_000, shardCount: 64 };
     const log = logOfNewCluster(fakeMemberId('n1'), creation);
@@ -98,7 +98,7 @@ describe('funkctl where nobody leads', () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('says whom the cluster waits for, in the place of "no answer in time"', async () => {
+  it('reports which nodes the cluster is waiting for, instead of a generic timeout', async () => {
     const waiting = {
       reason: 'quorum',
       nodes: [],

@@ -5,7 +5,7 @@ import { clusterOfTwo } from '../servers/management/cluster-of-two.ts';
 import { again, run } from './funkctl-program.ts';
 
 describe('funkctl keys', () => {
-  it('shows the sum on stdout, what single members say on stderr, failure by the exit code', async () => {
+  it('prints the summary to stdout and member messages to stderr, and signals failure with the exit code', async () => {
     await using cluster = await clusterOfTwo();
     const { answers, calls } = cluster.leader.handle;
     const base = { kind: 'keys', members: 3, responses: 3, failures: 0, messages: new Map(), keys: new Map() } as const;

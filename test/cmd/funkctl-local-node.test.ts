@@ -1,4 +1,4 @@
-/** `funkctl` without `--endpoint`, on a machine with one network card where mDNS finds nothing. */
+/** Tests `funkctl` without `--endpoint`, on a machine with one network interface where mDNS finds nothing. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -20,7 +20,7 @@ async function askIn(netns: string, ...args: readonly string[]): Promise<Ended> 
 }
 
 describe('funkctl without --endpoint', { skip: skipWithoutNamespaces() }, () => {
-  it('asks the node of its machine, on the network card too, and names the addresses where none answers', async () => {
+  it('finds the local node on loopback or the network interface, and lists the addresses tried if none responds', async () => {
     using namespaces = new Namespaces(1);
     await using scratch = new Scratch();
     const netns = namespaceOf(namespaces.prefix, 1);

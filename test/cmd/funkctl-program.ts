@@ -1,4 +1,4 @@
-/** `funkctl` as a process of its own, and many runs of it in one. */
+/** Helpers that run `funkctl`, either in a new process or repeatedly in a shared one. */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -11,7 +11,9 @@ const { FUNKCTL_ENDPOINT: _ours, FORCE_COLOR: _colour, ...INHERITED } = process.
 
 const hosted = new HostedProgram(PROGRAM, INHERITED);
 
-/** The same as {@link run} but for the process, which is there already: every verb has a real one elsewhere. */
+/**
+ * Works like {@link run}, but reuses an existing process. Every command is also tested in its own process elsewhere.
+ */
 export function again(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Ended> {
   return hosted.run(args, env);
 }

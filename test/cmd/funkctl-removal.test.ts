@@ -5,7 +5,7 @@ import { OutcomeUnknownError, RefusedError } from '../../src/api/handle-errors.t
 import { clusterOfTwo } from '../servers/management/cluster-of-two.ts';
 import { again } from './funkctl-program.ts';
 
-it('removes the node that it talks to, also the leader, and one whose answer was lost', async () => {
+it('removes the node that it is connected to, even if that node is the leader or the response is lost', async () => {
   await using cluster = await clusterOfTwo();
   const { answers, calls } = cluster.leader.handle;
   const next = cluster.follower.handle;

@@ -1,4 +1,4 @@
-/** `funkctl status`, `leader` and `node list`, against servers with fake nodes. */
+/** Tests `funkctl status`, `leader` and `node list` against servers with fake nodes. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
@@ -51,7 +51,7 @@ describe('funkctl', () => {
     assert.match(err, /n9 .*no leader/);
   });
 
-  it('node list: prints the same as nodes', async () => {
+  it('node list: prints the same output as nodes', async () => {
     const listed = await ask('node', 'list');
     assert.equal(listed.code, 0);
     assert.deepEqual(listed, await ask('nodes'));

@@ -1,5 +1,6 @@
 /**
- * `funkctl` as people and scripts run it, against servers with fake nodes behind them. Each verb has a process of its own once; further runs share one.
+ * Tests `funkctl` as users and scripts run it, against servers backed by fake nodes. Each command runs once in its own
+ * process, and further runs share a process.
  */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
@@ -15,10 +16,10 @@ import { type ClusterOfTwo, clusterOfTwo, type ServedNode, serve } from '../serv
 import type { Ended } from '../tools/hosted-program.ts';
 import { again, PROGRAM, run, start } from './funkctl-program.ts';
 
-/** Stands in no name of a cluster that anybody runs. */
+/** A name that no running cluster uses. */
 const NO_CLUSTER = `funkctl-test-${process.pid}`;
 
-/** The table as rows of cells; cells stand at least one blank apart. */
+/** Splits a table into rows of cells. Cells are separated by at least one space. */
 function rows(out: string): string[][] {
   return out
     .trimEnd()
@@ -26,7 +27,7 @@ function rows(out: string): string[][] {
     .map((line) => line.trim().split(/\s+/));
 }
 
-describe('funkctl: showing', () => {
+describe('funkctl: read-only commands', () => {
   let cluster: ClusterOfTwo;
   before(async () => {
     cluster = await clusterOfTwo();
@@ -35,7 +36,7 @@ describe('funkctl: showing', () => {
   const ask = (...args: string[]): Promise<Ended> => run(['-e', cluster.follower.address, ...args]);
   const askAgain = (...args: string[]): Promise<Ended> => again(['-e', cluster.follower.address, ...args]);
 
-  it('status: an aligned list', async () => {
+  it('status: prints an aligned list', async () => {
     const { code, out, err } = await ask('status');
     assert.deepEqual([code, err], [0, '']);
     const lines = new Map(
@@ -60,7 +61,7 @@ describe('funkctl: showing', () => {
     assert.equal(columns.size, 1);
   });
 
-  it('status: says what is waited for and what to do', async () => {
+  it('status: reports what the node is waiting for and what to do', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n9', state: 'Voting' })));
     const nodes = [fakeView({ id: 'n1' }).id];
     const calm = await again(['-e', node.address, 'status']);
@@ -80,7 +81,7 @@ describe('funkctl: showing', () => {
     await node.server.close();
   });
 
-  it('nodes: the leader starred, then who reports and who leads', async () => {
+  it('nodes: marks the leader with a star, and then names the reporting node and the leader', async () => {
     const { code, out } = await ask('nodes');
     assert.equal(code, 0);
     const expected = [
@@ -95,7 +96,7 @@ describe('funkctl: showing', () => {
     assert.equal(out, expected.join('\n'));
   });
 
-  it('nodes: refused by a cluster that is not Operational, with advice', async () => {
+  it('nodes: fails with advice if the cluster is not Operational', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', state: 'Voting' })));
     const { code, out, err } = await run(['-e', node.address, 'nodes']);
     assert.deepEqual([code, out], [1, '']);
@@ -103,7 +104,7 @@ describe('funkctl: showing', () => {
     await node.server.close();
   });
 
-  it('members: name, role, age, state, address, heartbeat; addresses and tags when asked', async () => {
+  it('members: prints name, role, age, state, address and heartbeat, plus gossip addresses and tags on request', async () => {
     const { out } = await ask('members');
     assert.deepEqual(rows(out), [
       ['NAME', 'ROLE', 'AGE', 'STATE', 'API-ADDR', 'HEARTBEAT'],
@@ -116,7 +117,7 @@ describe('funkctl: showing', () => {
     assert.match(tagged[3]?.at(-1) ?? '', /ep\.raft=10\.0\.0\.3:7947,/);
   });
 
-  it('members: a node that could vote and does not is told why', async () => {
+  it('members: explains why an eligible node is not a voter', async () => {
     const members = [{ name: 'n1' }, { name: 'n2', raft: 'Staging' as const }];
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', members })));
     const { out, err } = await again(['-e', node.address, 'members']);
@@ -128,7 +129,7 @@ describe('funkctl: showing', () => {
     await node.server.close();
   });
 
-  it('members: nobody has removed a voter that gossip does not know yet', async () => {
+  it('members: shows a voter that gossip has not seen yet as unknown, not as removed', async () => {
     const view = fakeView({ id: 'n1' });
     const node = await serve(
       new FakeNodeHandle({ ...view, members: view.members.filter(({ name }) => name === 'n1') }),
@@ -138,7 +139,7 @@ describe('funkctl: showing', () => {
     await node.server.close();
   });
 
-  it('members: what peers call themselves cannot steer the terminal', async () => {
+  it('members: escapes terminal control characters in peer names', async () => {
     const view = fakeView({ id: 'n1', members: [{ name: 'n1' }] });
     const evil = { ...fakeMember({ name: 'n2' }), name: 'a\u001b[2Jb\r' };
     const node = await serve(new FakeNodeHandle({ ...view, members: [...view.members, evil] }));
@@ -148,7 +149,7 @@ describe('funkctl: showing', () => {
     await node.server.close();
   });
 
-  it('endpoints: a tree, a table, name=value and JSON by node', async () => {
+  it('endpoints: prints a tree, a table, name=value pairs or JSON grouped by node', async () => {
     const tree = (await ask('endpoints', '--filter', 'ep.raft')).out;
     const rule = '-'.repeat(48);
     assert.equal(
@@ -173,7 +174,7 @@ describe('funkctl: showing', () => {
     assert.equal((await askAgain('endpoints', '--service', 'other')).out, '');
   });
 
-  it('shards: count and percent per node, then the total', async () => {
+  it('shards: prints the count and percentage per node, and then the total', async () => {
     const { code, out } = await ask('shards');
     assert.equal(code, 0);
     const expected = [
@@ -188,7 +189,7 @@ describe('funkctl: showing', () => {
     assert.equal(out, expected.join('\n'));
   });
 
-  it('prints JSON with stable names for every verb', async () => {
+  it('prints JSON with stable field names for every command', async () => {
     const keys = async (...args: string[]): Promise<string[]> => {
       const { code, out } = await askAgain(...args, '--json');
       assert.equal(code, 0);
@@ -214,8 +215,8 @@ describe('funkctl: showing', () => {
   });
 });
 
-describe('funkctl: steering', () => {
-  it('adds and removes by position or by clusterfunk’s flag', async () => {
+describe('funkctl: administrative commands', () => {
+  it('adds and removes a node given as a positional argument or with clusterfunk’s flag', async () => {
     for (const flag of [[], ['-N'], ['--id']]) {
       const joiner = { name: 'n4', raft: '', tags: { 'ep.raft': '10.0.0.4:7947' } } as const;
       await using cluster = await clusterOfTwo([joiner]);
@@ -228,13 +229,13 @@ describe('funkctl: steering', () => {
     }
   });
 
-  it('makes the leader step down and says who did', async () => {
+  it('makes the leader step down, and names the old and new leaders', async () => {
     await using cluster = await clusterOfTwo();
     const { code, out } = await run(['-e', cluster.follower.address, 'step-down']);
     assert.deepEqual([code, out], [0, 'Leader node n1 has stepped down\nLeader node n2 has taken over\n']);
   });
 
-  it('drains the node that is asked or the one that is named', async () => {
+  it('drains the connected node or a named node', async () => {
     await using cluster = await clusterOfTwo();
     assert.equal((await run(['-e', cluster.follower.address, 'drain', 'n1'])).out, 'Node n1 is drained\n');
     assert.equal(cluster.leader.handle.view().state, 'Draining');
@@ -245,7 +246,7 @@ describe('funkctl: steering', () => {
     assert.deepEqual([unknown.code, unknown.out], [1, '']);
   });
 
-  it('joins addresses', async () => {
+  it('joins the given addresses', async () => {
     await using cluster = await clusterOfTwo();
     const { code, out } = await run(['-e', cluster.leader.address, 'join', '10.9.9.9:7946', '10.9.9.8']);
     assert.deepEqual([code, out], [0, '2 of 2 addresses responded\n']);
@@ -274,7 +275,7 @@ describe('funkctl: exit codes', () => {
 
   const oneLine = (err: string): void => assert.match(err, /^funkctl: [^\n]+\n$/);
 
-  it('1: the request was refused', async () => {
+  it('1: the request was rejected', async () => {
     const { code, out, err } = await run(['-e', cluster.leader.address, 'node', 'add', 'n1']);
     assert.deepEqual([code, out, err], [1, '', 'funkctl: node n1 is already a voter\n']);
   });
@@ -294,7 +295,7 @@ describe('funkctl: exit codes', () => {
     }
   });
 
-  it('2: wrong usage, which says what would be right', async () => {
+  it('2: invalid usage, with a hint about the correct usage', async () => {
     const wrong = [
       ['nosuchverb'],
       ['status', '--nosuch'],
@@ -308,7 +309,7 @@ describe('funkctl: exit codes', () => {
       [],
       ['-e', 'no:port', 'status'],
     ];
-    // Commander ends with it, and so do we ourselves: a process of its own for the first and the last.
+    // Both Commander and funkctl itself can exit with this code, so the first and last cases run in their own process.
     for (const [at, args] of wrong.entries()) {
       const { code, out, err } = await (at === 0 || at === wrong.length - 1 ? run : again)(args);
       assert.deepEqual([code, out], [2, ''], args.join(' '));
@@ -316,7 +317,7 @@ describe('funkctl: exit codes', () => {
     }
   });
 
-  it('3: nobody answers', async () => {
+  it('3: no node responds', async () => {
     const dead = await run(['-e', '127.0.0.1:1', 'status']);
     assert.deepEqual([dead.code, dead.out], [3, '']);
     oneLine(dead.err);
@@ -326,7 +327,7 @@ describe('funkctl: exit codes', () => {
     assert.match(none.err, /--endpoint/);
   });
 
-  it('3: something else listens there, and the process does not hang on it', async () => {
+  it('3: a different service listens on the port, and the process does not hang', async () => {
     const sockets: Socket[] = [];
     const mute = createServer((socket) => sockets.push(socket.on('error', () => undefined)));
     await once(mute.listen(0, '127.0.0.1'), 'listening');
@@ -338,19 +339,19 @@ describe('funkctl: exit codes', () => {
     mute.close();
   });
 
-  it('4: no answer in time', async () => {
+  it('4: the request times out', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1' })), { stopGraceMs: 1 });
     node.handle.answers.drain = () => new Promise(() => undefined);
-    // The node loads what answers with the first connection.
+    // The node loads its request handlers on the first connection.
     await again(['-e', node.address, 'status']);
     const { code, err } = await run(['-e', node.address, '--timeout', '3s', 'drain']);
     await node.server.close();
     assert.equal(code, 4);
-    // What the node says of its cluster is told instead, when it says it in time.
+    // If the node reports its cluster's state in time, `funkctl` prints that instead of the timeout.
     assert.match(err, /^(?:n1: 34 shards left\n)?funkctl: [^\n]+ (?:did not respond in time|has no leader: [^\n]+)\n$/);
   });
 
-  it('0: help and version, without loading what they do not need', async () => {
+  it('0: help and version, which do not load unneeded modules', async () => {
     const help = await run(['--help']);
     assert.equal(help.code, 0);
     for (const verb of [
@@ -388,7 +389,7 @@ describe('funkctl: exit codes', () => {
 });
 
 describe('funkctl: finding a node', () => {
-  it('takes FUNKCTL_ENDPOINT, and --endpoint before it', async () => {
+  it('uses FUNKCTL_ENDPOINT, but prefers --endpoint', async () => {
     await using cluster = await clusterOfTwo();
     const env = { FUNKCTL_ENDPOINT: cluster.follower.address };
     assert.equal(JSON.parse((await run(['status', '--json'], env)).out).nodeId, 'n2');
@@ -396,7 +397,7 @@ describe('funkctl: finding a node', () => {
     assert.equal(JSON.parse(named.out).nodeId, 'n1');
   });
 
-  it('finds one by mDNS, past those that are dead', async () => {
+  it('discovers a node by mDNS, skipping dead ones', async () => {
     const clusterName = NO_CLUSTER;
     const view = { ...fakeView({ id: 'n2', leader: 'n2' }), clusterName };
     const node: ServedNode = await serve(new FakeNodeHandle(view));
@@ -432,7 +433,7 @@ describe('funkctl: finding a node', () => {
 });
 
 describe('funkctl watch', () => {
-  /** Lines as they come. */
+  /** Yields the child's output lines as they arrive. */
   async function* linesOf(child: ChildProcessWithoutNullStreams): AsyncGenerator<string, void, undefined> {
     let rest = '';
     for await (const chunk of child.stdout) {
@@ -450,7 +451,7 @@ describe('funkctl watch', () => {
     }
   }
 
-  it('prints the picture, then one line per change, and ends well when interrupted', async () => {
+  it('prints the current state and then one line per change, and exits cleanly when interrupted', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })));
     const child = start(['-e', node.address, 'watch']);
     const lines = linesOf(child);
@@ -471,7 +472,7 @@ describe('funkctl watch', () => {
     await node.server.close();
   });
 
-  it('prints JSON lines, without ten thousand numbers unless asked', async () => {
+  it('prints JSON lines, and includes the per-shard arrays only on request', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })));
     for (const full of [false, true]) {
       const child = start(['-e', node.address, 'watch', '--json', ...(full ? ['--full'] : [])]);
@@ -492,7 +493,7 @@ describe('funkctl watch', () => {
     await node.server.close();
   });
 
-  it('ends with 3 when the node goes, and with 0 when its reader does', async () => {
+  it('exits with 3 when the node goes away, and with 0 when its output is closed', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })));
     const cut = start(['-e', node.address, 'watch']);
     await until(linesOf(cut), /shard map/);

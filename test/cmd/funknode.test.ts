@@ -81,8 +81,8 @@ function mapOf(owners: readonly string[], shares: readonly number[]): ShardMap {
   };
 }
 
-describe('what a node tells', () => {
-  it('is a line per change of state, role, leader and map, after the banner', () => {
+describe("the node's log", () => {
+  it('has one line per change of state, role, leader and map, after the banner', () => {
     const node = new Told();
     const log = new Lines();
     const narrator = new Narrator(node, log);
@@ -103,7 +103,7 @@ describe('what a node tells', () => {
     assert.equal(node.isHeard, false);
   });
 
-  it('is more for whoever asks for details, in numbers where there are lists', () => {
+  it('has more detail in verbose mode, with counts instead of lists', () => {
     const node = new Told();
     const log = new Lines();
     using narrator = new Narrator(node, log);
@@ -124,7 +124,7 @@ describe('what a node tells', () => {
     ]);
   });
 
-  it('says at once whom it waits for, since when and what can be done, and not again until that changes', () => {
+  it('immediately reports what the node is waiting for, for how long and what to do, and repeats it only after a change', () => {
     const node = new Told();
     const log = new Lines();
     using narrator = new Narrator(node, log);
@@ -139,7 +139,7 @@ describe('what a node tells', () => {
     assert.equal(log.lines.length, 1, 'an election is no news before it lasts');
   });
 
-  it('counts what was dropped instead of repeating it', () => {
+  it('counts dropped messages instead of logging each one', () => {
     const node = new Told();
     const log = new Lines();
     using narrator = new Narrator(node, log);
@@ -149,7 +149,7 @@ describe('what a node tells', () => {
     assert.deepEqual(log.lines, ['warn dropped dropped from gossip: checksum']);
   });
 
-  it('is what a failure means, and what to do', () => {
+  it('explains what a failure means and what to do', () => {
     const node = new Told();
     const log = new Lines();
     using narrator = new Narrator(node, log);
@@ -179,7 +179,7 @@ describe('what a node tells', () => {
     assert.match(lineFor({ kind: 'dropped', where: 'gossip', reason: 'noKeyFits' }), /funkctl keys list$/);
   });
 
-  it('is no wait for those that are here, and names etcd where it is missing', () => {
+  it('does not report waiting for nodes that are present, and names etcd if it is unavailable', () => {
     const node = new Told();
     const log = new Lines();
     using narrator = new Narrator(node, log);
@@ -196,7 +196,7 @@ describe('what a node tells', () => {
     ]);
   });
 
-  it('takes the loss of the lease lightly once it was asked to stop', () => {
+  it('does not treat a lost lease as a problem once a stop has been requested', () => {
     const node = new Told();
     const log = new Lines();
     using narrator = new Narrator(node, log);
@@ -214,7 +214,7 @@ describe('what a node tells', () => {
     );
   });
 
-  it('says a warning once when it comes again at each attempt', () => {
+  it('reports a warning only once if it recurs on every attempt', () => {
     const node = new Told();
     const log = new Lines();
     using narrator = new Narrator(node, log);
@@ -225,7 +225,7 @@ describe('what a node tells', () => {
     assert.deepEqual(log.lines, ['warn warning gossip was not merged', 'warn warning another']);
   });
 
-  it('stays short for a large cluster, and loud for a foreign one', () => {
+  it('abbreviates a large cluster, and reports a foreign cluster as an error', () => {
     const many = Array.from({ length: 50 }, (_, i) => `n${i}`);
     assert.match(sharesOf(mapOf(many, new Array(50).fill(2))), /^n0 2, .*n7 2 and 42 more of 100 shards$/);
     const conflict = lineOf({ kind: 'clusterConflict', ours: 'a', theirs: 'b', node: 'n9' } as unknown as NodeEvent);
@@ -235,7 +235,7 @@ describe('what a node tells', () => {
 });
 
 describe('the banner', () => {
-  it('shows who the node is, where it listens, where its data is, and what to try', () => {
+  it("shows the node's identity, addresses and data directory, and suggests commands to try", () => {
     const config = resolveNodeConfig({ interface: '127.0.0.1' });
     const endpoints = new Map([
       ['ep.serf', { host: '127.0.0.1', port: 7946 }],
@@ -256,7 +256,7 @@ describe('the banner', () => {
 });
 
 describe('signals', () => {
-  it('have SIGHUP ask for a stop only when the terminal is gone', async () => {
+  it('request a stop on SIGHUP only if the terminal has closed', async () => {
     const source = new EventEmitter();
     let hasHungUp = false;
     const asked = listenForStop(
@@ -272,7 +272,7 @@ describe('signals', () => {
     assert.equal(await asked, 'SIGHUP');
   });
 
-  it('ask for an orderly stop first; within a second they are one; later they end the process with 128 + n', async () => {
+  it('request a graceful stop first, are ignored if repeated within a second, and later exit with 128 + n', async () => {
     const source = new EventEmitter();
     const codes: number[] = [];
     let now = 0;
@@ -296,7 +296,7 @@ describe('signals', () => {
 });
 
 describe('exit codes', () => {
-  it('come from the error itself, from its cause, or from what the system said', () => {
+  it('are derived from the error, its cause, or the system error code', () => {
     const error = (code: string): Error => Object.assign(new Error(code), { code });
     assert.equal(exitCodeOf(new ConfigError(['x'])), 78);
     assert.equal(exitCodeOf(error('EADDRINUSE')), 78);

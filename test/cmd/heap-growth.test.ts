@@ -1,14 +1,14 @@
-/** Which full collections of garbage make a node count as busy. */
+/** Tests which patterns of full garbage collections mark a node as busy. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { busyRule } from '../../cmd/funknode/heap-growth.ts';
 
-describe('a node counts as busy', () => {
-  it('with the fifth full collection within five seconds', () => {
+describe('busy detection', () => {
+  it('triggers on the fifth full collection within five seconds', () => {
     assert.deepEqual([0, 400, 800, 1_200, 1_600].map(busyRule()), [false, false, false, false, true]);
   });
 
-  it('not by the few with which an idle process gives memory back', () => {
+  it('ignores the occasional collections with which an idle process releases memory', () => {
     assert.ok(![8_200, 8_800, 9_400, 108_200, 108_800, 109_400].some(busyRule()));
   });
 });

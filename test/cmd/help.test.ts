@@ -1,4 +1,4 @@
-/** The help of both programs, and the commands that new users are likely to guess. */
+/** Tests the help of both programs, and the commands that new users are likely to guess. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -52,19 +52,19 @@ for (const program of ['funknode', 'funkctl'])
   });
 
 describe('the full help', () => {
-  it('lists every option of funknode', async () => {
+  it('lists every funknode option', async () => {
     const listed = findAll(await readHelp('funknode --help-all'), /^ {2}--([a-z-]+)/gm);
     const missing = OPTION_KEYS.map(optionName).filter((name) => !listed.includes(name));
     assert.deepEqual(missing, []);
   });
 
-  it('describes the offline commands of funknode', async () => {
+  it('describes the offline funknode commands', async () => {
     const commands = ['wal', 'snap', 'backup', 'restore', 'recover', 'recover admin', 'recover force-new-cluster'];
     for (const command of commands)
       assert.match(await readHelp(`funknode help ${command}`), new RegExp(`^Usage: funknode ${command} `));
   });
 
-  it('has exactly the commands of the funkctl overview, and only current names', async () => {
+  it('lists the same commands as the funkctl overview, and only their current names', async () => {
     const [overview, all] = await Promise.all([readHelp('funkctl --help'), readHelp('funkctl --help-all')]);
     const commands = new Set(findAll(all, /^Usage: funkctl ([a-z-]+)/gm));
     const listed = findAll(overview, /^ {2}([a-z][a-z-]*) {2}/gm);

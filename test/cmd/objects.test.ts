@@ -21,18 +21,18 @@ describe('initial objects', () => {
       return { found: Object.fromEntries(found), said };
     });
 
-  it('are documents of YAML with a name, as Easegress has them', () => {
+  it('are YAML documents with a name, as in Easegress', () => {
     const { found, said } = read('kind: HTTPServer\nname: demo\nport: 10080\n---\nname: other\n---\n');
     assert.deepEqual(found, { demo: '{"kind":"HTTPServer","name":"demo","port":10080}', other: '{"name":"other"}' });
     assert.deepEqual(said, []);
   });
 
-  it('may be a dump of earlier ones', () => {
+  it('can be read from an earlier dump', () => {
     const dump = { demo: '{"name":"demo"}', other: '{"name":"other"}' };
     assert.deepEqual(read(JSON.stringify(dump, null, 2)).found, dump);
   });
 
-  it('are not taken for a dump when the name is missing', () => {
+  it('are not mistaken for a dump when the name is missing', () => {
     for (const text of ['kind: HTTPServer\nhost: a\n', '{"kind": "HTTPServer", "host": "a"}']) {
       const { found, said } = read(text);
       assert.deepEqual(found, {});
@@ -40,7 +40,7 @@ describe('initial objects', () => {
     }
   });
 
-  it('may be a dump with an object called "name", or with a value that is not JSON', () => {
+  it('can be read from a dump with an object called "name", or with a value that is not JSON', () => {
     for (const dump of [
       { name: '{"name":"name"}', b: '{"port":1}' },
       { demo: '{"name":"demo"}', note: 'text' },
@@ -48,7 +48,7 @@ describe('initial objects', () => {
       assert.deepEqual(read(JSON.stringify(dump)).found, dump);
   });
 
-  it('keep every digit of their numbers', () => {
+  it('preserve the full precision of numbers', () => {
     const { found } = read('name: a\nn: [9007199254740993, 0xFFFFFFFFFFFFFFFF, +.12345678901234567890, 1e400, 1.50]\n');
     assert.deepEqual(found, {
       a: '{"name":"a","n":[9007199254740993,18446744073709551615,0.12345678901234567890,1e400,1.5]}',
@@ -56,13 +56,13 @@ describe('initial objects', () => {
     assert.match(read('name: a\nn: .inf\n').said.join(), /o\.yaml:2:4: JSON has no number \.inf/);
   });
 
-  it('with the same name cause a warning', () => {
+  it('cause a warning if two have the same name', () => {
     const { found, said } = read('name: a\nn: 1\n---\nname: a\nn: 2\n');
     assert.deepEqual(found, { a: '{"name":"a","n":2}' });
     assert.match(said.join(), /object a is defined more than once/);
   });
 
-  it('that make no sense are told, and the others are taken', () => {
+  it('are reported if invalid, while the valid ones are still loaded', () => {
     const { found, said } = read('name: demo\n---\n- a\n---\nport: 1\n');
     assert.deepEqual(found, { demo: '{"name":"demo"}' });
     assert.equal(said.length, 2);
@@ -71,7 +71,7 @@ describe('initial objects', () => {
   });
 });
 
-it('the log in a file keeps to its size, with the file before it', () => {
+it('the log file is rotated at its size limit, and the previous file is kept', () => {
   inFolder((folder) => {
     const log = new LogFile(join(folder, 'log'), 10);
     for (const line of ['one\n', 'two two two\n', 'three\n']) log.write(line);
@@ -82,7 +82,7 @@ it('the log in a file keeps to its size, with the file before it', () => {
   });
 });
 
-it('the log in a file loses no line while it cannot be rotated', () => {
+it('the log file loses no lines while it cannot be rotated', () => {
   inFolder((folder) => {
     mkdirSync(join(folder, 'funknode.log.1', 'in-the-way'), { recursive: true });
     const log = new LogFile(folder, 2);

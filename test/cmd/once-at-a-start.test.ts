@@ -1,4 +1,4 @@
-/** Options of the program that do something once, and say why when they do not. */
+/** Tests the command-line options that perform a one-time action, and the errors that they report when they cannot. */
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ async function refusal(work: Promise<unknown>): Promise<string> {
 }
 
 describe('--signal-upgrade', () => {
-  it('finds the process by the lock of the data directory, not by the number in it', async () => {
+  it("finds the process through the data directory's lock, not the PID in the lock file", async () => {
     const folder = join(root, 'locked');
     assert.equal(await runningProcess(folder), undefined);
     const data = await openDataDirectory(folder);
@@ -32,14 +32,14 @@ describe('--signal-upgrade', () => {
     assert.equal(await runningProcess(folder), undefined);
   });
 
-  it('refuses when no node is running on the data directory', { skip: skipOnWindows('SIGUSR2') }, async () => {
+  it('fails if no node is running on the data directory', { skip: skipOnWindows('SIGUSR2') }, async () => {
     const folder = join(root, 'unlocked');
     await (await openDataDirectory(folder)).release();
     const config = resolveNodeConfig({ interface: '127.0.0.1', dataDir: folder, bootstrap: true });
     assert.match(await refusal(askForUpgrade(config)), /^signal-upgrade: no node is running on .*unlocked$/);
   });
 
-  it('asks for a data directory when several nodes run', { skip: skipOnWindows('SIGUSR2') }, async () => {
+  it('requires --data-dir if several nodes are running', { skip: skipOnWindows('SIGUSR2') }, async () => {
     const folders = ['1', '2'].map((slot) => join(root, 'state/funknode/shop', slot));
     const open = await Promise.all(folders.map((folder) => openDataDirectory(folder)));
     const config = resolveNodeConfig({ interface: '127.0.0.1', bootstrap: true });
@@ -53,12 +53,12 @@ describe('--force-new-cluster', () => {
   const force = (options: NodeOptions): Promise<void> =>
     forceOnce(resolveNodeConfig({ interface: '127.0.0.1', ...options }));
 
-  it('needs the data of a voter', async () => {
+  it("requires a voter's data directory", async () => {
     assert.match(await refusal(force({ bootstrap: true })), /specify --data-dir/);
     assert.match(await refusal(force({ role: 'non-voter', join: 'a' })), /this node is a non-voter/);
   });
 
-  it('does nothing a second time, and nothing to an empty directory', async () => {
+  it('has no effect the second time, or on an empty directory', async () => {
     const folder = join(root, 'forced');
     mkdirSync(folder);
     await force({ dataDir: folder, bootstrap: true });

@@ -14,7 +14,7 @@ function dataOf(cluster: string, slot: string, file: string): string {
   return folder;
 }
 
-it('the data directory of the only voter of a secured cluster is found, and of several none is guessed', () => {
+it('finds the data directory of the only secured voter, and does not guess if there are several', () => {
   assert.throws(
     () => onlyVoterDirectory(home),
     /there is no voter of a secured cluster in .*prints its data directory/,

@@ -1,4 +1,4 @@
-/** What systemd is told about a node. */
+/** Tests the notifications that a node sends to systemd. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
@@ -31,7 +31,7 @@ class Told {
 }
 
 describe('systemd', () => {
-  it('is told the start, the state that lasts, that the loop turns, and the stop', (t) => {
+  it('is notified of the start, each lasting state, watchdog pings and the stop', (t) => {
     t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
     const told = new Told();
     const stop = told.run({ NOTIFY_SOCKET: '/run/systemd/notify', WATCHDOG_USEC: '30000000', WATCHDOG_PID: '7' });
@@ -52,12 +52,12 @@ describe('systemd', () => {
     ]);
   });
 
-  it('starts a node again that has ended with 0, as for an upgrade', () => {
+  it('restarts a node that exited with code 0, as it does for an upgrade', () => {
     const unit = readFileSync(new URL('../../../examples/deploy/funknode.service', import.meta.url), 'utf8');
     assert.match(unit, /^Restart=always$/m);
   });
 
-  it('gets no pings for another process, and nothing where it did not ask', (t) => {
+  it('receives no pings if the watchdog is for another process, and nothing without NOTIFY_SOCKET', (t) => {
     t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
     const other = new Told();
     other.run({ NOTIFY_SOCKET: '@x', WATCHDOG_USEC: '1000000', WATCHDOG_PID: '8' });

@@ -1,4 +1,4 @@
-/** The screen of `funkctl top`. */
+/** Tests the `funkctl top` screen. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { stripVTControlCharacters } from 'node:util';
@@ -61,7 +61,7 @@ function shown(state: TopState, rows = 24, problem?: string): string {
 }
 
 describe('funkctl top', () => {
-  it('begins with the verdict, and shows who owns how much', () => {
+  it('starts with the verdict, and shows how many shards each node owns', () => {
     const text = shown(stateAfter());
     assert.match(text, /^shop, as n1 sees it/);
     assert.match(text, /Healthy: Operational: every shard is served\. The cluster can tolerate\s+1\s+voter\s+failure/);
@@ -69,7 +69,7 @@ describe('funkctl top', () => {
     assert.match(text, /\nn2 +Follower +alive +a +100 +█{20}/);
   });
 
-  it('puts dead nodes first, says what happened, and goes on with those that live', () => {
+  it('lists dead nodes first, shows recent events, and keeps live nodes as fallbacks', () => {
     const state = stateAfter({ kind: 'member', member: member('n3', 'failed') });
     const text = shown(state, 14);
     assert.match(text, /SHARDS\nn3 +Follower +failed/);
@@ -77,13 +77,13 @@ describe('funkctl top', () => {
     assert.deepEqual(state.others, ['n1:7949', 'n2:7949']);
   });
 
-  it('does not say that all is well when a node has just lost all its shards', () => {
+  it('does not report a healthy cluster when a node has just lost all its shards', () => {
     const owners = ['n1', 'n2'].map((nodeId) => ({ nodeId, shardCount: 150 }));
     const change = { kind: 'shardMap', shardMap: { version: 8, shardCount: 300, owners } };
     assert.match(shown(stateAfter(change as unknown as WatchChange)), /Note: n3 has lost all shards/);
   });
 
-  it('keeps the verdict in sight in a terminal of 80 by 24, with many nodes and long names', () => {
+  it('keeps the verdict visible in an 80x24 terminal with many nodes and long names', () => {
     const names = Array.from({ length: 30 }, (_, at) => `checkout-service-7d9f8b6c5d-${at}`);
     const state = stateAfter(
       { kind: 'status', status: { ...status, leaderId: names[0] } } as WatchChange,
@@ -95,7 +95,7 @@ describe('funkctl top', () => {
     assert.match(lines.join('\n'), /\nn1 +Follower +alive +a +100 +█+\n/);
   });
 
-  it('says how old the picture is once there is no news', () => {
+  it('shows the age of the data once updates stop', () => {
     assert.match(shown(stateAfter(), 24, 'nobody answers'), /This data is 2\.0s old: nobody answers/);
     assert.equal(shown(new TopState()), 'Asking the cluster …');
   });

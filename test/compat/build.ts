@@ -1,4 +1,4 @@
-/** A built checkout, this one or that of a released version, by what its package.json offers. */
+/** Describes a built checkout, either this one or a released version, based on its package.json. */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -15,7 +15,7 @@ export interface Manifest {
 export interface Build {
   readonly root: string;
   readonly manifest: Manifest;
-  /** Main files of the programs. */
+  /** The entry files of the programs. */
   readonly funknode: string;
   readonly funkctl: string;
 }
@@ -34,7 +34,7 @@ export async function importEntry<T>({ root, manifest }: Build, entry: string): 
   return (await import(pathToFileURL(join(root, target.import ?? target.default)).href)) as T;
 }
 
-/** A client for keys and values, as the build's own `funknode/client` makes it. */
+/** Creates a key-value client with the build's own `funknode/client`. */
 export async function connectKvOf(build: Build, endpoints: string | readonly string[]): Promise<KvClient> {
   const client = await importEntry<{ connectKv(endpoints: string | readonly string[]): KvClient }>(build, './client');
   return client.connectKv(endpoints);

@@ -1,6 +1,9 @@
 /**
- * Folders of nodes as a released version left them: `single` (one node stopped in order, with services, keys, settings), `killed` (one node killed while it
- * wrote) and `voters` (three voters with encrypted gossip). How the nodes of each are started, and what is compared.
+ * Defines how to start and compare the data sets, which are data directories written by a released version:
+ *
+ * - `single`: one node with services, keys and settings, stopped gracefully.
+ * - `killed`: one node that was killed during a write.
+ * - `voters`: three voters with encrypted gossip.
  */
 import { createHash } from 'node:crypto';
 import { spawnSync } from 'node:child_process';
@@ -14,7 +17,7 @@ export const DATA: string = join(ROOT, 'test', 'compat', 'data');
 export const VOTERS: readonly string[] = ['n1', 'n2', 'n3'];
 export type SetName = 'single' | 'killed' | 'voters';
 
-/** What stays true of a cluster for as long as it lives, as `funkctl` tells it. */
+/** The properties of a cluster that never change, as reported by `funkctl`. */
 export interface ClusterFacts {
   readonly clusterName: string;
   readonly clusterId: string;
@@ -31,13 +34,13 @@ export interface StoreSummary {
 
 export interface ExpectedSet extends StoreSummary {
   readonly facts: ClusterFacts;
-  /** The id of each node's data. */
+  /** The data ID of each node. */
   readonly stamps: Readonly<Record<string, string>>;
   readonly mapVersion: number;
-  /** Keys that begin so may be there or not. */
+  /** Keys with this prefix may or may not exist. */
   readonly unsure?: string;
   readonly keyring?: readonly string[];
-  /** Ports of gossip when the set was made. */
+  /** The gossip ports at the time the data set was recorded. */
   readonly ports?: Readonly<Record<string, number>>;
 }
 
@@ -62,7 +65,7 @@ export interface NodeStatusJson {
   readonly shardsOwned: number;
 }
 
-/** A node of a set, with its data in `folder`. */
+/** Creates a node for a data set, with its data in `folder`. */
 export function nodeOfSet(
   build: Build,
   { set, name, folder, args = [] }: { set: SetName; name: string; folder: string; args?: readonly string[] },
@@ -77,7 +80,7 @@ export function nodeOfSet(
 }
 
 export interface Store {
-  /** Every key with value, versions and revisions, each as one line that can be compared. */
+  /** Every key with its value, version and revisions, formatted as one line for comparison. */
   readonly lines: ReadonlyMap<string, string>;
   readonly revision: number;
   readonly isWhole: boolean;
@@ -103,7 +106,9 @@ function sha256(bytes: Uint8Array | string): string {
   return createHash('sha256').update(bytes).digest('hex');
 }
 
-/** Single keys by themselves, numbered ones as one digest for each series. */
+/**
+ * Summarizes a store. Individual keys are listed separately, and each series of numbered keys is reduced to one digest.
+ */
 export function summaryOf({ lines, revision }: Pick<Store, 'lines' | 'revision'>): StoreSummary {
   const keys: Record<string, string> = {};
   const numbered = new Map<string, string[]>();

@@ -1,4 +1,7 @@
-/** Runs a program of calls as README and manual of released versions show them, in a project that has the build as its package. */
+/**
+ * Runs a program that makes the calls shown in the README and manual of released versions, in a project that has the
+ * build installed as a dependency.
+ */
 import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

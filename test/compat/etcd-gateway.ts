@@ -5,9 +5,9 @@ import { text } from 'node:stream/consumers';
 import type { Credential } from '../../src/client.ts';
 
 export interface GatewayOptions {
-  /** Selects TLS. Without `token`, its certificate identifies the caller. */
+  /** Enables TLS. Unless `token` is set, the certificate identifies the caller. */
   readonly credential?: Credential | undefined;
-  /** From `auth/authenticate`. */
+  /** A token returned by `auth/authenticate`. */
   readonly token?: string | undefined;
 }
 
@@ -27,7 +27,7 @@ export class EtcdGateway {
     this.#options = options;
   }
 
-  /** `path` follows `/v3/`, such as `kv/put`. */
+  /** `path` is relative to `/v3/`, for example `kv/put`. */
   async post(path: string, body: object): Promise<GatewayResponse> {
     const { credential, token } = this.#options;
     const response = await new Promise<IncomingMessage>((resolve, reject) => {

@@ -1,6 +1,7 @@
 /**
- * Users, leases, history, pauses, tokens and certificates, in a plain and in a secured cluster. Most of these expire, so a recording would soon prove
- * nothing: the released build writes them during the test and is killed, and this build must then return what the released one returned.
+ * Checks users, leases, history, pauses, tokens and certificates, in both a plain and a secured cluster. Most of these
+ * expire, so a recorded data set would soon be useless. Instead, the released build writes them during the test and is
+ * then killed, and this build must return the same responses as the released one.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,13 +18,13 @@ export type Security = 'plain' | 'secured';
 const ROOT_PASSWORD = 'root-secret';
 const EXIT_UNREACHABLE = 3;
 const LEASE_SECONDS = 86_400;
-/** The same things are written twice: once before the snapshot, and once after it, so that they are only in the log. */
+/** The same data is written twice: once before the snapshot, and once after it so that it exists only in the log. */
 const PLACES = ['snapshot', 'log'] as const;
 type Place = (typeof PLACES)[number];
 const LEASES: Readonly<Record<Place, string>> = { snapshot: '4021608128172777322', log: '77' };
 const ALL_KEYS = { key: btoa('\0'), range_end: btoa('\0') };
 
-/** One node that runs either build. */
+/** A node that can run either build. */
 interface Site {
   readonly node: NodeRun;
   readonly folder: string;
@@ -31,7 +32,7 @@ interface Site {
   readonly security: Security;
 }
 
-/** Responses by the name of the request. */
+/** Responses by request name. */
 type Observations = Record<string, unknown>;
 
 export async function checkExpiringData(build: Build, released: Build, security: Security): Promise<Findings> {
@@ -76,7 +77,7 @@ function gateway({ folder, clientPort, security }: Site): EtcdGateway {
   return new EtcdGateway(clientPort, { credential: readCredential(file) });
 }
 
-/** In a secured cluster root has the certificate that the first start left, otherwise a password. */
+/** Authenticates as root, using the certificate from the first start in a secured cluster, and a password otherwise. */
 async function rootGateway(site: Site): Promise<EtcdGateway> {
   return site.security === 'secured' ? gateway(site) : await gateway(site).logIn('root', ROOT_PASSWORD);
 }
@@ -103,7 +104,8 @@ async function writeEverything(site: Site): Promise<readonly number[]> {
     await gateway(site).call('auth/enable');
   }
   const root = await rootGateway(site);
-  // The node writes a snapshot after 32 to 48 MiB of entries, and keeps 32 MiB of history: so most of them come first.
+  // The node writes a snapshot after 32 to 48 MiB of entries and keeps 32 MiB of history, so most of the filler is
+  // written first.
   const fill = async (mebibytes: number): Promise<void> => {
     for (let count = 0; count < mebibytes; count += 1) await root.put('filler', 'x'.repeat(2 ** 20));
   };
@@ -199,7 +201,7 @@ async function revokeLeases(findings: Findings, site: Site): Promise<void> {
   }
 }
 
-/** Earlier revisions are not compared: a restored cluster does not serve them. */
+/** Earlier revisions are not compared, because a restored cluster does not serve them. */
 async function restoreBackup(findings: Findings, site: Site, before: Observations): Promise<void> {
   const { node, folder } = site;
   const target = ['--data-dir', join(folder, 'restored')];

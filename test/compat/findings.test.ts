@@ -1,4 +1,4 @@
-/** The comparisons themselves are put to the test: what they pass over would be found by nobody. */
+/** Tests the compatibility checks themselves, because nothing else would catch a change that they miss. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type ExpectedSet, type Store, summaryOf } from './data-sets.ts';
@@ -9,7 +9,7 @@ import { acceptedNames, compareSurfaces, releasedSurfaces, type Section, type Se
 const VERSION = '74fbfdf';
 const released: Sections = releasedSurfaces().get(VERSION) ?? {};
 
-/** Findings when one line of the released surface is another, or is gone. */
+/** Returns the findings after one entry of the released API surface is changed or removed. */
 function findingsAfter(section: Section, name: string, text?: string, accepted: readonly string[] = []): string[] {
   const list = { ...released[section] };
   assert.ok(text === undefined ? name in list : true, `${name} is in the list`);
@@ -30,8 +30,8 @@ function assertNamed(lines: readonly string[], ...words: readonly string[]): voi
   for (const word of words) assert.ok(lines[0]?.includes(word), `${word}: ${lines[0]}`);
 }
 
-describe('a change that breaks users is reported by name', () => {
-  it('finds nothing in what has not changed, and nothing in what is new', () => {
+describe('the compatibility check', () => {
+  it('ignores unchanged and new entries', () => {
     const findings = new Findings('surface');
     const now = { ...released, programs: { ...released.programs, 'option funknode --new': 'switch; ' } };
     compareSurfaces(findings, released, now, { version: VERSION, accepted: new Set() });
@@ -39,12 +39,12 @@ describe('a change that breaks users is reported by name', () => {
     assert.ok(findings.checked > 3_000);
   });
 
-  it('reports an option that is gone, or has another default', () => {
+  it('reports a removed option and a changed default', () => {
     assertNamed(findingsAfter('programs', 'option funknode --voters'), '--voters', 'gone');
     assertNamed(findingsAfter('programs', 'default voters', '7'), 'default voters: expected 5 as in 74fbfdf, got 7');
   });
 
-  it('reports a renamed field, another exit code, a lost route, metric and error code', () => {
+  it('reports a renamed field, a changed exit code, and a removed route, metric or error code', () => {
     const field = Object.keys(released.protobuf ?? {}).find((name) => name.startsWith('field ')) ?? '';
     assertNamed(findingsAfter('protobuf', field, 'renamed: string'), field, 'renamed');
     assertNamed(findingsAfter('live', 'exit funkctl: nobody there', '1'), 'expected 3 as in 74fbfdf, got 1');
@@ -53,7 +53,7 @@ describe('a change that breaks users is reported by name', () => {
     assertNamed(findingsAfter('errors', 'error code FUNK_BUSY'), 'FUNK_BUSY');
   });
 
-  it('reports an export that is gone, and a call that must be made otherwise', () => {
+  it('reports a removed export and an incompatible signature', () => {
     assertNamed(findingsAfter('types', 'export ./client connectKv'), 'connectKv', 'gone');
     const put = 'KvClient.put';
     const before = released.types?.[put] ?? '';
@@ -66,13 +66,13 @@ describe('a change that breaks users is reported by name', () => {
     assertNamed(findingsAfter('types', 'NodeOptions.added', ': string'), 'NodeOptions.added', 'not to be needed');
   });
 
-  it('passes over what is accepted, with a reason only', () => {
+  it('ignores an accepted change, but only if a reason is given', () => {
     assert.deepEqual(findingsAfter('programs', 'default voters', '7', ['default voters']), []);
     assert.deepEqual([...acceptedNames('# of old\ndefault voters # was wrong\n')], ['default voters']);
     assert.throws(() => acceptedNames('default voters\n'), /gives no reason/);
   });
 
-  it('reports an entry of the log that was skipped by its keys', () => {
+  it('detects a skipped log entry by its missing keys', () => {
     const value = '1 bytes 00, version 1, made 2, changed 2';
     const whole: Store = {
       lines: new Map([

@@ -1,4 +1,4 @@
-/** What a check found: a line for each thing that a released version had and this build has not. */
+/** The result of a check, with one line for each thing that a released version supported and this build does not. */
 export class Findings {
   readonly lines: string[] = [];
   checked = 0;
@@ -22,7 +22,7 @@ export class Findings {
     if (!isTrue) this.fail(what, 'that it holds', got);
   }
 
-  /** Runs one part; what it throws is a finding, and the next part runs all the same. */
+  /** Runs one part of a check. An exception is recorded as a finding and does not prevent later parts from running. */
   async part(what: string, work: () => void | Promise<void>): Promise<void> {
     try {
       await work();

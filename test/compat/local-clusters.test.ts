@@ -1,4 +1,7 @@
-/** The default data directories of three killed nodes of a released version: one node of this build recovers their cluster. */
+/**
+ * Tests that one node of this build recovers a cluster from the default data directories of three killed nodes of a
+ * released version.
+ */
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { spawn } from 'node:child_process';
@@ -14,7 +17,7 @@ import { RELEASES, type Release, releasedBuildOrSkip } from './released-build.ts
 
 describe('three killed nodes on one machine', { concurrency: true }, () => {
   for (const release of Object.keys(RELEASES) as Release[])
-    it(`of version ${release} are recovered by one node`, async (t) => {
+    it(`are recovered by one node if they ran version ${release}`, async (t) => {
       const released = releasedBuildOrSkip(t, release);
       if (released === undefined) return;
       const [dataRoot, clusterName] = [tempDir('local'), freshClusterName()];

@@ -1,6 +1,7 @@
 /**
- * `npm run compat`: what was released stays. Compares this build with what released versions offered and left on disk: a line for each thing that broke, and exit
- * code 1. `npm run compat -- surface data` runs these parts only; `--build FOLDER` looks at another built checkout.
+ * Implements `npm run compat`, which checks backward compatibility. It compares this build with the APIs and on-disk
+ * data of released versions, prints one line per breaking change, and exits with code 1 if there are any.
+ * `npm run compat -- surface data` runs only the named checks, and `--build FOLDER` checks another built checkout.
  */
 import { parseArgs } from 'node:util';
 import { ROOT } from '../tools/source-tree.ts';
@@ -25,7 +26,7 @@ const CHECKS: Readonly<Record<string, (build: Build) => Promise<Findings>>> = {
   upgrade: (build) => checkEach(build, checkRollingUpgrade, UPGRADES),
 };
 
-/** Runs a check that needs a released build once for each case. */
+/** Runs a check that needs a released build, once for each case. */
 async function checkEach(
   build: Build,
   check: (build: Build, released: Build, security: Security) => Promise<Findings>,

@@ -1,4 +1,4 @@
-/** A member that meets an entry of the log of which it knows nothing: it must not pass over it, and says what to install. */
+/** Tests that a member does not skip a log entry of an unknown type, and that it reports which version to install. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -11,7 +11,7 @@ import { NodeRun, run, scratchFolder } from './program-runs.ts';
 
 const NEWER_COMMAND = 127;
 
-/** Adds a committed command to the log of a stopped node, as a newer version would leave it. */
+/** Appends a committed command to the log of a stopped node, as a newer version would have written it. */
 async function appendCommand(folder: string, command: Uint8Array): Promise<LogIndex> {
   const directory = await openDataDirectory(folder);
   const { entries, hardState } = directory.log.recovered;
@@ -25,7 +25,7 @@ async function appendCommand(folder: string, command: Uint8Array): Promise<LogIn
   return index;
 }
 
-describe('an entry of the log that a newer version wrote', () => {
+describe('a log entry written by a newer version', () => {
   const build = openBuild(ROOT);
 
   async function stopsWith(command: Uint8Array): Promise<{ readonly index: number; readonly log: string }> {
@@ -38,17 +38,17 @@ describe('an entry of the log that a newer version wrote', () => {
     const index = await appendCommand(folder, command);
     node.start();
     assert.equal(await node.ended(), 70, node.log);
-    // The data is left as it was: whoever installs the newer version goes on from there.
+    // The data is left intact, so the node can continue once the newer version is installed.
     assert.equal((await run(build.funknode, ['wal', 'verify', folder])).code, 0);
     return { index, log: node.log };
   }
 
-  it('stops the node, which names the version to install', async () => {
+  it('stops the node with an error that names the version to install', async () => {
     const { index, log } = await stopsWith(new ByteWriter(32).u8(NEWER_COMMAND).text('7.3.0').u8(1).finish());
     assert.match(log, new RegExp(`entry ${index} cannot be read .*install version 7\\.3\\.0 or newer on this node`));
   });
 
-  it('or that of the other nodes, where the entry names none', async () => {
+  it("stops the node with advice to install the other nodes' version if it names no version", async () => {
     const { log } = await stopsWith(Uint8Array.of(33, 1, 2, 3));
     assert.match(log, /command type 33 is unknown.*install the version that the other nodes run/);
   });

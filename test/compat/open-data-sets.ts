@@ -22,7 +22,7 @@ import {
 import { Findings } from './findings.ts';
 import { NodeRun, type RunResult, runHosted, scratchFolder } from './program-runs.ts';
 
-/** One data set of one release, unpacked. */
+/** An unpacked data set from one release. */
 interface Opened {
   readonly build: Build;
   readonly findings: Findings;
@@ -31,7 +31,10 @@ interface Opened {
   readonly expected: ExpectedSet;
 }
 
-/** `from`: `data/` itself holds the sets of the first release, `data/VERSION` those of later ones. */
+/**
+ * `from` is the `data/` directory. It contains the first release's data sets directly, and those of later releases in
+ * `data/VERSION`.
+ */
 export async function openDataSets(build: Build, from: string = DATA): Promise<Findings> {
   const findings = new Findings('data');
   const later = readdirSync(from, { withFileTypes: true }).filter((entry) => entry.isDirectory());
@@ -77,7 +80,8 @@ async function checkSingle({ build, findings, what, folder, expected }: Opened):
   );
   findings.same(`${what}: exit code of an orderly stop`, await node.stop(), 0);
 
-  // The restored cluster bears the name of the old one: one after the other, lest they meet.
+  // The restored cluster has the same name as the original, so they run one after the other to avoid discovering each
+  // other.
   const restored = await NodeRun.create(build, 'eve', [
     '--cluster-name',
     'compat-single',
@@ -126,7 +130,7 @@ async function checkVoters(opened: Opened): Promise<void> {
   await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
 }
 
-/** Nodes that begin together from one backup and one list of peers are one cluster. */
+/** Checks that nodes restored from the same backup and peer list form one cluster. */
 async function restoreTogether({ build, findings, what, folder }: Opened): Promise<void> {
   const restore = ['restore', join(folder, 'running.backup'), '--peers', join(folder, 'peers.json')];
   await runOffline({ build, findings, what }, [
@@ -146,7 +150,7 @@ async function restoreTogether({ build, findings, what, folder }: Opened): Promi
   ]);
 }
 
-/** The keys that gossip was encrypted with are in use again: the primary one first, on every member. */
+/** Checks that every member uses the original gossip encryption keys, with the primary key first. */
 async function compareKeys({ findings, what, folder, expected }: Opened, nodes: readonly NodeRun[]): Promise<void> {
   const keyring = expected.keyring ?? [];
   const { code, out } = await (nodes[0] as NodeRun).ctl(['keys', 'list']);
@@ -158,7 +162,10 @@ async function compareKeys({ findings, what, folder, expected }: Opened, nodes: 
   }
 }
 
-/** A node that is told of nobody finds the members by the old snapshot of gossip; only the ports in it are those of now. */
+/**
+ * Checks that a node without join addresses finds the members through the old gossip snapshot, in which only the ports
+ * have been updated.
+ */
 async function findMembersBySnapshot(
   { build, findings, what, folder, expected }: Opened,
   nodes: readonly NodeRun[],
@@ -187,7 +194,7 @@ async function findMembersBySnapshot(
   await guest.stop('SIGKILL');
 }
 
-/** Runs the programs that read data while no node has it. */
+/** Runs the offline commands, which read data that no node has open. */
 async function runOffline(
   { build, findings, what }: Pick<Opened, 'build' | 'findings' | 'what'>,
   commands: readonly (readonly string[])[],
@@ -212,7 +219,7 @@ async function storeOf(build: Build, nodes: readonly NodeRun[]): Promise<Store> 
   }
 }
 
-/** A cluster that began from a backup has revisions of its own. */
+/** A cluster that was restored from a backup has its own revisions. */
 export function compareStore(
   findings: Findings,
   what: string,
@@ -235,7 +242,7 @@ export function compareStore(
   findings.same(`${what}: keys that were never written`, strangers, []);
 }
 
-/** Settings that later versions add are no matter; those that were there must be the same. */
+/** Ignores settings that later versions added. Existing settings must be unchanged. */
 export function compareFacts(
   findings: Findings,
   what: string,

@@ -1,4 +1,7 @@
-/** Programs of a build as processes of their own: run to their end, or nodes that stay, on ports of loopback that remain theirs when they start again. */
+/**
+ * Runs a build's programs as child processes, either to completion or as long-running nodes that keep their loopback
+ * ports across restarts.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
@@ -14,12 +17,12 @@ process.on('exit', () => {
 });
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
 
-/** A folder that is gone when this process ends. */
+/** Creates a directory that is deleted when this process exits. */
 export function scratchFolder(): string {
   return tempDir('compat');
 }
 
-/** Without the settings of the user who runs the tests: the nodes would read them. */
+/** The environment without the current user's funknode settings, which the nodes would otherwise read. */
 const environment: NodeJS.ProcessEnv = Object.fromEntries(
   Object.entries(process.env).filter(
     ([name]) => !/^(?:FUNK(?:NODE|CTL)_|NODE_TEST_CONTEXT$|NODE_V8_COVERAGE$)/u.test(name),
@@ -39,23 +42,26 @@ export interface RunResult {
 
 const hosts: Map<string, HostedProgram> = new Map();
 
-/** Runs a program of a build again and again in one process, which costs a tenth. What ends it, and with which signal, is for `run`. */
+/**
+ * Runs a build's program in a reused process, which is ten times cheaper. Use `run` to test process termination and
+ * signals.
+ */
 export function runHosted(
   program: string,
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
 ): Promise<RunResult> {
-  // What starts it loads it once in the life of a process.
+  // The launcher loads the program only once per process, so bypass it.
   const file = program.replace(/start\.js$/, 'main.js');
   const host = hosts.get(file) ?? new HostedProgram(file, environment);
   hosts.set(file, host);
   return host.run(args, env);
 }
 
-/** How long anything may take before it counts as never, on a machine that is busy with other tests too. */
+/** The default timeout, which allows for a machine that is also running other tests. */
 const PATIENCE_MS = 180_000;
 
-/** Runs a script of Node.js to its end, in a process of its own. */
+/** Runs a Node.js script to completion in a child process. */
 export function run(
   file: string,
   args: readonly string[],
@@ -93,14 +99,14 @@ export interface NodePorts {
 
 export class NodeRun {
   readonly name: string;
-  /** May be exchanged while the node is stopped: an upgrade. */
+  /** The build can be replaced while the node is stopped, to simulate an upgrade. */
   build: Build;
   readonly args: readonly string[];
   readonly ports: NodePorts;
   log = '';
-  /** Its HTTP port uses TLS. */
+  /** Whether the node's HTTP port uses TLS. */
   isSecured = false;
-  /** Of the node and of `ctl`. */
+  /** Environment variables for the node and for `ctl`. */
   env: Readonly<Record<string, string>> = {};
   exitCode: number | NodeJS.Signals | null | undefined;
   #child: ChildProcess | undefined;
@@ -136,7 +142,7 @@ export class NodeRun {
     return `http://127.0.0.1:${this.ports.http}`;
   }
 
-  /** The script with its arguments. */
+  /** Returns the script and its arguments. */
   protected command(extra: readonly string[]): readonly string[] {
     const endpoints = Object.entries(this.ports).flatMap(([name, port]) => [`--${name}-endpoint`, `127.0.0.1:${port}`]);
     const common = ['--interface', '127.0.0.1', '--log-format', 'text', '--node-id', this.name, ...endpoints];
@@ -165,7 +171,7 @@ export class NodeRun {
     });
   }
 
-  /** Until /readyz says 200. */
+  /** Waits until /readyz returns 200. */
   async ready(timeoutMs: number = PATIENCE_MS): Promise<void> {
     const isReady = async (): Promise<boolean> => {
       if (this.exitCode !== undefined) {
@@ -186,7 +192,9 @@ export class NodeRun {
     return this.ended();
   }
 
-  /** Its exit code, or the signal that ended it; SIGKILL when it did not end by itself. */
+  /**
+   * Resolves with the exit code or the terminating signal. A process that does not exit in time is killed with SIGKILL.
+   */
   async ended(): Promise<number | NodeJS.Signals | null> {
     const timer = setTimeout(() => this.#child?.kill('SIGKILL'), PATIENCE_MS);
     await this.#ended;

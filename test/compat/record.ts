@@ -1,6 +1,9 @@
 /**
- * For a release: writes what this build offers and leaves on disk to `surface/VERSION.json` and `data/VERSION/`, which later versions are compared with.
- * `node dist/test/compat/record.js VERSION`, where VERSION is the commit of the release; a built checkout of it may follow, if it is not this one. Takes a minute or two.
+ * Records this build's API surface in `surface/VERSION.json` and its on-disk data in `data/VERSION/`, as the baseline
+ * for later versions. Run it for each release. It takes a minute or two.
+ *
+ * Usage: `node dist/test/compat/record.js VERSION`, where VERSION is the release commit. To record a different built
+ * checkout, pass its path as a second argument.
  */
 import {
   closeSync,
@@ -52,7 +55,7 @@ async function funknode(...args: readonly string[]): Promise<string> {
   return out;
 }
 
-/** In groups one after the other, so that revisions are in order and the log has many entries. */
+/** Writes the keys in sequential batches, so that revisions are ordered and the log has many entries. */
 async function putSeries(kv: KvClient, name: string, count: number): Promise<void> {
   for (let from = 0; from < count; from += 100) {
     const numbers = Array.from({ length: Math.min(100, count - from) }, (_, index) => from + index);
@@ -77,7 +80,7 @@ async function recordSingle(folder: string): Promise<ExpectedSet> {
   node.start(['--bootstrap']);
   await node.ready();
   const kv = await connectKvOf(build, node.management);
-  // 32 to 48 MiB of entries make the node write a snapshot.
+  // The node writes a snapshot after 32 to 48 MiB of entries.
   const page = 'a page of text that stays the same, '.repeat(29_127);
   for (let round = 1; round <= 49; round += 1) await kv.put('large', `${round}: ${page}`);
   const snapshots = (): string[] => readdirSync(join(folder, 'ada', 'snap')).filter((name) => name.endsWith('.snap'));
@@ -87,7 +90,7 @@ async function recordSingle(folder: string): Promise<ExpectedSet> {
   await ctl(node, 'shards', 'set', '--weight', 'ada=2.5', '--cost', '17=50', '--cost', '100-199=3', '--replicas', '1');
   await ctl(node, 'shards', 'set', '--move-cap', '40', '--exclude', 'spare', '--worker-quarantine', '2h');
   await ctl(node, 'event', 'deploy', 'v1');
-  // Costs and pins end with a number of shards: they are agreed on after it.
+  // Resizing discards costs and pins, so they are set afterwards.
   await ctl(node, 'shards', 'resize', '768');
   await ctl(node, 'shards', 'resize', '--done');
   await ctl(node, 'shards', 'set', '--cost', '18=51', '--pin', '30-39=ada', '--avoid', '40-49=elsewhere');
@@ -133,7 +136,7 @@ async function recordKilled(folder: string): Promise<ExpectedSet> {
   await putSeries(kv, 'kept', 500);
   await kv.put('last of all', 'acknowledged before the end');
   const expected = await expectedOf(kv, [node]);
-  // Nobody may rely on these: the node dies in the middle of them, and of the last one half is lost.
+  // These writes may be lost. The node is killed while they are in flight, and half of the last one is discarded.
   await kv.put('torn/0000', 'x'.repeat(6_000));
   const lost = [1, 2, 3].map((number) =>
     kv.put(`torn/000${number}`, 'y'.repeat(6_000), { timeoutMs: 500 }).catch(() => undefined),
@@ -146,7 +149,7 @@ async function recordKilled(folder: string): Promise<ExpectedSet> {
   return { ...expected, unsure: 'torn/' };
 }
 
-/** The last write of the log goes to the disk by half, as when the power fails. */
+/** Simulates a power failure in which only half of the last log write reached the disk. */
 async function tearLastBatch(folder: string): Promise<void> {
   const lines = (await funknode('wal', 'dump', '--json', folder)).split('\n').filter((line) => line.startsWith('{'));
   const batches = lines.map((line) => JSON.parse(line) as { readonly file: string; readonly offset?: number });
@@ -172,7 +175,7 @@ async function recordVoters(folder: string): Promise<ExpectedSet> {
   const everyone = nodes.map(({ gossip }) => gossip).join(',');
   for (const node of nodes) node.start(['--bootstrap-expect', '3', '--join', everyone]);
   for (const node of nodes) await node.ready();
-  // With --auto-join=false votes are given by hand, and an orderly stop keeps them.
+  // With --auto-join=false, voters are added manually and keep their vote after a graceful stop.
   const { leaderId } = await n1.json<NodeStatusJson>(['status']);
   for (const name of VOTERS) if (name !== leaderId) await ctl(n1, 'node', 'add', name);
   await until('there are three voters', async () => (await n1.json<NodeStatusJson>(['status'])).voterCount === 3);
@@ -183,7 +186,7 @@ async function recordVoters(folder: string): Promise<ExpectedSet> {
   );
   await putSeries(kv, 'shared', 400);
   await kv.put('who', 'three voters');
-  // The nodes write their keyring files anew.
+  // This makes the nodes rewrite their keyring files.
   await ctl(n1, 'keys', 'install', second);
   await ctl(n1, 'keys', 'use', second);
   await ctl(n2, 'shards', 'set', '--weight', 'n2=2', '--replicas', '1');

@@ -1,6 +1,7 @@
 /**
- * Released versions as builds, to run beside this one. Each is taken from this checkout's history, compiled once, and kept under its commit in
- * `$FUNKNODE_RELEASES`, or in `funknode/releases` of the user's cache directory.
+ * Provides builds of released versions to run alongside this one. Each is checked out from this repository's history,
+ * compiled once, and cached by commit in `$FUNKNODE_RELEASES`, or in `funknode/releases` under the user's cache
+ * directory.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -22,18 +23,21 @@ function cacheFolder(): string {
   return process.env['FUNKNODE_RELEASES'] ?? join(cache, 'funknode', 'releases');
 }
 
-/** Returns the build, or why there is none: this checkout has no history, or no package registry is reachable. */
+/**
+ * Returns the build, or the reason why it is unavailable, such as a checkout without history or an unreachable package
+ * registry.
+ */
 export function releasedBuild(release: Release): Build | string {
   const folder = join(cacheFolder(), RELEASES[release]);
   if (existsSync(folder)) return openBuild(folder);
   mkdirSync(cacheFolder(), { recursive: true });
-  // Several test files need the same build: the first compiles it while the others wait.
+  // Several test files need the same build, so the first one compiles it while the others wait.
   const command = [`${folder}.lock`, process.execPath, BUILD_RELEASE, RELEASES[release], folder];
   const { status, stderr, error } = spawnSync('flock', command, { encoding: 'utf8' });
   return status === 0 ? openBuild(folder) : `version ${release} cannot be built: ${error?.message ?? stderr.trim()}`;
 }
 
-/** Without the build, the test is skipped, or fails if `FUNKNODE_PEERS` is `required`, as in CI. */
+/** If the build is unavailable, skips the test, or fails it if `FUNKNODE_PEERS` is `required`, as in CI. */
 export function releasedBuildOrSkip(test: TestContext, release: Release): Build | undefined {
   const released = releasedBuild(release);
   if (typeof released !== 'string') return released;

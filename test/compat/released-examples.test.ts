@@ -1,4 +1,7 @@
-/** The programs in the manual and in examples/ of 0.2.0 compile against this build's tarball, and print what they printed. */
+/**
+ * Tests that the programs in the manual and in examples/ of 0.2.0 compile against this build's tarball and produce the
+ * same output.
+ */
 import { it } from 'node:test';
 import { budget } from '../budget.ts';
 import { skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
@@ -15,7 +18,7 @@ it('runs the programs that 0.2.0 documented', { skip: skipWithoutNamespaces() },
   const project = tempDir('released-examples');
   const programs = readPrograms(released.root);
   createExampleProject(project, released.root, programs);
-  // test/examples/ runs those that have not changed.
+  // Unchanged programs are already covered by test/examples/.
   const current = new Set(budget({ full: readPrograms(ROOT), long: [] }).map(({ text }) => text));
   for (const program of programs.filter(({ text }) => !current.has(text))) {
     const placement =

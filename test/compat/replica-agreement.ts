@@ -1,4 +1,4 @@
-/** Checks that replicas of different versions apply the requests of etcd's clients to the same state. */
+/** Checks that replicas running different versions reach the same state after applying etcd client requests. */
 import { until } from '../support/until.ts';
 import type { EtcdGateway } from './etcd-gateway.ts';
 import type { Findings } from './findings.ts';
@@ -7,7 +7,10 @@ interface Response {
   readonly header: { readonly revision: string };
 }
 
-/** Sends every kind of write through each node, under a prefix of this `round`, and then compares what each replica holds. */
+/**
+ * Sends every kind of write through each node, using a key prefix for this `round`, and then compares the contents of
+ * the replicas.
+ */
 export async function checkReplicasAgree(
   findings: Findings,
   gateways: readonly EtcdGateway[],
@@ -15,7 +18,7 @@ export async function checkReplicasAgree(
 ): Promise<void> {
   for (const [index, gateway] of gateways.entries()) {
     let attempt = 0;
-    // A change of leader fails requests in flight; each attempt has its own keys.
+    // A leader change fails in-flight requests, so each attempt uses its own keys.
     await until(`${round}: node ${index + 1} serves etcd's writes`, async () => {
       attempt += 1;
       try {
@@ -30,7 +33,7 @@ export async function checkReplicasAgree(
   const range = { key: btoa(`${round}/`), range_end: btoa(`${round}0`) };
   const states: unknown[] = [];
   for (const gateway of gateways) {
-    // A linearizable read waits until the node that is asked has applied all acknowledged writes.
+    // A linearizable read waits until the receiving node has applied all acknowledged writes.
     await until(`${round}: a node serves reads`, async () => (await gateway.post('kv/range', range)).status === 200);
     const { kvs } = await gateway.call('kv/range', { ...range, serializable: true });
     states.push(kvs);
@@ -63,7 +66,7 @@ async function writeEveryKind(gateway: EtcdGateway, prefix: string): Promise<voi
     ],
   });
   await gateway.call('lease/revoke', { ID: revoked });
-  // These fail when they are applied, and must change nothing on any replica.
+  // These operations fail when they are applied, and must not change any replica.
   for (const failing of [put('e', { lease: revoked }), { request_range: { ...all, revision: 2 ** 40 } }]) {
     const { status, text } = await gateway.post('kv/txn', { success: [put('never'), failing] });
     if (status !== 400 && status !== 404)

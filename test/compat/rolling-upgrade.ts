@@ -1,9 +1,11 @@
 /**
- * Three voters of a released version are upgraded one by one while keys are written and requests are served, and one is downgraded in between. No write is
- * lost or applied twice, no request fails, no shard has two owners, and no node exits.
+ * Upgrades three voters of a released version one at a time while keys are written and requests are served, and
+ * downgrades one of them along the way. Checks that no write is lost or applied twice, no request fails, no shard has
+ * two owners, and no node exits.
  *
- * From 0.2.0, plain or secured, etcd's clients are served throughout and all replicas agree. 0.1.0 cannot read their requests in the log, so they are refused
- * until the last upgrade, and a node of 0.1.0 that comes later is kept out without exiting. The long test then also secures that cluster.
+ * When upgrading from 0.2.0, plain or secured, etcd clients are served throughout and all replicas agree. Version 0.1.0
+ * cannot read their requests in the log, so these are rejected until the last node has been upgraded, and a 0.1.0 node
+ * that tries to join later is refused but keeps running. The long test then also secures that cluster.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -23,7 +25,7 @@ import { freePort } from '../support/ports.ts';
 import type { Release } from './released-build.ts';
 import { checkReplicasAgree } from './replica-agreement.ts';
 
-/** 0.1.0 cannot be secured. */
+/** Version 0.1.0 does not support secured clusters. */
 export const UPGRADES: readonly (readonly [Release, Security])[] = [
   ['0.1.0', 'plain'],
   ['0.2.0', 'plain'],
@@ -33,16 +35,16 @@ export const UPGRADES: readonly (readonly [Release, Security])[] = [
 const PROGRAM: string = fileURLToPath(new URL('programs/routed-node.js', import.meta.url));
 const SHARDS = 60;
 const NAMES = ['a', 'b', 'c'];
-/** Between two requests of one who asks. */
+/** The delay between two requests from the same client. */
 const PAUSE_MS = 25;
-/** Before and after each change of a version. */
+/** How long the cluster runs undisturbed before and after each version change. */
 const STEADY_MS = 1_500;
 /** Securing the upgraded cluster takes three more restarts. */
 const SECURES_AFTER_UPGRADE: boolean = budget({ full: false, long: true });
 
 class RoutedNode extends NodeRun {
   servicePort = 0;
-  /** For clients of etcd: 0.1.0 has no such port. */
+  /** The port for etcd clients, which 0.1.0 does not have. */
   clientPort = 0;
   options: NodeOptions = {};
 
@@ -69,7 +71,7 @@ class RoutedNode extends NodeRun {
     return [PROGRAM, this.build.root, JSON.stringify(options), String(this.servicePort)];
   }
 
-  /** Writes a key as a client of etcd does. */
+  /** Writes a key through the etcd API. */
   async putByEtcd(): Promise<string> {
     const body = JSON.stringify({ key: btoa('etcd'), value: btoa('1') });
     const answer = await fetch(`http://127.0.0.1:${this.clientPort}/v3/kv/put`, { method: 'POST', body });
@@ -77,13 +79,13 @@ class RoutedNode extends NodeRun {
   }
 }
 
-/** Requests to the owner by a client that knows the map, and through any node that is up. */
+/** Sends requests both directly to the owner, using a client that knows the shard map, and through any running node. */
 class ShardRequests {
   readonly answers: Answer[] = [];
   readonly failures: string[] = [];
   readonly #nodes: readonly RoutedNode[];
   readonly #lanes: Promise<void>[];
-  /** Is on its way out, or not back yet: only clients that know the cluster ask there. */
+  /** The node that is currently restarting. Only cluster-aware clients send requests to it. */
   away: RoutedNode | undefined;
   #isOver = false;
 
@@ -131,7 +133,7 @@ class ShardRequests {
   }
 }
 
-/** Restarts a node with another build, or with its changed options. */
+/** Restarts a node with a different build or with changed options. */
 type Restart = (node: RoutedNode, to: Build) => Promise<void>;
 
 export async function checkRollingUpgrade(build: Build, released: Build, security: Security): Promise<Findings> {
@@ -223,7 +225,7 @@ async function issueCertificates(nodes: readonly RoutedNode[], restart: Restart)
   }
 }
 
-/** The last step of docs/security.md, under writes of clients that have a credential. */
+/** Performs the last step of docs/security.md while clients with a credential are writing. */
 async function finishSecuring(findings: Findings, nodes: readonly RoutedNode[], config: string): Promise<void> {
   const [first, second] = nodes as [RoutedNode, RoutedNode];
   const credentials = rootCredential(nodes, config);
@@ -255,7 +257,7 @@ async function createToken(node: RoutedNode): Promise<string> {
   return token;
 }
 
-/** A secured cluster leaves root's credential in `config`. */
+/** A secured cluster writes the root credential to `config`. */
 async function startReleased(released: Build, security: Security, config: string): Promise<readonly RoutedNode[]> {
   const folder = scratchFolder();
   const common: NodeOptions = { clusterName: `upgrade-${security}-${process.pid}`, shards: SHARDS, voters: 3 };
@@ -284,12 +286,12 @@ async function startReleased(released: Build, security: Security, config: string
   return nodes;
 }
 
-/** Each of them votes, is Operational, and owns shards. */
+/** Waits until every node is a voter, is Operational and owns shards. */
 async function allVote(nodes: readonly RoutedNode[]): Promise<void> {
   for (const node of nodes) {
     await node.ready();
     await until(`${node.name} sees three voters and has its share of the shards`, async () => {
-      // On a busy machine a node may not answer in time.
+      // On a busy machine, a node may not respond in time.
       const status = await node.json<NodeStatusJson>(['status']).catch(() => undefined);
       return status?.voterCount === NAMES.length && status.shardsOwned === SHARDS / NAMES.length;
     });

@@ -1,4 +1,4 @@
-/** Where a running node goes when its machine's addresses change, second by second. */
+/** Tests, second by second, which address a running node moves to when its machine's addresses change. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { AddressWatch } from '../../src/config/address-watch.ts';
@@ -8,10 +8,10 @@ import { hostOf, type Machine } from './machines.ts';
 const eth0 = (...addresses: string[]): Machine => ({ has: { docker0: ['172.17.0.1'], eth0: addresses }, kinds: {} });
 const HOUR_S = 3_600;
 
-/** One state of the machine, and for how many seconds it lasts. */
+/** A state of the machine and its duration in seconds. */
 type Phase = readonly [machine: Machine, seconds: number];
 
-/** Where the node went, and when, in seconds; and what it told. */
+/** Returns the node's address changes with their times in seconds, and the messages that it reported. */
 async function live(
   phases: readonly Phase[],
   options: NodeOptions = {},
@@ -134,11 +134,11 @@ const CASES: readonly (readonly [
   ],
 ];
 
-describe('a node that runs', () => {
+describe('a running node', () => {
   for (const [what, phases, moves, options] of CASES)
     it(what, async () => assert.deepEqual((await live(phases, options)).moves, moves));
 
-  it('tells each thing once, and tries again where it could not listen', async () => {
+  it('reports each change once, and retries if it could not listen', async () => {
     const { told, cuts } = await live(
       [
         [eth0('10.0.0.5'), 9],

@@ -1,4 +1,7 @@
-/** Settings as people of Easegress and etcd have them: https://github.com/easegress-io/easegress/blob/main/docs/05.Administration/5.1.Config-and-Cluster-Deployment.md */
+/**
+ * Tests the settings that Easegress and etcd users are familiar with. See
+ * https://github.com/easegress-io/easegress/blob/main/docs/05.Administration/5.1.Config-and-Cluster-Deployment.md
+ */
 import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import { describe, it } from 'node:test';
@@ -37,10 +40,10 @@ function plain(config: NodeConfig): unknown {
   return JSON.parse(JSON.stringify({ ...config, initialCluster: [...config.initialCluster] }));
 }
 
-describe('the settings of the Easegress tutorial', () => {
+describe('the settings from the Easegress tutorial', () => {
   const byFlags = configOf({ argv: FLAGS, interface: null });
 
-  it('name founders, through whose Raft endpoints the node joins, on the interface of its own', () => {
+  it("define the founders, the Raft endpoints to join through, and the node's own interface", () => {
     assert.deepEqual(foundersOf(byFlags), ['machine-1', 'machine-2', 'machine-3']);
     assert.deepEqual(byFlags.join, [`http://${H1}:2380`, `http://${H3}:2380`]);
     assert.deepEqual([byFlags.interface.address, byFlags.kind, byFlags.nodeId], [H2, 'voter', 'machine-2']);
@@ -48,7 +51,7 @@ describe('the settings of the Easegress tutorial', () => {
     assert.deepEqual(byFlags.endpoints.management.bind, { host: H2, port: 2381 });
   });
 
-  it('mean the same in its YAML file, and as its variables', () => {
+  it('have the same meaning in its YAML file and as its environment variables', () => {
     assert.deepEqual(plain(configOf({ yaml: YAML, interface: null })), plain(byFlags));
     const pairs = FLAGS.flatMap((word, at) =>
       word.startsWith('--') ? [[`EASEGRESS_${word.slice(2).toUpperCase().replaceAll('-', '_')}`, FLAGS[at + 1]]] : [],
@@ -59,7 +62,7 @@ describe('the settings of the Easegress tutorial', () => {
     assert.notEqual(configOf({ environment }).nodeId, 'machine-2', 'without the prefix they are not read');
   });
 
-  it('let a secondary follow, which needs no address of its own', () => {
+  it('configure a secondary as a non-voter that needs no address of its own', () => {
     const secondary = ['--cluster-role', 'secondary', '--name', 'machine-4', '--state-flag', 'existing'];
     const config = configOf({
       argv: [...secondary, '--primary-listen-peer-urls', `http://${H1}:2380`],
@@ -71,7 +74,7 @@ describe('the settings of the Easegress tutorial', () => {
 });
 
 describe('initial-cluster', () => {
-  it('may be a text, a map, or a list of either', () => {
+  it('accepts a string, a map, or a list of either', () => {
     const forms = ['a=http://h:1,b=http://i:2', '{a: "http://h:1", b: "http://i:2/"}', '[a=http://h:1, b=http://i:2]'];
     for (const form of forms) {
       const { initialCluster } = configOf({ yaml: `name: a\ninitial-cluster: ${form}\n` });
@@ -86,7 +89,7 @@ describe('initial-cluster', () => {
     }
   });
 
-  it('says what is wrong with it', () => {
+  it('explains why a value is invalid', () => {
     const said = (...argv: string[]): string => problemsOf({ argv: ['--initial-cluster', ...argv] }).join();
     assert.match(said('a=http://h:1,b=i:2', '--name=a'), /\("b=i:2" is invalid\)/);
     assert.match(said('a=http://h:1,a=http://i:2', '--name=a'), /"a" appears twice/);
@@ -96,12 +99,12 @@ describe('initial-cluster', () => {
     assert.match(problemsOf({ argv: ['--state-flag=existing', '--bootstrap'] }).join(), /only joins one/);
   });
 
-  it('warns a node that it does not name', () => {
+  it('causes a warning on a node that it does not list', () => {
     const config = configOf({ argv: ['--name=x', '--initial-cluster=a=http://h:1'] });
     assert.match(configWarnings(config).join(), /initial-cluster lists a but not this node, x: .*never create/);
   });
 
-  it('with a standalone etcd, the URLs are those of etcd', () => {
+  it("is replaced by etcd's own URLs with a standalone etcd", () => {
     const argv = ['--use-standalone-etcd', '--cluster-role=secondary', '--primary-listen-peer-urls=http://h:1'];
     const config = configOf({ argv });
     assert.deepEqual([config.etcd?.endpoints, config.join, config.kind], [['http://h:1'], [], 'voter']);
@@ -109,8 +112,8 @@ describe('initial-cluster', () => {
   });
 });
 
-describe('options of Easegress around the node', () => {
-  it('are read; relative folders are in the home directory, and empty values are none', () => {
+describe('general Easegress options', () => {
+  it('are read, with relative paths resolved against home-dir and empty values treated as unset', () => {
     const folders = 'home-dir: /srv/eg\ndata-dir: ./data\nwal-dir: ""\nlog-dir: ./log\nmember-dir: /m\n';
     const given = { yaml: `${folders}cpu-profile-file:\nmemory-profile-file:\nobjects-dump-interval: 30m\n` };
     const { dataDir, walDir, logDir, snapshot } = configOf(given);
@@ -125,7 +128,7 @@ describe('options of Easegress around the node', () => {
     assert.equal(configOf({ argv: ['--cluster-request-timeout', '10s'] }).clusterRequestTimeout, 10_000);
   });
 
-  it('without a meaning here are accepted, and one line says why nothing happens', () => {
+  it('are accepted with a one-line explanation if they have no effect here', () => {
     const argv = ['--max-call-send-msg-size', '10485760', '--status-update-max-batch-size=20', '--disable-access'];
     const { warnings } = settle({ argv });
     assert.equal(warnings.length, 3);
@@ -133,12 +136,12 @@ describe('options of Easegress around the node', () => {
     assert.deepEqual(problemsOf({ argv }), []);
   });
 
-  it('are no options of the library', () => {
+  it('are rejected by the library', () => {
     assert.throws(() => resolveNodeConfig({ logDir: 'x' } as NodeOptions), /logDir: .*only .* the funknode program/);
   });
 });
 
-it('words of the command line have the names of Easegress', () => {
+it('the command line accepts the flag names of Easegress', () => {
   assert.equal(settle({ argv: ['-c'] }).command, 'config');
   assert.equal(settle({ argv: ['--print-config', '--name', 'a'] }).command, 'config');
   for (const argv of [['-f', 'a.yaml'], ['--config-file', 'a.yaml'], ['--config-file=a.yaml']])
@@ -161,7 +164,7 @@ describe('app-check-threshold', () => {
     }
   });
 
-  it('has both names in the JSON of funknode config', () => {
+  it('appears under both names in the JSON output of funknode config', () => {
     const json = JSON.parse(configText(settle({ argv: ['--app-check-threshold=7'] }), true));
     assert.deepEqual([json['app-check-threshold'].value, json['app-check-patience'].value], [7, 7]);
   });

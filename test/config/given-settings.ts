@@ -1,4 +1,4 @@
-/** Settings for tests, from flags, variables and a file, as the program reads them. */
+/** Builds settings for tests from flags, environment variables and a file, in the same way as the program. */
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ export interface Given {
   readonly argv?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
   readonly yaml?: string | Uint8Array;
-  /** Loopback unless given, so that it resolves on any machine; null: the program chooses. */
+  /** Defaults to loopback, which resolves on any machine. Pass null to let the program choose. */
   readonly interface?: string | null;
 }
 

@@ -51,7 +51,7 @@ function gossipOf(config: NodeConfig): ReturnType<typeof clusterConfigOf>['serf'
 }
 
 describe('gossip keys', () => {
-  it('come from an option, or from a file as Serf keeps it, the primary first', () => {
+  it('are read from an option or from a Serf keyring file, with the primary key first', () => {
     const { swim, hasKeyringFile } = gossipOf(resolve({ encrypt: K1 }));
     assert.deepEqual([swim.keys.map((key) => Buffer.from(key).toString('base64')), hasKeyringFile], [[K1], false]);
     const path = fileWith(JSON.stringify([K2, K1], null, 2));
@@ -66,7 +66,7 @@ describe('gossip keys', () => {
     assert.deepEqual(gossipOf(resolve({})).swim.keys, []);
   });
 
-  it('are read again at the start, when the file may have changed', () => {
+  it('are read again at startup, because the file may have changed', () => {
     const path = fileWith(JSON.stringify([K1]));
     const config = resolve({ keyringFile: path });
     writeFileSync(path, JSON.stringify([K2]));
@@ -75,7 +75,7 @@ describe('gossip keys', () => {
     assert.throws(() => gossipOf(config), /contains no keys/);
   });
 
-  it('are refused when they are none, with what would be right and without showing them', () => {
+  it('are rejected if invalid, with an error that describes the format but does not reveal them', () => {
     for (const [encrypt, said] of [
       ['c2VjcmV0', /16, 24 or 32 bytes in base64 \(it has 6 bytes\)/],
       ['secret-word', /it is not base64; create a key with "funkctl keygen"/],
@@ -102,7 +102,7 @@ describe('gossip keys', () => {
     );
   });
 
-  it('are read from a file as editors of Windows save it', () => {
+  it('can be read from a file saved by a Windows editor', () => {
     const text = `\ufeff${JSON.stringify([K1], null, 2)}`.replaceAll('\n', '\r\n');
     const keysIn = (keyringFile: string): unknown => readGossipKeys({ encrypt: undefined, keyringFile });
     const plain = keysIn(fileWith(JSON.stringify([K1])));
@@ -110,7 +110,7 @@ describe('gossip keys', () => {
     assert.deepEqual(keysIn(fileWith(Buffer.from(text, 'utf16le'))), plain);
   });
 
-  it('exclude each other as option and as file; switches and labels want what they are for', () => {
+  it('cannot be set both as an option and in a file, and related options require their prerequisites', () => {
     const keyringFile = fileWith(JSON.stringify([K1]));
     assert.match(problemOf({ encrypt: K1, keyringFile }), /one or the other, not both/);
     assert.match(problemOf({ gossipVerifyIncoming: false }), /gossipVerifyIncoming: requires a key/);
@@ -120,7 +120,7 @@ describe('gossip keys', () => {
     assert.match(problemOf({ label: 'x'.repeat(256) }), /1 to 255 bytes/);
   });
 
-  it('are hidden where settings are shown, and end the warning of open gossip', () => {
+  it('are hidden when settings are printed, and suppress the warning about unencrypted gossip', () => {
     const flags = [
       { key: 'encrypt', flag: '--encrypt', value: K1 },
       { key: 'interface', flag: '--interface', value: '127.0.0.1' },
@@ -138,14 +138,14 @@ describe('gossip keys', () => {
 });
 
 describe('a keyring file', () => {
-  it('is replaced as a whole, for its owner only, and left alone when that fails', async () => {
+  it('is replaced atomically, is readable only by its owner, and is left unchanged on failure', async () => {
     const path = join(folder, 'written.json');
     await writeKeyringFile(path, [K1]);
     await writeKeyringFile(path, [K2, K1]);
     assert.equal(await readFile(path, 'utf8'), `[\n  "${K2}",\n  "${K1}"\n]`);
     assert.equal((await stat(path)).mode & 0o777, reportedMode(0o600));
     await assert.rejects(writeKeyringFile(join(folder, 'no', 'such', 'folder.json'), [K1]), /ENOENT/);
-    // A folder in the place of the file: the new one cannot take its name, and does not stay behind.
+    // If the target is a directory, the rename fails and the temporary file is removed.
     await assert.rejects(writeKeyringFile(folder, [K1]));
     const rest = [...(await readdir(folder)), ...(await readdir(join(folder, '..')))];
     assert.deepEqual(

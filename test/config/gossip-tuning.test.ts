@@ -1,4 +1,4 @@
-/** Profiles and tunables of gossip: from options to what the cores are told, and what they must not be together. */
+/** Tests how gossip profiles and tuning options reach the cores, and which combinations are rejected. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeId, DataId } from '../../src/model/ids.ts';
@@ -29,8 +29,8 @@ function problemsOf(options: NodeOptions): readonly string[] {
   }
 }
 
-describe('tunables of gossip', () => {
-  it('are those of the profile as long as none is set', () => {
+describe('gossip tuning options', () => {
+  it('default to the values of the profile', () => {
     for (const profile of ['lan', 'wan', 'local'] as const satisfies readonly SwimProfile[])
       assert.deepEqual(serfOf({ profile }), serfConfig({ swim: { name: 'a', advertise: GOSSIP } }, profile));
     assert.equal(serfOf({}).swim.probeIntervalMs, 1_000);
@@ -38,7 +38,7 @@ describe('tunables of gossip', () => {
     assert.equal(serfOf({ profile: 'local' }).swim.probeTimeoutMs, 200);
   });
 
-  it('each reach the core under a setting of their own, and leave the others alone', () => {
+  it('each change exactly one distinct setting of the core', () => {
     const before = serfOf({});
     const keys = OPTION_KEYS.filter((key) => optionMeta(key).group === 'Gossip' && optionMeta(key).isAdvanced === true);
     assert.equal(keys.length, 39);
@@ -71,7 +71,7 @@ describe('tunables of gossip', () => {
     assert.equal(reached.size, 40);
   });
 
-  it('tell every problem at once, with the names and values that clash', () => {
+  it('report all problems together, with the conflicting names and values', () => {
     assert.deepEqual(problemsOf({ probeTimeout: '2s', gossipNodes: 0, maxQueueDepth: 100, pushPullInterval: '10ms' }), [
       'gossipNodes: 0 is not a whole number from 1 to 64',
       'probeTimeout (2s) must be shorter than probeInterval (1s, from profile lan)',
@@ -92,7 +92,7 @@ describe('tunables of gossip', () => {
     assert.deepEqual(problemsOf({ udpBufferSize: 9_400, userEventSizeLimit: 9_216, querySizeLimit: 9_216 }), []);
   });
 
-  it('name the networks that gossip keeps to, its own among them', () => {
+  it("restrict gossip to the allowed networks, which must include the node's own", () => {
     const { networksAllowed } = serfOf({ cidrsAllowed: '127.0.0.0/8, fd00::/8' }).swim;
     assert.deepEqual(
       networksAllowed.map(({ address, bits }) => `${address.length}/${bits}`),

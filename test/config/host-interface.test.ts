@@ -1,4 +1,7 @@
-/** Which address a node takes by itself, on machines as there are: with containers, tunnels, several cards, IPv6 alone, and none yet. */
+/**
+ * Tests automatic address selection on realistic machines: with containers, with tunnels, with several interfaces, with
+ * only IPv6, and with no address yet.
+ */
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -51,15 +54,15 @@ const MACHINES: readonly (readonly [what: string, machine: Machine, chosen: stri
   ['loopback alone', { has: {} }, '127.0.0.1'],
 ];
 
-describe('the interface', () => {
+describe('the network interface', () => {
   for (const [what, machine, address] of MACHINES) {
-    it(`is the right one: ${what}`, () => {
+    it(`is chosen correctly: ${what}`, () => {
       const chosen = chooseInterface(undefined, hostOf(machine));
       assert.equal(typeof chosen === 'string' ? chosen : chosen.address, address);
     });
   }
 
-  it('is found by its name, IPv4 first and what needs a zone last, by its address, and by any address of loopback', () => {
+  it('can be selected by name (IPv4 first, link-local last), by address, or by any loopback address', () => {
     const host = hostOf({ has: { docker0, eth0: ['fe80::5', 'fd00::5', '10.0.0.5'], eth1: ['fe80::6', 'fd00::6'] } });
     const chosen = (option: string): unknown => {
       const found = chooseInterface(option, host);
@@ -75,7 +78,7 @@ describe('the interface', () => {
     assert.equal(defaultRouteInterface('garbage\n\nx'), undefined);
   });
 
-  it('has no IPv6 address that the kernel still tries, and the one of today after the lasting one', () => {
+  it('omits tentative IPv6 addresses, and lists temporary addresses after permanent ones', () => {
     const flags = `fd0000000000000000000000000000a1 04 40 00 01 eth0
 fd0000000000000000000000000000a2 04 40 00 40 eth0
 fd0000000000000000000000000000a3 04 40 00 80 eth0`;
@@ -86,7 +89,7 @@ fd0000000000000000000000000000a3 04 40 00 80 eth0`;
     );
   });
 
-  it('is known by what the kernel says of it', () => {
+  it("is classified from the kernel's information", () => {
     const sysfs = tempDir('sysfs');
     const files: readonly (readonly [path: string, text: string])[] = [
       ['lo/type', '772'],
@@ -116,8 +119,11 @@ fd0000000000000000000000000000a3 04 40 00 80 eth0`;
   });
 });
 
-describe('a machine without an address', () => {
-  /** Settings, as they are made on one machine, and the start on what it has become: one state for each look. */
+describe('a node on a machine without an address', () => {
+  /**
+   * Resolves the settings on the first state of a machine, and then starts while the machine advances by one state per
+   * poll.
+   */
   async function start(
     options: NodeOptions,
     machines: readonly Machine[],
@@ -138,7 +144,7 @@ describe('a machine without an address', () => {
   const bare: Machine = { has: { docker0 }, kinds: { docker0: 'virtual', eth0: 'card' } };
   const cabled: Machine = { ...bare, has: { docker0, eth0: ['10.0.0.5'] } };
 
-  it('is waited for, with one line of what is missing and one of what came', async () => {
+  it('waits, and logs one line about the missing address and one when it appears', async () => {
     const { config, told } = await start({ httpEndpoint: '0.0.0.0:80' }, [bare, bare, bare, cabled]);
     assert.equal(config.interface.address, '10.0.0.5');
     const { serf, http } = config.endpoints;
@@ -150,7 +156,7 @@ describe('a machine without an address', () => {
     );
   });
 
-  it('is one with loopback after a while, at once where there is no card, and for an interface that was named never', async () => {
+  it('falls back to loopback after a timeout, immediately if there is no interface, and never if one was named', async () => {
     const alone = await start({}, [bare], 50);
     assert.equal(alone.config.interface.chosenBy, 'loopback');
     assert.match(
@@ -171,7 +177,7 @@ describe('a machine without an address', () => {
     assert.equal(late.config.interface.address, '10.0.0.5');
   });
 
-  it('ends the start when the address that was named does not come, and waits for one in the networks allowed', async () => {
+  it('fails to start if the configured address never appears, and waits for an address in the allowed networks', async () => {
     const told: string[] = [];
     await assert.rejects(start({ interface: '10.9.9.9' }, [bare], 50, told), (error: unknown) => {
       assert.ok(error instanceof ConfigError);
@@ -183,7 +189,7 @@ describe('a machine without an address', () => {
     assert.equal(config.interface.address, '10.0.0.5');
   });
 
-  it('does not outlive the wish to stop', async () => {
+  it('stops waiting when it is aborted', async () => {
     const config = resolveNodeConfig({}, { host: hostOf(bare) });
     const signal = AbortSignal.abort(new Error('enough'));
     await assert.rejects(withAddress(config, { signal, tell: () => undefined, host: () => hostOf(bare) }), /enough/);

@@ -1,4 +1,7 @@
-/** Machines as the choice of an address sees them: interfaces in the order of the kernel, routes, and what the kernel says of each. */
+/**
+ * Describes machines for address selection: their interfaces in kernel order, their routes, and the kind of each
+ * interface.
+ */
 import { isIPv6 } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
 import type { Host } from '../../src/config/host-interface.ts';
@@ -6,12 +9,12 @@ import type { Host } from '../../src/config/host-interface.ts';
 const ROUTES_HEAD = 'Iface Destination Gateway Flags RefCnt Use Metric Mask MTU Window IRTT\n';
 
 export interface Machine {
-  /** Addresses by interface, in the order of the kernel; loopback is always there. */
+  /** The addresses of each interface, in kernel order. Loopback is always present. */
   readonly has: Readonly<Record<string, readonly string[]>>;
-  /** Interfaces with a default route, the cheapest first. */
+  /** The interfaces that have a default route, lowest metric first. */
   readonly routes?: readonly string[];
   readonly routes6?: readonly string[];
-  /** Cards unless given. */
+  /** Interfaces that are not listed are physical. */
   readonly kinds?: Host['kinds'];
 }
 

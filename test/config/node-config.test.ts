@@ -58,7 +58,7 @@ function problemsOf(options: Readonly<Record<string, unknown>>): readonly string
 describe('a standalone etcd', () => {
   const etcdEndpoints = 'http://e1:2379, http://e2:2379/';
 
-  it('is named by one endpoint or several, and keeps all keys below the cluster name', () => {
+  it('is configured with one or more endpoints, and stores all keys under the cluster name', () => {
     assert.deepEqual(resolve({ etcdEndpoints, clusterName: 'shop', etcdLease: '5s' }).etcd, {
       endpoints: ['http://e1:2379', 'http://e2:2379'],
       prefix: '/funknode/shop',
@@ -72,7 +72,7 @@ describe('a standalone etcd', () => {
     assert.equal(resolve({ etcdEndpoints, etcdPrefix: 'a', role: 'non-member' }).etcd, undefined);
   });
 
-  it('refuses what goes without one, and what does not go with one', () => {
+  it('is required by the etcd options, and excludes incompatible options', () => {
     const said = (options: NodeOptions): string => problemsOf({ ...options }).join('\n');
     assert.match(said({ etcdPrefix: '/x' }), /^etcdPrefix: requires etcdEndpoints$/);
     assert.match(said({ etcdEndpoints: 'e1:2379' }), /"e1:2379" is not http:\/\/host:port or https/);
@@ -90,7 +90,7 @@ describe('a standalone etcd', () => {
 });
 
 describe('reads under the leader lease', () => {
-  it('are refused unless it is stated that no machine is ever suspended', () => {
+  it('are rejected unless hostsNeverSuspend is set', () => {
     assert.match(problemsOf({ leaseReads: true }).join(), /^leaseReads: requires hostsNeverSuspend/);
     assert.equal(resolve({ leaseReads: true, hostsNeverSuspend: true }).leaseReads, true);
     assert.equal(resolve({ hostsNeverSuspend: true }).leaseReads, false);
@@ -98,7 +98,7 @@ describe('reads under the leader lease', () => {
 });
 
 describe('settings', () => {
-  it('are complete when nothing is said', () => {
+  it('are complete when no option is set', () => {
     const config = resolve({});
     assert.deepEqual(
       [config.clusterName, config.kind, config.voters, config.shards, config.leaseMs, config.clockDrift],
@@ -119,7 +119,7 @@ describe('settings', () => {
     });
   });
 
-  it('have a default that is itself a right value, for every option', () => {
+  it('have a valid default for every option', () => {
     for (const key of OPTION_KEYS) {
       const read = readOption(key, undefined);
       assert.ok('value' in read, `${key}: ${'problem' in read ? read.problem : ''}`);
@@ -127,7 +127,7 @@ describe('settings', () => {
     }
   });
 
-  it('take texts as a flag gives them and values as a program does', () => {
+  it('accept both strings from flags and typed values from programs', () => {
     const texts = {
       lease: '2s',
       voters: '3',
@@ -148,14 +148,14 @@ describe('settings', () => {
     );
   });
 
-  it('know other names for the roles and for no metrics', () => {
+  it('accept aliases for the roles and for disabling metrics', () => {
     assert.equal(resolve({ role: 'primary' }).kind, 'voter');
     assert.equal(resolve({ role: 'secondary' }).kind, 'non-voter');
     assert.equal(resolve({ role: 'client' }).wantsShards, false);
     assert.equal(resolve({ metrics: 'blackhole' }).metrics, 'none');
   });
 
-  it('are refused all at once, each with the value and what would be right', () => {
+  it('report all invalid values together, each with the expected format', () => {
     const problems = problemsOf({
       voters: 4,
       lease: '900',
@@ -180,7 +180,7 @@ describe('settings', () => {
     assert.match(said('role'), /voter \(primary\)/);
   });
 
-  it('are refused when they contradict each other', () => {
+  it('are rejected if they contradict each other', () => {
     assert.match(problemsOf({ inMemory: true, dataDir: 'x' })[0] ?? '', /inMemory and dataDir: use one or the other/);
     assert.match(problemsOf({ bootstrap: true, bootstrapExpect: 3 })[0] ?? '', /one or the other/);
     assert.match(problemsOf({ bootstrap: true, role: 'non-voter' })[0] ?? '', /only a voter can create/);
@@ -197,7 +197,7 @@ describe('settings', () => {
     assert.match(problemsOf({ tag: { 'fn.cid': 'x' } })[0] ?? '', /reserved: the node sets it/);
   });
 
-  it('C5: keep cluster name and node id together within one mDNS label', () => {
+  it('C5: limit the cluster name and node ID so that both fit in one mDNS label', () => {
     assert.deepEqual(problemsOf({ clusterName: 'c'.repeat(40), nodeId: 'n'.repeat(17) }), []);
     assert.match(
       problemsOf({ clusterName: 'c'.repeat(40), nodeId: 'n'.repeat(18) })[0] ?? '',
@@ -206,7 +206,7 @@ describe('settings', () => {
     assert.match(problemsOf({ clusterName: 'c'.repeat(42) })[0] ?? '', /random node id \(16\)/);
   });
 
-  it('say which tag is too long, and by how much', () => {
+  it('report which tag is too long, and by how much', () => {
     assert.deepEqual(problemsOf({ tag: { note: 'x'.repeat(60_000) } }), []);
     assert.match(
       problemsOf({ tag: { note: 'x'.repeat(70_000), zone: 'a' } })[0] ?? '',
@@ -218,7 +218,7 @@ describe('settings', () => {
     );
   });
 
-  it('advertise the interface where a socket listens everywhere', () => {
+  it('advertise the interface address if a socket listens on all addresses', () => {
     const { serf, raft } = resolve({
       serfEndpoint: '0.0.0.0:7946',
       raftEndpointAdvertise: 'node1.example:9',
@@ -227,7 +227,7 @@ describe('settings', () => {
     assert.deepEqual(raft.advertise, { host: 'node1.example', port: 9 });
   });
 
-  it('need a way into a cluster when the data directory is empty, and name the four', () => {
+  it('require a way to join or create a cluster if the data directory is empty, and list the four options', () => {
     const problem = emptyDirectoryProblem(resolve({})) ?? '';
     for (const way of ['--zeroconf', '--join', '--bootstrap ', '--bootstrap-expect'])
       assert.ok(problem.includes(way), way);
@@ -239,7 +239,7 @@ describe('settings', () => {
     assert.match(emptyDirectoryProblem(resolve({ role: 'non-voter' })) ?? '', /needs a cluster to join/);
   });
 
-  it('warn of what is open off loopback, and of nothing on it', () => {
+  it('warn about unprotected endpoints unless they are on loopback', () => {
     assert.deepEqual(configWarnings(resolve({ interface: '127.0.0.1' })), []);
     assert.match(configWarnings(resolve({})).join(), /serf on 192\.168\.1\.5/);
     assert.match(
@@ -248,12 +248,12 @@ describe('settings', () => {
     );
   });
 
-  it('warn of a lease that does not outlive an election', () => {
+  it('warn about a lease that is too short to outlast an election', () => {
     const warnings = configWarnings(resolve({ interface: 'lo', lease: '400ms' }));
     assert.match(warnings.join(), /lease 400ms is short for an election/);
   });
 
-  it('never throw anything but a ConfigError, whatever is said', () => {
+  it('throw only ConfigError, for any input', () => {
     const anything = fc.dictionary(fc.constantFrom(...OPTION_KEYS), fc.oneof(fc.string(), fc.jsonValue()));
     fc.assert(
       fc.property(anything, (options) => {
@@ -265,7 +265,7 @@ describe('settings', () => {
 });
 
 describe('a mistyped name', () => {
-  it('is answered with the nearest right one, or with none', () => {
+  it('gets the closest valid name as a suggestion, if there is one', () => {
     assert.equal(nearestName('votrs', ['voters', 'shards']), 'voters');
     assert.equal(nearestName('zero-cnof', ['zeroconf', 'zero-conf']), 'zero-conf');
     assert.equal(nearestName('elephants', ['voters', 'shards']), undefined);
@@ -273,7 +273,7 @@ describe('a mistyped name', () => {
 });
 
 describe('docs/options.md', () => {
-  it('says what the table of options says (npm run docs)', () => {
+  it('matches the option table (npm run docs)', () => {
     assert.equal(readFileSync(OPTIONS_PAGE, 'utf8'), optionsPage());
   });
 });

@@ -18,8 +18,8 @@ function run(
   });
 }
 
-describe('the program funknode', () => {
-  it('exits 0 for help, version and config, 2 for wrong usage, 78 for bad settings', async () => {
+describe('the funknode program', () => {
+  it('exits with 0 for help, version and config, 2 for usage errors, and 78 for invalid settings', async () => {
     const [help, version, config, usage, settings] = await Promise.all([
       run(['--help']),
       run(['--version']),

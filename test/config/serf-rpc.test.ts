@@ -1,4 +1,4 @@
-/** The agent's RPC can command the node: who may reach it is decided before it listens. */
+/** The agent RPC can control the node, so access to it is validated before it starts listening. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ConfigError, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
@@ -15,14 +15,14 @@ function problems(options: NodeOptions): readonly string[] {
   }
 }
 
-describe('the settings of the agent’s RPC', () => {
-  it('are off, and bind a bare port to loopback whatever the interface', () => {
+describe('the agent RPC settings', () => {
+  it('are disabled by default, and bind a bare port to loopback regardless of the interface', () => {
     assert.equal(resolveNodeConfig(NODE).serfRpc, undefined);
     const config = resolveNodeConfig({ ...NODE, interface: '127.0.0.1', serfRpcAddr: ':7373' });
     assert.deepEqual(config.serfRpc, { bind: { host: '127.0.0.1', port: 7373 }, authKey: undefined });
   });
 
-  it('refuse an address of the network without a key, unless that is meant', () => {
+  it('reject a non-loopback address without a key, unless it is explicitly allowed', () => {
     for (const serfRpcAddr of ['0.0.0.0:7373', '10.0.0.1:7373', '[::]:7373']) {
       assert.match(problems({ serfRpcAddr }).join(), /anyone on the network could control the node/);
       assert.deepEqual(problems({ serfRpcAddr, serfRpcAuth: 'sekret' }), []);
@@ -32,7 +32,7 @@ describe('the settings of the agent’s RPC', () => {
     assert.deepEqual(problems({ serfRpcAddr: '[::1]:7373' }), []);
   });
 
-  it('say so when a key guards nothing', () => {
+  it('reject a key without an RPC address', () => {
     assert.match(problems({ serfRpcAuth: 'sekret' }).join(), /requires serfRpcAddr/);
   });
 });

@@ -1,4 +1,4 @@
-/** Service nodes and seeds: what is made of their settings. */
+/** Tests how the settings of service nodes and seeds are resolved. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { readArguments } from '../../cmd/funknode/arguments.ts';
@@ -24,7 +24,7 @@ function seedOf(line: string): NodeConfig {
 }
 
 describe('a service node', () => {
-  it('is a non-member unless told otherwise, and then refused', () => {
+  it('is a non-member, and rejects any other role', () => {
     const config = configOf({ serviceName: 'shop' });
     assert.deepEqual([config.kind, config.serviceName, config.wantsShards], ['non-member', 'shop', false]);
     assert.equal(configOf({ serviceName: 'shop', role: 'non-member' }).kind, 'non-member');
@@ -32,14 +32,14 @@ describe('a service node', () => {
     assert.throws(() => configOf({ serviceName: 'no name' }), ConfigError);
   });
 
-  it('opens neither Raft nor liveness, and has an id of its own kind', () => {
+  it('opens no Raft or liveness port, and has its own ID prefix', () => {
     const config = configOf({ serviceName: 'shop' });
     assert.deepEqual([...config.doors].sort(), ['http', 'management', 'serf']);
     assert.equal(idPrefixOf(config), 'svc_');
     assert.deepEqual([configOf({}).doors.size, idPrefixOf(configOf({}))], [6, '']);
   });
 
-  it('counts its longer id where one mDNS name must hold everything', () => {
+  it('counts its longer ID towards the mDNS name length limit', () => {
     const clusterName = 'c'.repeat(40);
     assert.equal(configOf({ clusterName }).clusterName, clusterName);
     assert.throws(() => configOf({ clusterName, serviceName: 'shop' }), /a random node id \(20\)/);
@@ -47,7 +47,7 @@ describe('a service node', () => {
 });
 
 describe('a seed', () => {
-  it('takes the flags of clusterfunk’s, and gossips only', () => {
+  it('accepts the flags of clusterfunk’s seed, and only gossips', () => {
     const config = seedOf(
       'seed --cluster-name x --zero-conf --node-id s1 --serf-port 7000 --serf-join-address a:1 --serf-snapshot-path f',
     );
@@ -68,17 +68,17 @@ describe('a seed', () => {
     assert.deepEqual([...seedOf('seed --http=127.0.0.1:80').doors], ['serf', 'http']);
   });
 
-  it('may begin alone', () => {
+  it('can start without a cluster to join', () => {
     assert.equal(emptyDirectoryProblem(seedOf('seed')), undefined);
     assert.match(emptyDirectoryProblem(configOf({ serviceName: 'shop' })) ?? '', /needs a cluster to join/);
   });
 
-  it('refuses settings that it has no use for, by the name under which they were given', () => {
+  it('rejects settings that do not apply to it, using the name under which they were given', () => {
     const problems = seedProblems(new Map([['voters', '--voters'] as const, ['nodeId', '--node-id'] as const]));
     assert.deepEqual(problems, ['--voters: has no effect on a seed, which only gossips']);
   });
 
-  it('has switches that a node has not', () => {
+  it('has flags that a regular node does not accept', () => {
     assert.deepEqual(argumentsOf('seed --live-view --show-all-nodes=true').seed, {
       liveView: true,
       showAllNodes: true,
@@ -97,7 +97,7 @@ describe('the live view', () => {
   ];
   const view = fakeView({ id: 'n1', members });
 
-  it('shows who is there, those who are gone if asked, and no control character of theirs', () => {
+  it('shows current members, shows departed ones on request, and strips control characters', () => {
     const there = liveText({ view, now: 70_000 }, { showsAll: false, rowsMax: 10 });
     assert.match(there, /^n1 of demo: 2 present, 3 known\n\nNODE {2}STATE {2}SERVICE .*KNOWN\nn1 .* 1m\nn3 /);
     assert.doesNotMatch(there, /n2|\u001b/);
@@ -108,7 +108,7 @@ describe('the live view', () => {
     assert.match(liveText({ view, now: 1 }, { showsAll: true, rowsMax: 1 }), /\nand 2 more\n$/);
   });
 
-  it('draws after a burst once, and where there is no terminal only what is new', (t) => {
+  it('redraws once after a burst of events, and prints only changes if there is no terminal', (t) => {
     t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
     const handle = new FakeNodeHandle(view);
     const written: string[] = [];

@@ -6,8 +6,8 @@ import { gatherSettings } from '../../cmd/funknode/settings.ts';
 import { parseSettings } from '../../cmd/funknode/settings-file.ts';
 import { configOf, problemsOf, settle } from './given-settings.ts';
 
-describe('the sources of a setting', () => {
-  it('come in this order: flag, environment, file, default', () => {
+describe('setting sources', () => {
+  it('take precedence in this order: flag, environment, file, default', () => {
     const yaml = 'voters: 3\nshards: 30\nlease: 3s\n';
     const environment = { FUNKNODE_VOTERS: '5', FUNKNODE_SHARDS: '50' };
     const config = configOf({ argv: ['--voters', '7'], environment, yaml });
@@ -18,7 +18,7 @@ describe('the sources of a setting', () => {
     assert.match(given.get('lease')?.place ?? '', /node\.yaml:3:8: lease$/);
   });
 
-  it('let a later flag win, and gather the repeatable ones', () => {
+  it('use the last value of a flag, and accumulate repeatable flags', () => {
     const config = configOf({
       argv: ['--interface', '127.0.0.1', '--interface', '127.0.0.2', '--join', 'a', '--join=b,c'],
     });
@@ -33,7 +33,7 @@ describe('the sources of a setting', () => {
     );
   });
 
-  it('know every alias', () => {
+  it('accept every alias', () => {
     const config = configOf({
       argv: [
         '--secondary',
@@ -58,7 +58,7 @@ describe('the sources of a setting', () => {
     assert.equal(configOf({ environment: { FUNKNODE_NON_VOTING: 'true' } }).kind, 'non-voter');
   });
 
-  it('take switches bare, with a value, and with no- in front', () => {
+  it('accept boolean flags without a value, with a value, and with a no- prefix', () => {
     const autoJoin = (flag: string): boolean => configOf({ argv: [flag] }).autoJoin;
     assert.deepEqual(['--auto-join', '--auto-join=true', '--auto-join=false', '--no-auto-join'].map(autoJoin), [
       true,
@@ -72,7 +72,7 @@ describe('the sources of a setting', () => {
     assert.equal(readArguments(['--zeroconf', 'config'], '0').command, 'config', 'a switch takes no word behind it');
   });
 
-  it('read lists, records, switches and numbers from YAML as they are written', () => {
+  it('read lists, maps, booleans and numbers from YAML exactly as written', () => {
     const yaml = 'join: [a:1, b]\ntag: {zone: a, rack: 07}\nnode-id: 0123\nzeroconf: true\ndata-dir:\n';
     const config = configOf({ yaml });
     assert.deepEqual(config.join, ['a:1', 'b']);
@@ -88,8 +88,8 @@ describe('the sources of a setting', () => {
   });
 });
 
-describe('wrong settings', () => {
-  it('are told with file, line and column, and the nearest known name', () => {
+describe('invalid settings', () => {
+  it('are reported with the file, line and column, and the closest known name', () => {
     const problems = problemsOf({ yaml: 'voters: 3\n\nlease: 900\nshrads: 5\n', argv: ['--role', 'king'] });
     assert.equal(problems.length, 3);
     assert.match(
@@ -100,21 +100,21 @@ describe('wrong settings', () => {
     assert.match(problems.join('\n'), /--role: "king" is not voter/);
   });
 
-  it('are told where YAML itself is broken', () => {
+  it('are reported with the position of a YAML syntax error', () => {
     assert.match(parseSettings('a: [1\nb: 2', 'n.yaml').problems[0] ?? '', /^n\.yaml:\d+:\d+: /);
     assert.match(parseSettings('voters: 3\nvoters: 5', 'n.yaml').problems[0] ?? '', /^n\.yaml:2:1: .*unique/);
     assert.match(parseSettings('- a\n', 'n.yaml').problems[0] ?? '', /^n\.yaml:1:1: expected settings in lines/);
     assert.match(problemsOf({ yaml: 'name: a\nnode-id: b\n' })[0] ?? '', /sets the same option/);
   });
 
-  it('are told when the file cannot be read', () => {
+  it('are reported if the file cannot be read', () => {
     assert.match(
       gatherSettings({ flags: [], environment: {}, file: 'no/such/file' }).problems[0] ?? '',
       /cannot be read/,
     );
   });
 
-  it('only warn when a variable is unknown, for Kubernetes sets some by itself', () => {
+  it('cause only a warning for unknown environment variables, because Kubernetes sets some automatically', () => {
     const { warnings, problems } = settle({
       environment: { FUNKNODE_SERVICE_HOST: 'x', FUNKNODE_VOTRES: '3', FUNKNODE_JOIN: '' },
     });
@@ -125,7 +125,7 @@ describe('wrong settings', () => {
 });
 
 describe('funknode config', () => {
-  it('prints value and source of every setting', () => {
+  it('prints the value and source of every setting', () => {
     const text = configText(settle({ argv: ['--lease=2s'], environment: { FUNKNODE_TAG: 'zone=a' } }), false);
     assert.match(text, /^lease +2000ms +--lease$/m);
     assert.match(text, /^tag +zone=a +FUNKNODE_TAG$/m);
@@ -136,7 +136,7 @@ describe('funknode config', () => {
   });
 });
 
-describe('a settings file as editors save it', () => {
+describe('a settings file saved by an editor', () => {
   const text = 'cluster-name: shop\nvoters: 3\ntag:\n  zone: Köln\nlog-format: JSON\n';
   const utf16 = (bigEndian: boolean): Buffer => {
     const bytes = Buffer.from(`\ufeff${text}`, 'utf16le');
@@ -152,17 +152,17 @@ describe('a settings file as editors save it', () => {
     'in UTF-16 without a mark': utf16(false).subarray(2),
   };
   for (const [form, yaml] of Object.entries(forms))
-    it(`${form} means the same`, () => {
+    it(`is read correctly ${form}`, () => {
       const { clusterName, voters, tags, logFormat } = configOf({ yaml });
       assert.deepEqual([clusterName, voters, tags.get('zone'), logFormat], ['shop', 3, 'Köln', 'json']);
     });
 
-  it('in an old encoding is refused with the line and what it probably is', () => {
+  it('is rejected if it uses a legacy encoding, with the line and the probable encoding', () => {
     const [problem = ''] = problemsOf({ yaml: Buffer.from(text, 'latin1') });
     assert.match(problem, /node\.yaml: line 4 is not UTF-8, but probably Windows-1252/);
   });
 
-  it('is told of a no-break space, wherever YAML finds the error', () => {
+  it('gets a hint about a no-break space, wherever YAML reports the error', () => {
     assert.match(
       problemsOf({ yaml: 'voters: 3\ncluster-name:\u00a0shop\n' }).join(),
       /node\.yaml:2:14: .*special whitespace/,
@@ -171,7 +171,7 @@ describe('a settings file as editors save it', () => {
   });
 });
 
-test('the addresses for clients of etcd may have the names and the form that etcd and Easegress give them', () => {
+test('the etcd client addresses accept the option names and URL format of etcd and Easegress', () => {
   const yaml =
     'cluster:\n  listen-client-urls: ["http://localhost:77"]\n  advertise-client-urls:\n    - http://10.0.0.9:78/\n';
   const ofFile = configOf({ yaml }).endpoints.client;
@@ -188,15 +188,15 @@ test('the addresses for clients of etcd may have the names and the form that etc
   assert.match(problem ?? '', /^--listen-client-urls: .* \(only one address is allowed\)$/);
 });
 
-describe('a name without a value', () => {
-  it('is no default where that would lead into another cluster, or make gossip plain', () => {
+describe('a setting without a value', () => {
+  it('is rejected if the default would select another cluster or disable gossip encryption', () => {
     const problems = problemsOf({ yaml: 'cluster-name:\nencrypt:\n' });
     assert.equal(problems.length, 2);
     for (const problem of problems) assert.match(problem, / has no value: .*null for the default$/);
     assert.equal(configOf({ yaml: 'cluster-name: null\nencrypt: ~\n' }).clusterName, 'clusterfunk');
   });
 
-  it('is said elsewhere, and has to be known', () => {
+  it('causes a warning in other cases, and must still have a known name', () => {
     const { warnings, problems } = settle({ yaml: 'voters:\ntag: {zone: }\nshrads:\n' });
     assert.match(warnings[0] ?? '', /voters has no value: using the default/);
     assert.match(warnings[1] ?? '', /tag has a key or an item without a value/);
@@ -204,11 +204,11 @@ describe('a name without a value', () => {
   });
 });
 
-describe('a hint', () => {
+describe('the hint for an unknown option', () => {
   const hintOf = (flag: string): string | undefined =>
     /did you mean (.*)\?/.exec(readArguments([flag, 'x'], '0.0.0').unknown.join())?.[1];
 
-  it('names the option that does the job, by the names of other programs too', () => {
+  it('suggests the equivalent option, including for option names from other programs', () => {
     const hints = {
       'node-labels': 'tag',
       'node-role': 'role',
@@ -225,7 +225,7 @@ describe('a hint', () => {
       assert.equal(hintOf(`--${given}`), `--${meant}`);
   });
 
-  it('is not given when no option does', () => {
+  it('is omitted if there is no equivalent option', () => {
     for (const given of ['tls', 'port', 'ca-file', 'raft-data']) assert.equal(hintOf(`--${given}`), undefined, given);
   });
 });

@@ -1,4 +1,7 @@
-/** Every feature of YAML works in a settings file or is refused with its position. None is dropped silently. */
+/**
+ * Tests that every YAML feature either works in a settings file or is rejected with its position, and that none is
+ * silently ignored.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { gatherSettings } from '../../cmd/funknode/settings.ts';
@@ -17,14 +20,14 @@ describe('an alias in a settings file', () => {
     assert.deepEqual([config.secure, config.clusterName, config.tags.get('app')], [true, 'shop', 'shop']);
   });
 
-  it('may stand for a list or for the cluster section', () => {
+  it('can refer to a list or to the cluster section', () => {
     const config = configOf({
       yaml: 'x-seeds: &seeds [a:1, b:2]\nx-all: &all {join: *seeds, voters: 3}\ncluster: *all\n',
     });
     assert.deepEqual([config.join, config.voters], [['a:1', 'b:2'], 3]);
   });
 
-  it('is refused if it refers to itself or expands without bound', () => {
+  it('is rejected if it refers to itself or expands without limit', () => {
     assert.match(problemsOf({ yaml: 'join: &a [*a]\n' }).join(), /node\.yaml:1:11: .*inside the value/);
     const levels = Array.from({ length: 40 }, (_, at) => `x-${at + 1}: &a${at + 1} [*a${at}, *a${at}]\n`);
     assert.match(problemsOf({ yaml: `x-0: &a0 a\n${levels.join('')}` }).join(), /aliases expand to more than/);
@@ -32,7 +35,7 @@ describe('an alias in a settings file', () => {
 });
 
 describe('a merge key', () => {
-  it('adds the keys of earlier maps first, and never replaces a key of the map itself', () => {
+  it("gives precedence to earlier maps, and never overrides the map's own keys", () => {
     const anchors = 'x-a: &a {zone: a, rack: a}\nx-b: &b {rack: b, disk: b}\n';
     assert.deepEqual(tagsOf(`${anchors}tag:\n  zone: own\n  <<: [*a, *b]\n`), { zone: 'own', rack: 'a', disk: 'b' });
     assert.deepEqual(tagsOf(`${anchors}tag:\n  <<: *a\n  zone: own\n`), { zone: 'own', rack: 'a' });
@@ -47,13 +50,13 @@ describe('a merge key', () => {
 
 describe('an unquoted secret', () => {
   for (const first of ['*', '&', '!', '|', '>', '@', '%', '`', '[', '{'])
-    it(`that begins with ${first} is refused and not printed`, () => {
+    it(`is rejected and not printed if it starts with ${first}`, () => {
       const problems = problemsOf({ yaml: `serf-rpc-addr: 127.0.0.1:7373\nserf-rpc-auth: ${first}hunter2\n` }).join();
       assert.match(problems, /node\.yaml:[23]:\d+: /);
       assert.doesNotMatch(problems, /hunter/);
     });
 
-  it('whose first word is read as an anchor causes a warning', () => {
+  it('causes a warning if its first word is parsed as an anchor', () => {
     assert.match(
       settle({ yaml: 'serf-rpc-auth: &two words\n' }).warnings.join(),
       /:1:21: the YAML anchor .* is not used/,
@@ -63,11 +66,11 @@ describe('an unquoted secret', () => {
 
 describe('a map in a settings file', () => {
   for (const name of ['join', 'cidrs-allowed', 'etcd-endpoints', 'console-name'])
-    it(`is not taken for an empty ${name}`, () => {
+    it(`is not mistaken for an empty ${name}`, () => {
       assert.match(problemsOf({ yaml: `${name}: {10.0.0.0/8}\n` }).join(), /expected a list, not a map/);
     });
 
-  it('keeps the keys and values of tags apart', () => {
+  it('keeps tag keys and values separate', () => {
     assert.deepEqual(tagsOf('tag:\n  - dn: "cn=a,dc=b"\n  - ids: [9007199254740993]\n'), {
       dn: 'cn=a,dc=b',
       ids: '[9007199254740993]',
@@ -77,7 +80,7 @@ describe('a map in a settings file', () => {
     assert.match(problemsOf({ yaml: 'tag:\n  zone: {{ zone }}\n' }).join(), /node\.yaml:2:\d+: expected a name/);
   });
 
-  it('names the event of a handler', () => {
+  it('can specify the event of a handler', () => {
     const { eventHandlers } = configOf({ yaml: 'event-handler:\n  - member-join: echo a,b=c\n  - echo d\n' });
     assert.deepEqual(
       eventHandlers.map(({ text }) => text),
@@ -87,13 +90,13 @@ describe('a map in a settings file', () => {
 });
 
 describe('a settings file', () => {
-  it('is refused if it has two documents or deep nesting', () => {
+  it('is rejected if it has two documents or is nested too deeply', () => {
     assert.match(problemsOf({ yaml: 'voters: 3\n---\nshards: 8\n' }).join(), /expected one YAML document/);
     for (const depth of [200, 20_000])
       assert.match(problemsOf({ yaml: `join: ${'['.repeat(depth)}${']'.repeat(depth)}` }).join(), /are nested/);
   });
 
-  it('is read only up to its size limit, and at a reload only if it is a regular file', {
+  it('is read only up to its size limit, and is reloaded only if it is a regular file', {
     skip: skipOnWindows('/dev'),
   }, () => {
     const sources = { flags: [], environment: {}, file: '/dev/null' };

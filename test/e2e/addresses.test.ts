@@ -1,10 +1,16 @@
-/** Machines whose network comes, changes and goes while `funknode --zeroconf` runs on them, without another option: one cluster, every time. */
+/**
+ * Tests that nodes started with only `funknode --zeroconf` always form one cluster while their machines' networks come
+ * up, change and go down.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { freshClusterName, type LogLine, type NodeProcess, Scratch } from './node-process.ts';
 import { addressOf, namespaceOf, Namespaces, skipWithoutNamespaces } from './network-namespaces.ts';
 
-/** From a change of the network to one map of all: some seconds, on a machine that is not busy with other tests. */
+/**
+ * The timeout from a network change until all nodes share one shard map. This takes a few seconds on a machine that is
+ * not busy with other tests.
+ */
 const PATIENCE_MS = 60_000;
 
 function startIn(namespaces: Namespaces, scratch: Scratch, cluster: string, at: number): NodeProcess {
@@ -15,7 +21,7 @@ function created(nodes: readonly NodeProcess[]): number {
   return nodes.flatMap(({ lines }) => lines.filter(({ event }) => event === 'clusterFounded')).length;
 }
 
-/** Log lines about the node's addresses. */
+/** Returns the log lines about the node's addresses. */
 function networkLines({ lines }: NodeProcess): readonly unknown[] {
   return lines.filter(({ event }) => event === 'network').map(({ fields }) => fields['text']);
 }
@@ -25,8 +31,8 @@ const says =
   (line: LogLine): boolean =>
     line.event === 'network' && pattern.test(String(line.fields['text']));
 
-describe('a machine and its network', { skip: skipWithoutNamespaces() }, () => {
-  it('joins when its address comes late, beside a container bridge; the cluster goes on when addresses change', async () => {
+describe('a machine whose network changes', { skip: skipWithoutNamespaces() }, () => {
+  it('joins when it gets its address late and also has a container bridge, and the cluster survives address changes', async () => {
     using namespaces = new Namespaces(3, 'bare');
     await using scratch = new Scratch();
     const cluster = freshClusterName();
@@ -40,7 +46,7 @@ describe('a machine and its network', { skip: skipWithoutNamespaces() }, () => {
     await Promise.all(nodes.map((node) => node.operationalUnder({ owners: 3, ms: PATIENCE_MS })));
     assert.equal(created(nodes), 1);
 
-    // Until all vote, the others have no majority without the first one.
+    // Until all nodes are voters, the others have no majority without the first node.
     const areVoters = ({ event, fields }: LogLine): boolean =>
       event === 'configurationChanged' && (fields['voters'] as readonly string[]).length === 3;
     await Promise.all(nodes.map((node) => node.waitFor('three voters', areVoters, PATIENCE_MS)));
@@ -73,7 +79,7 @@ describe('a machine and its network', { skip: skipWithoutNamespaces() }, () => {
     assert.equal(networkLines(first).length, 2, 'a line for each thing that happened');
   });
 
-  it('that has created a cluster alone on loopback joins the others when its card comes up, also with IPv6 only', async () => {
+  it('joins the others when its interface comes up after it created a cluster on loopback, even with only IPv6', async () => {
     using namespaces = new Namespaces(2, 'bare');
     await using scratch = new Scratch();
     const cluster = freshClusterName();

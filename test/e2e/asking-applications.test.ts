@@ -1,6 +1,7 @@
 /**
- * SO-1 as applications see it: their threads ask shared memory while nodes in other threads move shards. No application gets a yes after another one got a yes
- * under a later fencing token, however busy, paused or dead an application is.
+ * Tests SO-1 from the applications' point of view. Their threads query shared memory while nodes in other threads move
+ * shards. No application is reported as a shard's owner after another one has owned it under a later fencing token,
+ * even if applications are busy, paused or dead.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -14,7 +15,7 @@ import { freshClusterName, Scratch, settled } from './node-process.ts';
 import type { Told } from './programs/asking-application.ts';
 
 const PROGRAM: string = fileURLToPath(new URL('./programs/asking-application.js', import.meta.url));
-/** Of 10,000: enough that each node has some of them. */
+/** A sample of the 10,000 shards that is large enough for every node to own some of them. */
 const ASKED_SHARDS: readonly number[] = Array.from({ length: 30 }, (_, i) => i * 333);
 const ROUNDS = budget({ full: 1, long: 40 });
 
@@ -51,14 +52,14 @@ class Application implements AsyncDisposable {
     this.#child.stdin?.write(`block ${ms}\n`);
   }
 
-  /** SIGSTOP: the node stands still with its application. */
+  /** Suspends the application and its node with SIGSTOP for `ms`. */
   async pause(ms: number): Promise<void> {
     this.#child.kill('SIGSTOP');
     await sleep(ms);
     this.#child.kill('SIGCONT');
   }
 
-  /** Stops the node in order; returns the answers that the application got. */
+  /** Stops the node gracefully and returns the results that the application recorded. */
   async end(): Promise<Told[]> {
     this.#child.stdin?.write('end\n');
     const { value, done } = await this.#lines.next();
@@ -76,7 +77,7 @@ interface Said extends Told {
   readonly node: string;
 }
 
-/** Every pair of answers that cannot both be right. */
+/** Returns every pair of results that contradict each other. */
 function contradictions(said: readonly Said[]): string[] {
   return said.flatMap((one) =>
     said
@@ -90,8 +91,10 @@ function contradictions(said: readonly Said[]): string[] {
   );
 }
 
-describe('applications that ask while shards move', { timeout: budget({ full: 400_000, long: 3_600_000 }) }, () => {
-  it('never see two owners of a shard, while they are busy, paused or stopping', async (t) => {
+describe('applications that check ownership while shards move', {
+  timeout: budget({ full: 400_000, long: 3_600_000 }),
+}, () => {
+  it('never see two owners of a shard, even when they are busy, paused or stopping', async (t) => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
     const daemon = scratch.start({ id: 'n1', cluster });
@@ -104,7 +107,8 @@ describe('applications that ask while shards move', { timeout: budget({ full: 40
       said.push(...told.map((one) => ({ ...one, node })));
     };
     for (let round = 0; round < ROUNDS; round++) {
-      // Shards move as nodes come and go. Application a is blocked and cannot release its shards; b is paused during the move.
+      // Shards move as nodes join and leave. Application a is blocked and cannot release its shards, and b is paused
+      // during the move.
       await using guest = new Application(`g${round}`, cluster);
       a.block(3_000);
       await guest.says('started');
@@ -128,7 +132,7 @@ describe('applications that ask while shards move', { timeout: budget({ full: 40
     assert.ok(moved.length > 0, 'a shard has moved from one application to another');
   });
 
-  it('are checked by a function that detects a late yes, and one token for two owners', () => {
+  it('are verified by a checker that detects a stale ownership claim and two owners with the same token', () => {
     const base = { shard: 1, count: 1 };
     const late: Said[] = [
       { ...base, node: 'a', epoch: 5, firstAfter: 100, lastBefore: 201 },

@@ -1,4 +1,4 @@
-/** Avahi resolves the two mDNS records of a real node, and loses them when the node leaves. */
+/** Tests that Avahi resolves the two mDNS records of a real node, and drops them when the node leaves. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -9,7 +9,7 @@ import { ROOT } from '../tools/source-tree.ts';
 
 const PROGRAM = fileURLToPath(new URL('./programs/node-beside-avahi.js', import.meta.url));
 const NAMESPACE = join(ROOT, 'test/peers/programs/avahi-namespace.sh');
-/** The one that the script gives to its network. */
+/** The address that the script assigns to its network. */
 const ADDRESS = '10.77.0.1';
 const needed = ['avahi-browse', 'avahi-daemon', 'dbus-daemon', 'ip', 'unshare'].map((program) => skipWithout(program));
 const isRoot = process.getuid?.() === 0;
@@ -24,8 +24,8 @@ interface Seen {
   readonly left: Readonly<Record<string, string>>;
 }
 
-describe('Avahi and a real node', { skip }, () => {
-  it('resolves its records, and sees them vanish when the node leaves', async () => {
+describe('Avahi', { skip }, () => {
+  it('resolves a real node’s records, and drops them when the node leaves', async () => {
     const folder = tempDir('avahi');
     const words = ['--net', '--mount', NAMESPACE, folder, process.execPath, PROGRAM, ADDRESS];
     const seen = JSON.parse(await runProgram('unshare', words, 90_000)) as Seen;

@@ -1,6 +1,6 @@
 /**
- * Backups of a running cluster by the programs, and what becomes of them and of the disks that a cluster leaves behind: R-4, R-5 and R-6 as
- * docs/recovery.md has them. raft.md 14.
+ * Tests backing up a running cluster with the programs, and recovering from backups and from the disks that a cluster
+ * leaves behind. It covers R-4, R-5 and R-6 as described in docs/recovery.md. See raft.md 14.
  */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -14,8 +14,11 @@ async function mapVersion(node: NodeProcess): Promise<number> {
   return Number(map?.version);
 }
 
-/** The first case kills all four nodes. Each later case begins a new cluster from copies of their data, and ends its own nodes. */
-describe('three voters and a non-voter', () => {
+/**
+ * The first test kills all four nodes. Each later test starts a new cluster from copies of their data, and stops its
+ * own nodes.
+ */
+describe('backup and recovery of three voters and a non-voter', () => {
   const cluster = freshClusterName();
   let scratch: Scratch;
   let old: Settled;
@@ -33,7 +36,7 @@ describe('three voters and a non-voter', () => {
 
   after(() => scratch[Symbol.asyncDispose]());
 
-  it('R-5: any node gives a backup; the backup command verifies it and overwrites no file', async () => {
+  it('R-5: takes a backup from any node, verifies it, and never overwrites a file', async () => {
     voters.push(...['n1', 'n2', 'n3'].map((id) => start(id)));
     const watcher = scratch.start({ id: 'w1', cluster, dataDir: null, args: ['--zeroconf', '--role', 'non-voter'] });
     const all = [...voters, watcher];
@@ -57,7 +60,7 @@ describe('three voters and a non-voter', () => {
     await Promise.all(all.map(kill));
   });
 
-  it('R-5: a restore creates a cluster with a higher log index than the old one, and refuses a damaged backup', async () => {
+  it('R-5: restores a cluster with a higher log index than the old one, and rejects a corrupt backup', async () => {
     const file = fileOf('n2');
     const harmed = place('harmed.backup');
     const bytes = readFileSync(file);
@@ -79,7 +82,7 @@ describe('three voters and a non-voter', () => {
     await Promise.all(all.map(kill));
   });
 
-  it('R-4: force-new-cluster on one disk of three keeps the state and raises epochs; the other nodes join as new members', async () => {
+  it('R-4: keeps the state and raises epochs after force-new-cluster on one of three disks, and the others join as new members', async () => {
     const folder = place('n3');
     const alone = start('n3');
     const waiting = await alone.waitFor('a quorum', ({ event }) => event === 'waiting');
@@ -113,7 +116,7 @@ describe('three voters and a non-voter', () => {
     await Promise.all(all.map(kill));
   });
 
-  it('R-4: force-new-cluster on two disks with the same peers file and backup makes one cluster, which the third node joins', async () => {
+  it('R-4: forms one cluster from force-new-cluster on two disks with the same peers file and backup, and the third node joins', async () => {
     const file = place('furthest.backup');
     const saved = await funknode('backup', 'save', place('n1'), file);
     assert.equal(saved.code, 0, saved.stderr);
@@ -138,7 +141,7 @@ describe('three voters and a non-voter', () => {
     await Promise.all(all.map(kill));
   });
 
-  it('R-6: two voters warn that no failure can be tolerated; one alone waits for the other, and goes on when it is back', async () => {
+  it('R-6: warns that two voters tolerate no failure, and a lone voter waits until the other is back', async () => {
     const peers = place('peers.json');
     writeFileSync(peers, '["n1", "n2"]');
     const folders = ['n1', 'n2'].map((id) => place(`${id}-of-two`)) as [string, string];
@@ -147,7 +150,7 @@ describe('three voters and a non-voter', () => {
       const made = await funknodeAgain('restore', fileOf('n3'), ...words);
       assert.equal(made.code, 0, made.stderr);
     }
-    // Otherwise the leader would take the vote of one of the two at once, as a cluster of two nodes has one voter.
+    // Without this flag, the leader would immediately demote one of the two, because a two-node cluster has one voter.
     const ofTwo = (at: 0 | 1): NodeProcess => start(`n${at + 1}`, folders[at], ['--zeroconf', '--auto-join=false']);
     const [n1, n2] = [ofTwo(0), ofTwo(1)];
     const { clusterId } = await settled([n1, n2], { voters: 2 });

@@ -1,6 +1,6 @@
 /**
- * Event-loop stalls do not kill a node: a program that embeds one blocks its main thread for ten seconds, and its peers notice nothing. With the
- * node in the application's own thread they do.
+ * Tests that event loop stalls do not kill a node. A program that embeds a node blocks its main thread for ten seconds,
+ * and the peers notice nothing. They do notice if the node runs in the application's thread.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -16,12 +16,12 @@ import type { Blocked, Ready } from './programs/busy-application.ts';
 
 const PROGRAM: string = fileURLToPath(new URL('./programs/busy-application.js', import.meta.url));
 const BUSY = 'busy';
-/** A machine that is busy itself may cost a node its lease, or a probe its answer, with no help of the application's. */
+/** On a busy machine, a node can lose its lease or a probe can time out through no fault of the application. */
 const ATTEMPTS = 3;
 const PATIENCE_MS = 60_000;
-/** The busy node is asked again after it. */
+/** The timeout for a request to the busy node, after which the request is retried. */
 const ANSWER_MS = 2_000;
-/** Between the last question and the end of the block other threads may have their turn. */
+/** The margin for other threads that run between the last ownership check and the end of the block. */
 const NOISE_MS = 250;
 
 class Application implements AsyncDisposable {
@@ -57,12 +57,15 @@ class Application implements AsyncDisposable {
   }
 }
 
-/** Log lines and answers of a peer while the application is busy. */
+/** A summary of a peer's log lines and responses while the application is busy. */
 interface Seen {
   readonly statuses: Set<string>;
   readonly mapVersions: Set<number>;
   readonly failures: number;
-  /** Problems of the peer itself. Two voters of three are a quorum and need no third one, so the cause is a busy machine. */
+  /**
+   * The number of problems on the peer itself. Two of three voters form a quorum without the third, so these indicate a
+   * busy machine.
+   */
   readonly troubles: number;
   readonly suspicions: number;
 }
@@ -71,7 +74,7 @@ interface Course {
   readonly ready: Ready;
   readonly blocked: Blocked;
   readonly peers: readonly Seen[];
-  /** What the busy node itself answered over gRPC. */
+  /** The busy node's own responses over gRPC. */
   readonly answers: readonly boolean[];
 }
 
@@ -99,7 +102,10 @@ async function watch(peer: NodeProcess, isOver: () => boolean): Promise<Seen> {
   return { statuses, mapVersions, failures, troubles, suspicions: (await suspicionsOf(peer)) - before };
 }
 
-/** Whether the busy node says over gRPC that it serves its shard; no answer is none. */
+/**
+ * Repeatedly queries the busy node over gRPC for whether it serves its shard. Requests that get no response are
+ * ignored.
+ */
 async function ask(client: ManagementClient, shard: number, isOver: () => boolean): Promise<boolean[]> {
   const answers: boolean[] = [];
   while (!isOver()) {
@@ -130,10 +136,10 @@ async function run(thread: 'own' | 'caller', ms: number): Promise<Course> {
   await using application = new Application(settings);
   const ready = await application.next<Ready>();
   let isOver = false;
-  // Connected before the block: the node loads what answers with the first connection.
+  // Connect before the block, because the node loads its request handlers on the first connection.
   const client = await connectManagement(ready.management, { timeoutMs: PATIENCE_MS, connectTimeoutMs: PATIENCE_MS });
   const block = async (): Promise<Blocked> => {
-    // The watchers have asked once.
+    // Give the watchers time to poll once.
     await sleep(300);
     try {
       return await application.block(ms);
@@ -159,7 +165,7 @@ function tell(t: TestContext, { blocked, peers, answers }: Course): void {
   );
 }
 
-/** No peer has suspected the node, and its shards have not moved. */
+/** Returns whether no peer suspected the node and its shards did not move. */
 function isClean({ ready, blocked, peers, answers }: Course): boolean {
   const isKept = blocked.ownedMs > blocked.blockedMs - NOISE_MS && blocked.mapVersion === ready.mapVersion;
   const isSeenAlive = peers.every(
@@ -170,7 +176,7 @@ function isClean({ ready, blocked, peers, answers }: Course): boolean {
 }
 
 describe('an application that blocks its main thread', { timeout: 400_000 }, () => {
-  it('for 10 s stays alive in the lists of all members, and keeps lease and shards', async (t) => {
+  it('stays alive in every member list and keeps its lease and shards during a 10 s block', async (t) => {
     let isMachineAtFault = true;
     for (let attempt = 1; ; attempt++) {
       const course = await run('own', 10_000);
@@ -204,10 +210,10 @@ describe('an application that blocks its main thread', { timeout: 400_000 }, () 
     }
   });
 
-  it("loses its shards and is suspected when its node shares the thread: that is what thread 'caller' costs", async (t) => {
+  it("loses its shards and is suspected when its node shares the thread (thread: 'caller')", async (t) => {
     const course = await run('caller', budget({ full: 4_000, long: 10_000 }));
     tell(t, course);
-    // The lease ends on time all the same, by the clock of whoever asks.
+    // The lease still expires on time, because it is checked against the caller's clock.
     assert.ok(course.blocked.ownedMs < 1_000, `served for ${course.blocked.ownedMs} ms`);
   });
 });

@@ -1,4 +1,4 @@
-/** Certificates as other TLS implementations and an operator's own PKI see them. */
+/** Tests certificates against other TLS implementations and an operator's own PKI. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -34,7 +34,7 @@ it('a strict verifier accepts a node at every stage of two CA rotations', { skip
   const management = await node.endpoint('ep.clusterfunk.management');
   const client = await node.endpoint('ep.client');
   const caFile = join(scratch.folder, 'ca.crt');
-  /** A client may trust all CAs of the stage, or any one of them. */
+  /** Verifies one stage of the rotation. A client may trust all of the stage's CAs, or any one of them. */
   const verifyStage = (count: number): void => {
     const authorities = certificatesIn(readFileSync(join(scratch.folder, 'n1/tls/authorities.pem'), 'utf8'));
     assert.equal(authorities.length, count);
@@ -59,7 +59,7 @@ it('a strict verifier accepts a node at every stage of two CA rotations', { skip
 });
 
 describe('an intermediate CA without its root', { skip }, () => {
-  it('is enough in --ca-file for nodes, funkctl and etcdctl, and does not admit its siblings', {
+  it('is sufficient as --ca-file for nodes, funkctl and etcdctl, and does not admit sibling CAs', {
     skip: skipWithout('etcdctl'),
   }, async () => {
     await using scratch = new Scratch();
@@ -103,7 +103,7 @@ describe('an intermediate CA without its root', { skip }, () => {
     assert.match(await runProgram('etcdctl', ['--endpoints', url, ...files, 'put', 'a', 'b']), /OK/);
   });
 
-  it('is enough in --etcd-ca-file, as it is for etcd itself', { skip: skipWithout('etcd') }, async () => {
+  it('is sufficient as --etcd-ca-file, as it is for etcd itself', { skip: skipWithout('etcd') }, async () => {
     await using scratch = new Scratch();
     const by = issue(scratch.folder, 'ours', {
       by: issue(scratch.folder, 'root-ca', { extensions: CA }),
@@ -118,7 +118,7 @@ describe('an intermediate CA without its root', { skip }, () => {
 });
 
 describe('an unusable certificate', { skip }, () => {
-  it('is named in the log with the remedy', async () => {
+  it('is reported in the log with a suggested fix', async () => {
     await using scratch = new Scratch();
     const { folder } = scratch;
     const [by, other] = [issue(folder, 'ours', { extensions: CA }), issue(folder, 'theirs', { extensions: CA })];
@@ -141,7 +141,7 @@ describe('an unusable certificate', { skip }, () => {
     await logs(third, /certificate of n1 .*issued by CN=ours.*: give all nodes the same --ca-file/);
   });
 
-  it('is refused at the start if TLS cannot load it', async () => {
+  it('is rejected at startup if TLS cannot load it', async () => {
     await using scratch = new Scratch();
     const by = issue(scratch.folder, 'ours', { extensions: CA });
     const weak = issue(scratch.folder, 'weak', { by, key: 'rsa:512' });

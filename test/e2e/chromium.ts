@@ -1,6 +1,6 @@
 /**
- * Chromium for tests, by `playwright-core`. Loaded when a test needs it, and declared here as far as tests use it: so the project compiles where the package is
- * not installed.
+ * Drives Chromium in tests through `playwright-core`. The package is loaded on demand, and the types that tests use are
+ * declared here, so the project compiles without it.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -23,7 +23,7 @@ export interface Page {
   getByLabel(text: string): Locator;
   getByRole(role: string, options: { readonly name: string | RegExp; readonly exact?: boolean }): Locator;
   getByText(text: string | RegExp): Locator;
-  /** In the page; the function must not use anything from outside of it. */
+  /** Runs a function in the page. The function must not reference anything outside its own body. */
   evaluate<Result>(work: () => Result | Promise<Result>): Promise<Result>;
   goto(url: string): Promise<unknown>;
   locator(selector: string): Locator;
@@ -57,7 +57,7 @@ interface Playwright {
   };
 }
 
-/** Without them Chromium asks its maker's hosts for updates at every start. */
+/** Without these flags, Chromium contacts its vendor's servers for updates on every start. */
 const QUIET: readonly string[] = [
   ...['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking'],
   ...['--disable-component-update', '--disable-sync'],
@@ -70,7 +70,7 @@ export async function startChromium(): Promise<Browser> {
   return await chromium.launch({ executablePath: programPath('chromium') ?? 'chromium', args: QUIET });
 }
 
-/** Presses Tab until the element has the focus. */
+/** Presses Tab until the element has focus. */
 export async function tabTo(page: Page, selector: string): Promise<void> {
   for (let presses = 0; presses < 100; presses++) {
     if ((await page.locator(`${selector}:focus`).count()) > 0) return;
@@ -79,7 +79,10 @@ export async function tabTo(page: Page, selector: string): Promise<void> {
   throw new Error(`Tab does not lead to ${selector}`);
 }
 
-/** What an accessibility checker finds on the page: `rule: element`. The policy of the page forbids scripts from elsewhere, but not those of a debugger. */
+/**
+ * Returns the violations that an accessibility checker finds on the page, as `rule: element`. The page's content
+ * security policy blocks external scripts, but not scripts that a debugger injects.
+ */
 export async function accessibilityFaults(page: Page): Promise<readonly string[]> {
   const debug = await page.context().newCDPSession(page);
   const checker = readFileSync(load.resolve('axe-core/axe.min.js'), 'utf8');

@@ -1,6 +1,6 @@
 /**
- * Clients of a cluster whose nodes are killed and started again, one after the other: nothing that waits is lost, and nothing is left behind. Half a
- * minute of it; ten in `npm run test:long`.
+ * Tests that clients lose no pending calls and leak no resources while the cluster's nodes are killed and restarted in
+ * turn. The test runs for half a minute, or ten minutes in `npm run test:long`.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -37,7 +37,7 @@ interface Addresses {
   readonly management: string;
 }
 
-/** Three node processes, each of which can be killed and started again under its name. */
+/** Three node processes, each of which can be killed and restarted under the same name. */
 class Nodes {
   readonly #folder = tempDir('churn');
   readonly #cluster = `churn-${process.pid}`;
@@ -82,7 +82,7 @@ function note(tally: Tally, code: number, ms: number): void {
   if (code !== status.OK) tally.failures.set(status[code] ?? '', (tally.failures.get(status[code] ?? '') ?? 0) + 1);
 }
 
-/** Calls at a steady rate, whether those before are answered or not, until `signal`. */
+/** Sends calls at a steady rate, without waiting for earlier responses, until `signal` is aborted. */
 async function load(client: EchoClient, signal: AbortSignal, tally: Tally): Promise<void> {
   const open = new Set<Promise<void>>();
   for (let key = 0; !signal.aborted; key++) {
@@ -109,12 +109,13 @@ const collectGarbage = runInNewContext('gc') as () => void;
 function sample(calls: ShardCalls): Sample {
   for (let round = 0; round < 3; round++) collectGarbage();
   const resources: Record<string, number> = {};
-  // Timers of calls under way come and go; what is left behind would add up in the others just as well.
+  // The number of timers fluctuates with the calls in flight, but a leak would also show up in the other resource
+  // types.
   for (const kind of process.getActiveResourcesInfo()) resources[kind] = (resources[kind] ?? 0) + 1;
   return { heapKb: Math.round(process.memoryUsage().heapUsed / 1024), resources, channels: calls.counts().channels };
 }
 
-/** Waits until every node serves. */
+/** Waits until every node is serving. */
 async function settled(reader: ClusterReader): Promise<void> {
   const late = new AbortController();
   const timer = setTimeout(() => late.abort(new Error(`never settled: ${stateOf(reader)}`)), 90_000);
@@ -143,11 +144,11 @@ function median(values: readonly number[]): number {
   return [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0;
 }
 
-describe('clients while nodes die and come back', { timeout: DURATION_MS + 240_000 }, () => {
+describe('clients of nodes that are killed and restarted', { timeout: DURATION_MS + 240_000 }, () => {
   const nodes = new Nodes();
   after(() => nodes.end());
 
-  it('lose no call that can be repeated, and leak no connection, timer or listener', async (t) => {
+  it('lose no retryable calls, and leak no connections, timers or listeners', async (t) => {
     const contacts: string[] = [];
     for (const name of NAMES) contacts.push((await nodes.start(name)).management);
     const reader = openClusterReader(contacts);
@@ -163,7 +164,7 @@ describe('clients while nodes die and come back', { timeout: DURATION_MS + 240_0
     });
     const byShard = echoClient('unused', calls.clientOptions());
     const stop = new AbortController();
-    // Also after a failure: an open connection or load would keep this process alive.
+    // Clean up even after a failure, because an open connection or the load generator would keep this process alive.
     t.after(async () => {
       stop.abort();
       for (const one of [anyNode, byShard, calls]) one.close();
@@ -197,7 +198,8 @@ describe('clients while nodes die and come back', { timeout: DURATION_MS + 240_0
     }
     t.diagnostic(`sent again: ${JSON.stringify(calls.counts().retries)}`);
 
-    // Calls are idempotent here, so every call to an owner succeeds. Of round-robin calls only those fail that a killed node had begun.
+    // The calls are idempotent, so every call to an owner succeeds. Round-robin calls fail only if a killed node had
+    // already started them.
     assert.deepEqual([...sharded.failures], []);
     const lost = [...roundRobin.failures.values()].reduce((sum, count) => sum + count, 0);
     assert.ok(lost <= 10 * samples.length, `${lost} calls lost by ${samples.length} deaths`);
@@ -205,7 +207,7 @@ describe('clients while nodes die and come back', { timeout: DURATION_MS + 240_0
   });
 });
 
-/** The first rounds fill caches and make connections; after that nothing grows. */
+/** Asserts that resource usage stays flat after the first rounds, which fill caches and open connections. */
 function checkFlat(samples: readonly Sample[]): void {
   if (samples.length < 6) return;
   const third = Math.floor(samples.length / 3);

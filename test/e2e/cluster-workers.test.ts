@@ -1,4 +1,7 @@
-/** Workers of `node:cluster` with default data directories and no signal handler. This process is their primary. */
+/**
+ * Tests `node:cluster` workers that use default data directories and have no signal handler. This process is their
+ * primary.
+ */
 import assert from 'node:assert/strict';
 import cluster, { type Worker } from 'node:cluster';
 import { once } from 'node:events';
@@ -14,7 +17,7 @@ import { ROOT } from '../tools/source-tree.ts';
 import { freshClusterName, PATIENCE_MS } from './node-process.ts';
 import { TickingWorkers } from './ticking-workers.ts';
 
-/** The lease outlasts the test, so a run that a kill interrupts must be noticed without its expiry. */
+/** The lease outlasts the test, so a run that is interrupted by a kill must be detected without the lease expiring. */
 const RECIPES = JSON.stringify({ ttlMs: 3_600_000 });
 
 class Primary implements AsyncDisposable {
@@ -24,7 +27,7 @@ class Primary implements AsyncDisposable {
   readonly #settings: object;
   readonly #workers: Worker[] = [];
 
-  /** What the workers have written to stderr. */
+  /** The workers' stderr output. */
   errors = '';
 
   constructor(settings: object = {}, source: 'checkout' | 'tarball' = 'checkout') {
@@ -49,7 +52,7 @@ class Primary implements AsyncDisposable {
     }
   }
 
-  /** Waits until that many workers have ended on their own, and forgets them. */
+  /** Waits until `count` workers have exited on their own, and stops tracking them. */
   async haveExited(count: number): Promise<void> {
     const isRunning = (worker: Worker): boolean => worker.process.stderr?.readableEnded === false;
     const left = this.#workers.length - count;
@@ -57,7 +60,7 @@ class Primary implements AsyncDisposable {
     this.#workers.splice(0, this.#workers.length, ...this.#workers.filter(isRunning));
   }
 
-  /** Ends the oldest workers, which hold the votes. */
+  /** Kills the oldest workers, which are the voters. */
   async kill(count: number, signal: NodeJS.Signals): Promise<void> {
     const running = this.#workers.splice(0, count).filter((worker) => !worker.isDead());
     for (const worker of running) worker.process.kill(signal);
@@ -86,7 +89,7 @@ class Primary implements AsyncDisposable {
   }
 }
 
-describe('workers of node:cluster', () => {
+describe('node:cluster workers', () => {
   it('run each tick once while they are scaled down, killed and restarted with fewer workers', async (t) => {
     await using primary = new Primary({}, isInRotation('pm2') ? 'tarball' : 'checkout');
     const count = budget({ full: 4, long: 16 });
@@ -102,11 +105,12 @@ describe('workers of node:cluster', () => {
     t.diagnostic(`longest time between two ticks: ${primary.application.check()} ms`);
   });
 
-  it('keep their cluster when the only voter ends while its replacement starts', async () => {
+  it('keep their cluster when the only voter exits while its replacement is starting', async () => {
     await using primary = new Primary({ thread: 'caller' });
     primary.start(1);
     await primary.settled(1);
-    // The suspended worker keeps its lock and answers nobody, so the second worker takes an empty directory and finds no cluster.
+    // The suspended worker holds its lock and does not respond, so the second worker takes an empty directory and finds
+    // no cluster.
     primary.suspendOldest();
     primary.start(1);
     await primary.hasDirectories(2);
@@ -117,7 +121,7 @@ describe('workers of node:cluster', () => {
     primary.application.check();
   });
 
-  it('create one secured cluster when all have the option secure, and the others fail with the remedy', async () => {
+  it('create only one secured cluster when all set the secure option, and the rest fail with a suggested fix', async () => {
     await using primary = new Primary({ secure: true });
     primary.start(3);
     await primary.haveExited(2);

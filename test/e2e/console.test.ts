@@ -1,4 +1,7 @@
-/** The console in a real browser: a cluster lives, nodes are killed, and the page says so and goes on. */
+/**
+ * Tests the console in a real browser against a running cluster. When nodes are killed, the page reports it and keeps
+ * working.
+ */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { OPEN_ACCESS } from '../../src/api/access/access-control.ts';
@@ -10,9 +13,9 @@ import { largeConsole } from './large-console.ts';
 import { freshClusterName, type NodeProcess, Scratch } from './node-process.ts';
 import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.ts';
 
-/** Only guards against hanging: other tests keep the machine busy. */
+/** This timeout only guards against hangs. It is generous because other tests keep the machine busy. */
 const PATIENCE_MS = 90_000;
-/** Compressed, all files together. */
+/** The limit on the total compressed size of all files. */
 const PAGE_BYTES_MAX = 150_000;
 const MARKUP = '<img src=x onerror=alert(1)>';
 
@@ -48,7 +51,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     return opened;
   }
 
-  it('says that all is well, and finds the owner of a key by the keyboard', async () => {
+  it('reports a healthy cluster, and finds the owner of a key using the keyboard', async () => {
     page = await open('n1');
     await page.locator('.verdict.well:has-text("1 voter failure")').waitFor();
     await page.getByLabel('Find the owner of a key').focus();
@@ -57,7 +60,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     assert.match((await found.textContent()) ?? '', new RegExp(`^Shard ${shardOfString('cart-17', 10_000)},`));
   });
 
-  it('shows what users write as text', async () => {
+  it('renders user-supplied markup as text', async () => {
     await page.getByRole('link', { name: 'Members', exact: true }).click();
     await page.getByLabel('Filter').fill('role:leader');
     await page.locator('.row .name a').first().click();
@@ -65,25 +68,25 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     assert.deepEqual(faults, []);
   });
 
-  it('shows lease age, loop delay, disk room and version of every member', async () => {
+  it('shows the lease age, event loop delay, free disk space and version of every member', async () => {
     await page.getByRole('link', { name: 'Members', exact: true }).click();
     for (const id of nodes.keys())
       await page.getByRole('row', { name: new RegExp(`^${id} .* ms \\S+ ms \\S+ .iB \\d+\\.\\d+`) }).waitFor();
   });
 
-  it('has no fault that an accessibility checker finds', async () => {
+  it('has no accessibility violations', async () => {
     for (const view of ['Members', 'Shards', 'Services', 'Keys', 'Locks', 'Routing', 'Security', 'Overview']) {
       await page.getByRole('link', { name: view, exact: true }).click();
       assert.deepEqual(await accessibilityFaults(page), [], view);
     }
   });
 
-  it('changes the cluster once the reader has seen the plan', async () => {
+  it('applies a change to the cluster after showing the plan', async () => {
     await page.getByRole('link', { name: 'Members', exact: true }).click();
     await page.getByRole('link', { name: 'n2', exact: true }).click();
     await page.getByLabel('Weight').fill('2');
     let outcome = '';
-    // On a busy machine the leader may just have changed; the page then says that nothing was done.
+    // On a busy machine, the leader may have just changed, in which case the page reports that nothing was done.
     for (let tries = 0; tries < 5 && outcome !== 'Done.'; tries++) {
       await page.getByRole('button', { name: 'Set weight…', exact: true }).click();
       await page.getByText('funkctl shards set --weight n2=2').waitFor();
@@ -109,10 +112,10 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     await page.locator('.facts .state.alive').waitFor();
   });
 
-  it('keeps the focus when a link or a button goes away, and lets the keyboard scroll a long value', async () => {
+  it('preserves focus when a link or button disappears, and supports keyboard scrolling of long values', async () => {
     const body = JSON.stringify({ key: btoa('config/long'), value: btoa('line\n'.repeat(50)) });
     const put = `http://${await (nodes.get('n1') as NodeProcess).endpoint('ep.client')}/v3/kv/put`;
-    // On a busy machine the leader may just have changed.
+    // Retry, because the leader may have just changed on a busy machine.
     for (let tries = 0; tries < 5; tries++) if ((await fetch(put, { method: 'POST', body })).ok) break;
     const steps = [
       ['nav a:text-is("Keys")', 'a:text-is("config/")'],
@@ -127,7 +130,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     assert.deepEqual(await accessibilityFaults(page), []);
   });
 
-  it('revokes a token by the keyboard, lists it no more, and keeps the focus', async () => {
+  it('revokes a token using the keyboard, removes it from the list, and preserves focus', async () => {
     let tokens = ['one', 'two'].map((id) => ({ id, nodeRole: 'voter', user: '', endsInMs: 60_000 }));
     await using secured = await largeConsole(
       { members: 3, shards: 10 },
@@ -157,7 +160,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     await opened.close();
   });
 
-  it('draws of thousands of members only those in sight, and is small', async () => {
+  it('renders only the visible rows of thousands of members, and stays within its size budget', async () => {
     await using large = await largeConsole({ members: 3_000, shards: 10_000 });
     const opened = await (await browser.newContext({ viewport: { width: 1000, height: 700 } })).newPage();
     await opened.goto(`${large.url}#/members`);
@@ -178,13 +181,13 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
     await opened.close();
   });
 
-  it('tells that the leader is dead, and goes on with another node when its own is', async () => {
+  it('reports that the leader is down, and switches to another node when its own node dies', async () => {
     const leader = (await (await (nodes.get('n1') as NodeProcess).client()).status()).status.leaderId;
     const [own = '', last = ''] = [...nodes.keys()].filter((id) => id !== leader);
     await page.goto(`http://${await (nodes.get(own) as NodeProcess).endpoint('ep.http')}/`);
     await page.locator('.verdict.well').waitFor();
     nodes.get(leader)?.signal('SIGKILL');
-    // On a busy machine the page sees the moment in which nobody leads.
+    // On a busy machine, the page may observe the interval without a leader.
     await page.locator(`.recent:text-matches("replacing ${leader}|${leader} is no longer the leader")`).waitFor();
     await page.getByText(new RegExp(`${leader}, is down|is down: ${leader}`)).waitFor();
     nodes.get(own)?.signal('SIGKILL');

@@ -1,4 +1,7 @@
-/** A copied data directory, as of a cloned disk: one of the two nodes serves, and the other stops and names the address of the first. */
+/**
+ * Tests a copied data directory, such as one on a cloned disk. One of the two nodes serves, and the other exits and
+ * reports the address of the first.
+ */
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +15,7 @@ function hasServed(node: NodeProcess): boolean {
 }
 
 describe('a copied data directory', { timeout: 240_000 }, () => {
-  it('makes no second node of its id, whether both start together or one after the other', async (t) => {
+  it('does not produce a second node with the same ID, whether the two start together or one after the other', async (t) => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
     const copy = join(scratch.folder, 'copy');

@@ -1,4 +1,7 @@
-/** Kills and pauses of followers, leaders and non-voters: the other nodes serve their shards, and never two nodes at once. */
+/**
+ * Tests killing and pausing followers, leaders and non-voters. The other nodes take over their shards, and no shard is
+ * ever served by two nodes at the same time.
+ */
 import assert from 'node:assert/strict';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -7,22 +10,22 @@ import { budget } from '../budget.ts';
 import { distribution, freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
 import { conflicts, OwnershipPoll } from './ownership-poll.ts';
 
-/** Trials for each kind of node: most for the leader. */
+/** The number of trials for each kind of node. The leader gets the most. */
 const ROUNDS = {
   follower: budget({ full: 1, long: 10 }),
   leader: budget({ full: 3, long: 10 }),
   'non-voter': budget({ full: 1, long: 10 }),
 } as const;
 const PAUSE_MS = 5_000;
-/** Nodes are killed often here: without this the leader would give them no shards for a while. */
+/** These tests kill nodes often. Without `--flap-hold=0ms`, the leader would withhold shards from them for a while. */
 const ARGS: readonly string[] = ['--zeroconf', '--flap-hold=0ms'];
-/** A sample from all of the map: each question costs processor time of the node and of this process. */
+/** A sample of shards from across the map. Each query costs CPU time in both the node and this process. */
 const SAMPLE: readonly number[] = budget({
   full: [0, 2_500, 5_000, 9_999],
   long: [0, 1, 2_500, 4_999, 5_000, 7_500, 9_998, 9_999],
 });
 
-/** Four nodes: three voters and a non-voter, settled. */
+/** A settled cluster of three voters and a non-voter. */
 class Four {
   readonly scratch: Scratch = new Scratch();
   readonly cluster: string = freshClusterName();
@@ -103,12 +106,16 @@ async function killInTurn(test: TestContext, cluster: Four, part: Part): Promise
   test.diagnostic(`${part} started again to all settled: ${distribution(back)}`);
 }
 
-/** Pauses the node for 5 s while all nodes are asked which shards they own; then all are one cluster again. */
+/**
+ * Pauses a node for 5 s while polling all nodes for the shards that they own, and then checks that they form one
+ * cluster again.
+ */
 async function pauseOnce(test: TestContext, cluster: Four, part: Part): Promise<void> {
   const { leader, clusterId } = await cluster.settle();
   const victim = cluster.node(whoIs(part, leader));
   const others = cluster.all.filter((node) => node !== victim);
-  // Its own connection: one that is older than ten seconds may send a keepalive into the pause, and is then given up.
+  // Use a new connection. One that is older than ten seconds may send a keepalive during the pause, and would then be
+  // dropped.
   using client = await connectManagement(await victim.endpoint('ep.clusterfunk.management'));
   const poll = new OwnershipPoll(cluster.all, SAMPLE);
   try {
@@ -123,7 +130,7 @@ async function pauseOnce(test: TestContext, cluster: Four, part: Part): Promise<
     const movedMs = Math.max(...moved.map((line) => line.at)) - stoppedAt;
     await poll.servedBy(others);
     await sleep(Math.max(0, PAUSE_MS - 1_000 - (performance.now() - stoppedAt)));
-    // Sent during the pause: the node can only answer after it.
+    // This request is sent during the pause, so the node can only respond after it resumes.
     const sentIntoPause = poll.askOnce(victim, client);
     await sleep(1_000);
     const continuedAt = performance.now();
@@ -150,7 +157,7 @@ async function pauseOnce(test: TestContext, cluster: Four, part: Part): Promise<
   }
 }
 
-/** For each shard the newest epoch that any node claimed before that instant. */
+/** Returns, for each shard, the latest epoch that any node claimed before the given time. */
 function newestEpochs(answers: OwnershipPoll['answers'], before: number): [number, number][] {
   const newest = new Map<number, number>();
   for (const { shard, epoch, owned, receivedAt } of answers)
@@ -167,15 +174,15 @@ describe('a cluster of three voters and a non-voter', () => {
 
   after(() => cluster[Symbol.asyncDispose]());
 
-  it('serves all shards after a kill of a follower, which gets its share back when it returns', (t) =>
+  it('serves all shards after a follower is killed, and restores the follower’s share when it returns', (t) =>
     killInTurn(t, cluster, 'follower'));
 
-  it('serves all shards after a kill of the non-voter, which gets its share back when it returns', (t) =>
+  it('serves all shards after the non-voter is killed, and restores the non-voter’s share when it returns', (t) =>
     killInTurn(t, cluster, 'non-voter'));
 
-  it('has a new leader and a new map after a kill of the leader, which gets its share back when it returns', (t) =>
+  it('has a new leader and a new map after the leader is killed, and restores the old leader’s share when it returns', (t) =>
     killInTurn(t, cluster, 'leader'));
 
   for (const part of ['follower', 'leader', 'non-voter'] as const)
-    it(`has no two owners of a shard while the ${part} is paused and comes back`, (t) => pauseOnce(t, cluster, part));
+    it(`never has two owners of a shard while the ${part} is paused and resumed`, (t) => pauseOnce(t, cluster, part));
 });

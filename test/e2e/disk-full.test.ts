@@ -1,4 +1,4 @@
-/** A full file system under a running node. raft.md 11.6, R-7. */
+/** Tests a file system that fills up under a running node. See raft.md 11.6 and R-7. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -8,14 +8,17 @@ import { freshClusterName, type LogLine, type NodeProcess, Scratch, settled } fr
 import { funkctl, funknode, kill } from './program-runs.ts';
 import { skipWithoutMounts, SmallDisk } from './small-disk.ts';
 
-/** Less than a whole file of the log: smaller ones are made on a small disk. */
+/** This is less than one full-size log file. The node creates smaller files on a small disk. */
 const DISK_MIB = 12;
 
 function says(room: string): (line: LogLine) => boolean {
   return ({ event, fields }) => event === 'storageRoomChanged' && fields['room'] === room;
 }
 
-/** Every change of leader is an entry or two, and terms and votes: until the node has no room left for entries. */
+/**
+ * Transfers leadership repeatedly until the node has no space left for entries. Each transfer writes one or two
+ * entries, as well as terms and votes.
+ */
 async function leadToAndFro(through: NodeProcess, until: () => boolean): Promise<void> {
   const client = await through.client();
   const deadline = performance.now() + 60_000;
@@ -29,8 +32,8 @@ async function statusOf(node: NodeProcess): Promise<{ readonly room: string; com
   return (await (await node.client()).status()).status;
 }
 
-describe('R-7: a disk that is full under one of three voters', { skip: skipWithoutMounts() }, () => {
-  it('makes it refuse entries while all shards are served; it catches up when there is room', async () => {
+describe('R-7: a full disk on one of three voters', { skip: skipWithoutMounts() }, () => {
+  it('makes the voter reject entries while all shards stay served, and the voter catches up once space is freed', async () => {
     await using scratch = new Scratch();
     await using disk = await SmallDisk.mount(join(scratch.folder, 'n1'), DISK_MIB);
     const cluster = freshClusterName();
@@ -44,7 +47,7 @@ describe('R-7: a disk that is full under one of three voters', { skip: skipWitho
     const leads = async (): Promise<boolean> => ['n2', 'n3'].includes((await statusOf(others[0])).leaderId);
     await until('somebody with room leads', leads);
 
-    // The others go on. This node stays in the group, reports its full disk, and acknowledges no entries.
+    // The other nodes continue. This node stays in the group, reports its full disk, and acknowledges no entries.
     const held = (await statusOf(first)).commitIndex;
     await until('the others agree on more', async () => {
       await (await others[0].client()).stepDown().catch(() => undefined);
@@ -74,7 +77,7 @@ describe('R-7: a disk that is full under one of three voters', { skip: skipWitho
     });
   });
 
-  it('makes a start fail with exit code 74 and use no more of the disk; with room the node starts', async () => {
+  it('makes startup fail with exit code 74 without using more space, and the node starts once space is freed', async () => {
     await using scratch = new Scratch();
     await using disk = await SmallDisk.mount(join(scratch.folder, 'n1'), DISK_MIB);
     const options = { id: 'n1', cluster: freshClusterName(), wrap: disk.wrap, args: ['--bootstrap'] };

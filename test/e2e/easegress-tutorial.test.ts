@@ -1,6 +1,8 @@
 /**
- * The cluster of Easegress's tutorial, with `funknode` and `funkctl` in place of its programs: one machine by the commands as they are typed, one by the YAML
- * file, one by variables. Only the ports are others.
+ * Builds the cluster from the Easegress tutorial, with `funknode` and `funkctl` in place of the Easegress programs. One
+ * machine uses the tutorial's commands verbatim, one uses the YAML file, and one uses environment variables. Only the
+ * ports differ.
+ *
  * https://github.com/easegress-io/easegress/blob/main/docs/05.Administration/5.1.Config-and-Cluster-Deployment.md
  */
 import assert from 'node:assert/strict';
@@ -17,7 +19,7 @@ import { until } from '../support/until.ts';
 import { FUNKCTL, MAIN } from './node-process.ts';
 import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 
-/** The commands of the tutorial for the first machine and for the secondary. */
+/** The tutorial's commands for the first machine and for the secondary. */
 const FIRST = `funknode \\
   --cluster-name "multi-node-cluster" \\
   --cluster-role "primary" \\
@@ -36,7 +38,7 @@ const SECONDARY = `funknode \\
   --state-flag "existing"`;
 const LISTING = 'funkctl --server $HOST1:$API get member';
 
-test('the cluster of the Easegress tutorial forms from two of three primaries; the third and a secondary join it', {
+test('the Easegress tutorial cluster forms from two of three primaries, and the third and a secondary join it', {
   skip: skipWithoutLoopback('127.0.0.2', '127.0.0.3'),
 }, async () => {
   const folder = tempDir('tutorial');
@@ -94,7 +96,7 @@ test('the cluster of the Easegress tutorial forms from two of three primaries; t
   }
 });
 
-/** The file of the tutorial for the second machine. */
+/** Returns the tutorial's YAML file for the second machine. */
 function yamlOf(hosts: readonly string[], { peer, client }: Readonly<Record<'peer' | 'client', number>>): string {
   const named = hosts.map((host, at) => `   - machine-${at + 1}: http://${host}:${peer}`);
   return `name: machine-2 # machine-2, machine-3
@@ -121,7 +123,7 @@ ${named.join('\n')}
 `;
 }
 
-/** Until the node lists so many members, and so many of them vote. */
+/** Waits until the node lists the expected numbers of members and voters. */
 async function untilThere(
   at: { readonly host: string; readonly port: number },
   wanted: { readonly members: number; readonly voters: number },

@@ -1,4 +1,7 @@
-/** Clients of etcd's API for tests under faults: one that never sends a write twice, a watch that keeps all events, and a lease that is renewed. */
+/**
+ * etcd API clients for fault injection tests: a client that never retries a write, a watch that records all events, and
+ * a lease that is kept alive.
+ */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as grpc from '@grpc/grpc-js';
@@ -13,12 +16,12 @@ import { putting, reading } from '../../src/recipes/store.ts';
 import type { LoadClient } from './kv-load.ts';
 
 const CHANNEL = { 'grpc.initial_reconnect_backoff_ms': 100, 'grpc.max_reconnect_backoff_ms': 300 } as const;
-/** After so long another node is asked for a read. */
+/** The timeout after which a read is retried on another node. */
 const READ_MS = 1_000;
-/** Refusals before the request is in any log. */
+/** Matches errors that occur before the request reaches any log. */
 const CERTAINLY_NOT = /^No connection established|^etcdserver: no leader$/;
 
-/** What somebody was told of a key: it must be in the history of the store. */
+/** A state of a key that a client observed. It must appear in the store's history. */
 export interface Seen {
   readonly key: string;
   readonly value: string;
@@ -83,7 +86,7 @@ export class EtcdLoadClient implements LoadClient {
     return kv;
   }
 
-  /** Sent once: without an answer it may have taken effect. */
+  /** Sends a write exactly once. If there is no response, the write may or may not have taken effect. */
   async #write<Path extends EtcdPath>(
     path: Path,
     request: RequestFor<Path>,
@@ -121,7 +124,7 @@ function refusal(code: string, cause: unknown): Error {
   return Object.assign(new Error(code, { cause }), { code });
 }
 
-/** All events of the store from a revision on, as a program that uses the recipes is told them. */
+/** Records all of the store's events from a given revision, as a program that uses the recipes would receive them. */
 export class WatchedLog {
   readonly events: KvEvent[] = [];
   readonly #store: EtcdStore;
@@ -144,7 +147,7 @@ export class WatchedLog {
     });
   }
 
-  /** Resolves when the event of that revision has come. */
+  /** Resolves when the event for `revision` has arrived. */
   async reached(revision: number, withinMs: number): Promise<void> {
     const end = performance.now() + withinMs;
     while ((this.events.at(-1)?.kv.modRevision ?? 0) < revision) {
@@ -159,17 +162,20 @@ export class WatchedLog {
   }
 }
 
-/** A key on a lease that is renewed as clients of etcd do it. It must be there as long as a renewal was answered in its time. */
+/**
+ * A key attached to a lease that is renewed the way etcd clients renew leases. The key must exist as long as renewals
+ * are acknowledged in time.
+ */
 export class RenewedKey {
   readonly name: string;
   readonly #store: EtcdStore;
   readonly #ttlMs: number;
   #lease = '';
-  /** The lease must not end before. */
+  /** The earliest time at which the lease may expire. */
   #heldUntil = 0;
   #isOver = false;
   #renewing: Promise<void> | undefined;
-  /** Leases that ended because no renewal got through in time. */
+  /** The number of leases that expired because no renewal succeeded in time. */
   lost = 0;
   readonly problems: string[] = [];
 
@@ -183,12 +189,12 @@ export class RenewedKey {
     this.#renewing = this.#renew();
   }
 
-  /** Somebody was told of a change in the store. */
+  /** Checks an event that a watcher received. */
   onEvent({ kind, kv }: KvEvent): void {
     if (kind === 'delete' && fromUtf8(kv.key) === this.name) this.#mustBeOver('its key is deleted');
   }
 
-  /** The key stays until its lease runs out. */
+  /** Stops renewing the lease. The key remains until the lease expires. */
   async stopRenewing(): Promise<void> {
     this.#isOver = true;
     await this.#renewing;
@@ -218,7 +224,7 @@ export class RenewedKey {
           this.lost += 1;
         }
       } catch (error) {
-        // Without a majority nobody answers: the next renewal says whether the lease is still there.
+        // No node responds without a quorum. The next renewal shows whether the lease still exists.
         if (!(error instanceof FunkError)) throw error;
       }
     }

@@ -1,6 +1,6 @@
 /**
- * Clients of etcd at three nodes that are killed, paused, cut off and given a full disk in turn: what they see is one store, and of rivals for a lock at most one works
- * at a time.
+ * Tests etcd clients against three nodes that are killed, paused, partitioned and given a full disk in turn. The
+ * clients must see one consistent store, and at most one contender for a lock may work at a time.
  */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
@@ -15,7 +15,7 @@ const PROGRAM: string = fileURLToPath(new URL('./programs/etcd-under-faults.js',
 const FAULTS_MS: number = budget({ full: 5_000, long: 600_000 });
 const skip = skipWithoutNamespaces() || skipWithoutMounts();
 
-it('clients of etcd see one store while its nodes are killed, paused and cut off, and a disk is full', {
+it('etcd clients see one consistent store while nodes are killed, paused and partitioned, and a disk is full', {
   skip,
 }, async (t) => {
   using namespaces = new Namespaces(3);

@@ -1,6 +1,7 @@
 /**
- * Fuzzes both transports of the etcd port of a running cluster. No node may exit or count an internal error, and a follower and a non-voter must
- * answer as the leader does. A long run: `FUNKNODE_FUZZ_SECONDS=600 FUNKNODE_FUZZ_SEED=1000 npm run test:long -- etcd-fuzz`.
+ * Fuzzes both transports on the etcd port of a running cluster. No node may exit or count an internal error, and a
+ * follower and a non-voter must return the same responses as the leader. For a long run, use `FUNKNODE_FUZZ_SECONDS=600
+ * FUNKNODE_FUZZ_SEED=1000 npm run test:long -- etcd-fuzz`.
  */
 import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
@@ -14,14 +15,14 @@ import { until } from '../support/until.ts';
 import { type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
 
 const REQUESTS_PER_SEED: number = budget({ full: 50, long: 300 });
-/** They may wait for ever. They stay open while later requests change the keys that they wait for. */
+/** These calls may block forever. They stay open while later requests change the keys that they wait for. */
 const OPEN_ENDED = /\/(?:Watch|Lock|Campaign|Observe)$/;
 const OPEN_MAX = 12;
-/** Their answer is about the node that is asked. */
+/** The response to these calls depends on the node that receives them. */
 const NODE_SPECIFIC = /\/(?:MoveLeader|Hash|HashKV|Snapshot)$/;
-/** Repeating them changes nothing, so bodies are compared as well as statuses. */
+/** These calls have no side effects, so their response bodies are compared as well as their statuses. */
 const READS = /\/(?:Range|Leader|LeaseLeases|MemberList|AuthStatus|UserGet|UserList|RoleGet|RoleList)$/;
-/** By design, a non-voter of a secured cluster does not change users. */
+/** By design, a non-voter in a secured cluster does not accept changes to users. */
 const ONLY_AT_VOTERS = /changed on a voter/;
 const GRPC_HEADERS: readonly string[] = [
   'token',
@@ -43,11 +44,11 @@ interface Case extends Exchange {
 }
 
 class Fuzzer {
-  /** How often each status code was answered. */
+  /** The number of responses with each status code. */
   readonly statuses: Map<string, number> = new Map();
   readonly #cluster: EtcdCluster;
   readonly #open: Socket[] = [];
-  /** `authorization` of a user who may use only keys that begin with `a`. */
+  /** The `authorization` header of a user who can access only keys that start with `a`. */
   #limitedUser: Header[] = [];
 
   constructor(cluster: EtcdCluster) {
@@ -63,7 +64,7 @@ class Fuzzer {
     this.#limitedUser = [['authorization', `Basic ${btoa('limited:secret')}`]];
   }
 
-  /** Sends requests that have ended a node before, at every role. */
+  /** Sends requests that are known to have crashed a node, to a node of each role. */
   async runKnownCases(): Promise<void> {
     const deep = json('/etcdserverpb.KV/Txn', nested('{"success":[{"request_txn":', '{}', '}]}', 1_000));
     const relayed = json('/etcdserverpb.Cluster/MemberPromote', '{"ID":"1"}');
@@ -111,7 +112,7 @@ class Fuzzer {
     return { ...request, transport, headers, as };
   }
 
-  /** More than one frame between nodes can carry, and many small keys. */
+  /** Writes more data than fits in one frame between nodes, as well as many small keys. */
   async #fillStore(): Promise<void> {
     for (let at = 0; at < 5; at++) await this.#require(asRoot(putAll([`big/${at}`], Buffer.alloc(1_000_000, at))));
     for (let at = 0; at < 1_000; at += 125) {
@@ -121,8 +122,9 @@ class Fuzzer {
   }
 
   /**
-   * Leases expire and open calls write meanwhile, and the first of several equal writes has another result than the rest. So a node must give, in
-   * time, an answer that the leader has given to the same request.
+   * Checks that a node eventually returns a response that the leader has returned for the same request. An exact match
+   * cannot be required, because leases expire and open calls write in the meantime, and the first of several identical
+   * writes has a different result from the rest.
    */
   async #compare(
     one: Case,
@@ -140,7 +142,7 @@ class Fuzzer {
     for (const node of forwarding) {
       const agrees = async (): Promise<true | string> => {
         this.#cluster.assertHealthy(one.path);
-        // Twice, for a transaction that alternates between two results.
+        // Try twice, because a transaction can alternate between two results.
         for (let tries = 0; tries < 2; tries++) {
           const answer = await answerOf(node);
           if (expected.has(answer) || ONLY_AT_VOTERS.test(answer)) return true;
@@ -194,12 +196,12 @@ function json(path: Path, body: string): Case {
   return { ...asRoot({ path, messages: [{ proto: Buffer.alloc(0), json: body }] }), transport: 'HTTP/1.1' };
 }
 
-describe('the etcd port under awkward requests', () => {
+describe('the etcd port under fuzzed requests', () => {
   for (const [kind, seeds] of [
     ['plain', [2]],
     ['secured', [3]],
   ] as const)
-    it(`keeps a ${kind} cluster running, and every node answers as the leader does`, async (test) => {
+    it(`keeps a ${kind} cluster running, and every node responds as the leader does`, async (test) => {
       await using scratch = new Scratch();
       const cluster = await EtcdCluster.start(scratch, kind);
       const fuzzer = new Fuzzer(cluster);

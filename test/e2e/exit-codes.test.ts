@@ -1,4 +1,7 @@
-/** Failures outside the core do not exit with 70, and a lack of file descriptors is not blamed on the disk. */
+/**
+ * Tests that failures outside the core do not exit with code 70, and that running out of file descriptors is not
+ * reported as a disk error.
+ */
 import assert from 'node:assert/strict';
 import { Agent, request } from 'node:http';
 import { describe, it } from 'node:test';
@@ -19,7 +22,7 @@ async function startWith(scratch: Scratch, failure: string): Promise<NodeProcess
   return node;
 }
 
-describe('the exit code of a node', () => {
+describe('a node’s exit code', () => {
   for (const failure of ['exception', 'rejection'])
     it(`is 1 after an uncaught ${failure} outside the core`, async () => {
       await using scratch = new Scratch();
@@ -34,7 +37,7 @@ describe('the exit code of a node', () => {
     });
 
   for (const format of ['json', 'text'])
-    it(`is 0 after a graceful stop, although its ${format} log could not be written`, async () => {
+    it(`is 0 after a graceful stop, even if its ${format} log could not be written`, async () => {
       await using scratch = new Scratch();
       const port = await freePort();
       const node = scratch.start({
@@ -52,10 +55,10 @@ describe('the exit code of a node', () => {
       assert.equal((await node.ended).code, 0);
     });
 
-  it('is 71 when other code in the process has taken all file descriptors', async () => {
+  it('is 71 when other code in the process has used up all file descriptors', async () => {
     await using scratch = new Scratch();
     const node = await startWith(scratch, 'descriptors');
-    // One connection, opened while descriptors are left.
+    // Use a single connection, which is opened while descriptors are still available.
     const options = { method: 'POST', agent: new Agent({ keepAlive: true, maxSockets: 1 }) };
     const url = `http://${await node.endpoint('ep.client')}/v3/kv/put`;
     const body = JSON.stringify({ key: 'YQ==', value: Buffer.alloc(500_000).toString('base64') });

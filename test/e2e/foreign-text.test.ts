@@ -1,4 +1,4 @@
-/** Names, tags and payloads from other machines stay text in the log and in the output of `funkctl`. */
+/** Tests that names, tags and payloads from other machines are escaped in the log and in the output of `funkctl`. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { describe, it } from 'node:test';
@@ -10,7 +10,7 @@ import { HostedProgram } from '../tools/hosted-program.ts';
 import { FUNKCTL, freshClusterName, PATIENCE_MS, Scratch } from './node-process.ts';
 import { shellWord } from '../../src/model/text/printed-text.ts';
 
-/** Clears the screen in two ways, starts a line of its own, and reverses what follows. */
+/** This string clears the screen in two ways, starts a new line, and reverses the text that follows. */
 const HOSTILE = 'x\u001b[2J\u009b2J\nFORGED\u202e';
 const ESCAPED = String.raw`x\x1b[2J\x9b2J\x0aFORGED\u202e`;
 const funkctl = new HostedProgram(FUNKCTL);
@@ -62,7 +62,7 @@ describe('text from other machines', () => {
     assert.ok(node.output.includes(`user event ${ESCAPED}`), node.output);
   });
 
-  it('is one word in a suggested command, and the shell reads the name back', () => {
+  it('is quoted as one word in a suggested command, so that the shell reads back the original name', () => {
     for (const name of [
       HOSTILE,
       'C:\\R&D\\a b',
@@ -75,7 +75,7 @@ describe('text from other machines', () => {
     ]) {
       const command = `set -- ${shellWord(name)}; printf '%s %s' "$#" "$1"`;
       assert.equal(execFileSync('bash', ['-c', command], { encoding: 'utf8' }), `1 ${name}`);
-      // Without `$'…'`, as in dash, the word differs but nothing in it runs.
+      // In a shell without `$'…'`, such as dash, the word differs but nothing in it is executed.
       assert.match(execFileSync('sh', ['-c', command], { encoding: 'utf8' }), /^1 /);
     }
   });

@@ -1,4 +1,4 @@
-/** A cluster from nothing: nodes that start in the same instant, or by a list of addresses, become one. */
+/** Tests that nodes form one cluster from scratch, whether they start simultaneously or use a list of addresses. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
@@ -13,12 +13,12 @@ import {
 } from './node-process.ts';
 
 interface Formed {
-  /** Time from the first start until the last node is Operational under the map of all nodes. */
+  /** The time from the first start until the last node is Operational with a shard map that includes all nodes. */
   readonly tookMs: number;
   readonly shares: readonly number[];
 }
 
-/** Starts all nodes at the same time, and waits until they are one cluster with so many voters. */
+/** Starts all nodes at the same time, and waits until they form one cluster with the given number of voters. */
 async function form(starts: readonly Omit<StartOptions, 'cluster'>[], voters: number): Promise<Formed> {
   await using scratch = new Scratch();
   const cluster = freshClusterName();
@@ -30,7 +30,10 @@ async function form(starts: readonly Omit<StartOptions, 'cluster'>[], voters: nu
   return { tookMs: Math.max(...operational.map((line) => line.at)) - begunAt, shares };
 }
 
-/** Waits until they are one cluster: how many of them created it, and how many shards each has, the most first. */
+/**
+ * Waits until the nodes form one cluster. Returns how many of them created a cluster, and their shard counts in
+ * descending order.
+ */
 async function formed(
   nodes: readonly NodeProcess[],
   voters: number,
@@ -44,14 +47,14 @@ function zeroconf(count: number): Omit<StartOptions, 'cluster'>[] {
   return Array.from({ length: count }, (_, at) => ({ id: `n${at + 1}` }));
 }
 
-describe('creating a cluster', () => {
+describe('cluster formation', () => {
   it('works with one node', async (t) => {
     const took: number[] = [];
     for (let round = 0; round < budget({ full: 1, long: 20 }); round++) took.push((await form(zeroconf(1), 1)).tookMs);
     t.diagnostic(`1 node started to Operational: ${distribution(took)}`);
   });
 
-  it('works with three nodes that start together: one cluster, even shares, three voters', async (t) => {
+  it('produces one cluster with even shares and three voters from three nodes that start together', async (t) => {
     const took: number[] = [];
     for (let round = 0; round < budget({ full: 1, long: 20 }); round++) {
       const { tookMs, shares } = await form(zeroconf(3), 3);
@@ -71,7 +74,7 @@ describe('creating a cluster', () => {
     t.diagnostic(`5 nodes started at once to all Operational: ${distribution(took)}`);
   });
 
-  it('works without multicast by --bootstrap-expect 3, and waits for the third node with a message', async () => {
+  it('works without multicast using --bootstrap-expect 3, and logs that it is waiting for the third node', async () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
     const ports = await Promise.all([freePort(), freePort(), freePort()]);
@@ -93,7 +96,7 @@ describe('creating a cluster', () => {
     assert.deepEqual(shares, [3334, 3333, 3333]);
   });
 
-  it('works with --bootstrap on one node and --join on two', async () => {
+  it('works with --bootstrap on one node and --join on the other two', async () => {
     const port = await freePort();
     const join = ['--join', `127.0.0.1:${port}`];
     const { shares } = await form(

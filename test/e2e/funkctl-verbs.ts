@@ -1,4 +1,7 @@
-/** Every command of `funkctl` against a real cluster: the first time in a process of its own, repetitions in this one. */
+/**
+ * Runs every `funkctl` command against a real cluster. The first run of a command uses a separate process, and repeated
+ * runs use this process.
+ */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,7 +20,10 @@ const run: Run = async (...words) => {
   return { code, out: stdout, err: stderr };
 };
 
-/** Expects success; the output. On a busy machine a lease may lapse: a cluster that reshards is asked again. */
+/**
+ * Runs a command, expects it to succeed, and returns its output. It retries while the cluster is resharding, because a
+ * lease can expire on a busy machine.
+ */
 async function successOf(tool: Run, words: readonly string[]): Promise<string> {
   let outcome = await tool(...words);
   for (let tries = 1; tries < 20 && /not in operational state/.test(outcome.err); tries++)
@@ -34,7 +40,7 @@ async function json<T = Record<string, unknown>>(...words: readonly string[]): P
   return JSON.parse(await successOf(again, [...words, '--json'])) as T;
 }
 
-/** Shows and steers three voters and a non-voter `nv`, which is drained in the end. */
+/** Inspects and manages a cluster of three voters and the non-voter `nv`, which is drained at the end. */
 export async function obeysEveryVerb(cluster: string, nodes: readonly NodeProcess[]): Promise<void> {
   const { clusterId } = await settled(nodes, { voters: 3 });
   const asked = nodes.find(({ id }) => id === 'nv') as NodeProcess;
@@ -91,7 +97,10 @@ async function showsAll(
   );
 }
 
-/** Without an endpoint the tool looks for one by multicast; the environment may name one too. */
+/**
+ * Checks that `funkctl` discovers an endpoint by multicast if none is given, and that it also accepts one from the
+ * environment.
+ */
 async function findsThemItself(cluster: string, to: readonly string[]): Promise<void> {
   const here = ['--cluster-name', cluster, '--interface', '127.0.0.1'];
   assert.match(await ok(...here, 'status'), new RegExp(`^Cluster name:\\s+${cluster}$`, 'm'));
@@ -125,7 +134,10 @@ async function steers(to: readonly string[], nodes: readonly NodeProcess[]): Pro
   assert.doesNotMatch(await ok(...to, 'shards'), /^nv /m);
 }
 
-/** `funkctl watch | head`: when the reader closes the pipe, the tool ends without an error at its next line. */
+/**
+ * Checks `funkctl watch | head`. When the reader closes the pipe, `funkctl` exits without an error on its next line of
+ * output.
+ */
 async function watches(to: readonly string[]): Promise<void> {
   const words = [process.execPath, FUNKCTL, ...to, 'watch', '--json'];
   const script = 'set -o pipefail; "$@" | head -n 3; echo "watch ended with $?"';

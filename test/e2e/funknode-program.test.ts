@@ -1,4 +1,7 @@
-/** The program `funknode`: starts, signals, and wrong settings. Loopback only, each test with its own cluster. */
+/**
+ * Tests the `funknode` program's startup, signal handling and response to invalid settings. Each test runs its own
+ * cluster on the loopback interface.
+ */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -29,7 +32,7 @@ class Program {
     started.push(this);
   }
 
-  /** Resolves when stderr holds `pattern`; fails when the program ends or half a minute passes before. */
+  /** Resolves when stderr matches `pattern`. Fails if the program exits or a minute passes first. */
   async says(pattern: RegExp): Promise<void> {
     const timeout = AbortSignal.timeout(60_000);
     while (!pattern.test(this.text)) {
@@ -39,7 +42,7 @@ class Program {
     }
   }
 
-  /** The exit code. */
+  /** Waits for the program to exit and returns its exit code. */
   async ends(): Promise<number> {
     const late = AbortSignal.timeout(40_000);
     const code = await Promise.race([this.#ended, once(late, 'abort').then(() => 'late')]);
@@ -57,7 +60,7 @@ describe('funknode', { concurrency: true }, () => {
     for (const { child } of started) if (child.exitCode === null) child.kill('SIGKILL');
   });
 
-  it('shows a banner, becomes Operational, and leaves in order when a Ctrl-C reaches it more than once, as npm passes it on', async () => {
+  it('prints a banner, becomes Operational, and leaves gracefully when npm forwards a Ctrl-C that it has already received', async () => {
     const node = new Program('--zeroconf', '--cluster-name', clusterName('sig'), '--log-format', 'text');
     await node.says(/state Operational/);
     const [banner = '', ...rest] = node.text.split('member ');
@@ -65,7 +68,8 @@ describe('funknode', { concurrency: true }, () => {
     for (const name of ['cluster', 'gossip', 'raft', 'management', 'data', 'try'])
       assert.ok(banner.includes(`  ${name} `), name);
     assert.ok(rest.length > 0);
-    // Again and again: npm may be slow to pass it on. After a whole second it would be a second Ctrl-C, which stops at once.
+    // Send the signal repeatedly, because npm may be slow to forward it. After a full second it would count as a second
+    // Ctrl-C, which stops the node immediately.
     const press = (): boolean => node.child.kill('SIGINT');
     press();
     const again = setInterval(press, 1);
@@ -75,21 +79,21 @@ describe('funknode', { concurrency: true }, () => {
     assert.match(node.text, /stopped: /);
   });
 
-  it('takes one SIGTERM as an orderly stop, even right after the start', async () => {
+  it('stops gracefully on a single SIGTERM, even right after startup', async () => {
     const node = new Program('--zeroconf', '--in-memory', '--cluster-name', clusterName('now'));
     await node.says(/funknode \d/);
     node.child.kill('SIGTERM');
     assert.equal(await node.ends(), 0);
   });
 
-  it('refuses to start without a way to a cluster, and names the four', async () => {
+  it('refuses to start without a way to find or create a cluster, and lists the four options', async () => {
     const node = new Program('--cluster-name', clusterName('lost'));
     assert.equal(await node.ends(), 78);
     for (const way of ['--zeroconf', '--join', '--bootstrap ', '--bootstrap-expect'])
       assert.ok(node.text.includes(way), way);
   });
 
-  it('names the port that was asked for and is taken', async () => {
+  it('reports a requested port that is already in use', async () => {
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
@@ -110,7 +114,7 @@ describe('funknode', { concurrency: true }, () => {
     }
   });
 
-  it('refuses a data directory that another node holds', async () => {
+  it('rejects a data directory that another node has locked', async () => {
     const words = ['--bootstrap', '--cluster-name', clusterName('lock'), '--data-dir', join(state, 'held')];
     const holder = new Program(...words);
     await holder.says(/state Operational/);
@@ -121,7 +125,7 @@ describe('funknode', { concurrency: true }, () => {
     assert.equal(await holder.ends(), 0);
   });
 
-  it('writes one JSON object a line when nobody looks', async () => {
+  it('writes one JSON object per line in the JSON log format', async () => {
     const node = new Program(
       '--zeroconf',
       '--in-memory',

@@ -1,6 +1,7 @@
 /**
- * Seeded fuzzers against running nodes: management, HTTP and console, Serf RPC, mDNS, gossip and peer links. For a long run:
- * `FUNKNODE_FUZZ_SECONDS=600 FUNKNODE_FUZZ_SEED=1000 npm run test:long -- fuzzed-services`. `FUNKNODE_FUZZ_ONLY=gossip,peers` selects fuzzers.
+ * Runs seeded fuzzers against running nodes, covering the management API, HTTP and the console, Serf RPC, mDNS, gossip
+ * and peer links. For a long run, use `FUNKNODE_FUZZ_SECONDS=600 FUNKNODE_FUZZ_SEED=1000 npm run test:long --
+ * fuzzed-services`. Set `FUNKNODE_FUZZ_ONLY=gossip,peers` to select fuzzers.
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -15,7 +16,7 @@ import { Namespaces, skipWithoutNamespaces } from './network-namespaces.ts';
 const PROGRAM: string = fileURLToPath(new URL('../fuzz/services/programs/fuzz-services.js', import.meta.url));
 const options = { skip: skipWithoutNamespaces(), timeout: 1_000 * (fuzzSeconds() + 600) };
 
-it('no awkward request or packet ends a node or causes an internal error', options, async (test) => {
+it('no fuzzed request or packet crashes a node or causes an internal error', options, async (test) => {
   using namespaces = new Namespaces(0);
   const args = [PROGRAM, readlinkSync('/proc/self/ns/net'), process.env['FUNKNODE_FUZZ_ONLY'] ?? ''];
   const command = ['netns', 'exec', namespaces.middle, process.execPath, '--enable-source-maps', ...args];

@@ -1,4 +1,7 @@
-/** Garbage on every port of three nodes: it is counted, logged at most every 10 s, and changes nothing. */
+/**
+ * Sends garbage to every port of three nodes. The garbage must be counted, logged at most once every 10 s, and have no
+ * other effect.
+ */
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
@@ -14,7 +17,10 @@ const SEED = budget({ full: 20_261, long: Date.now() % 2 ** 31 });
 const DATAGRAMS = budget({ full: 400, long: 5_000 });
 const STREAMS = budget({ full: 25, long: 300 });
 const CALLS = budget({ full: 25, long: 300 });
-/** Packets sent without a pause: more could overflow the socket's buffer, and the kernel would drop packets that the test counts. */
+/**
+ * The number of packets sent back to back. More could overflow the socket buffer, and the kernel would drop packets
+ * that the test counts.
+ */
 const BURST = 20;
 const METHODS: readonly string[] = [
   '/managepb.ClusterManagement/AddNode',
@@ -27,7 +33,7 @@ const METHODS: readonly string[] = [
   '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo',
   '/funk.v1.Peer/Exchange',
 ];
-/** What a message of memberlist begins with, the label and our own liveness included. */
+/** The possible first bytes of a memberlist message, including the label and funknode's own liveness messages. */
 const FIRST_BYTES: readonly number[] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 244];
 const HTTP_STARTS: readonly string[] = [
   'GET /metrics HTTP/1.1\r\n',
@@ -57,7 +63,10 @@ async function throwDatagrams(at: Endpoint, make: () => Buffer): Promise<void> {
   }
 }
 
-/** A connection that says something senseless and then is gone at once, ends, breaks, or waits to be closed for a while. */
+/**
+ * Opens a connection and sends garbage. It then disconnects immediately, or waits briefly for the node to close the
+ * connection, sometimes after closing its own side.
+ */
 async function throwStream(at: Endpoint, bytes: Buffer): Promise<void> {
   const socket = connect(at.port, at.host);
   // The node may reset the connection.
@@ -82,7 +91,7 @@ async function throwStreams(at: Endpoint, starts: readonly string[]): Promise<vo
   }
 }
 
-/** Well-formed calls with senseless messages, to methods that exist and to one that does not. */
+/** Sends well-formed calls with garbage messages to existing methods and to one unknown method. */
 async function throwCalls(at: string): Promise<void> {
   const client = new Client(at, credentials.createInsecure(), { 'grpc.use_local_subchannel_pool': 1 });
   try {
@@ -125,7 +134,10 @@ async function throwAt(node: NodeProcess): Promise<void> {
   ]);
 }
 
-/** Every series by its name with its labels, and the sum of all of a name by the name alone. */
+/**
+ * Returns the value of every series, keyed by name and labels, and the sum of each metric's series, keyed by name
+ * alone.
+ */
 async function counters(node: NodeProcess): Promise<Map<string, number>> {
   const answer = await fetch(`http://${await node.endpoint('ep.http')}/metrics`);
   assert.equal(answer.status, 200);
@@ -139,7 +151,7 @@ async function counters(node: NodeProcess): Promise<Map<string, number>> {
   return sums;
 }
 
-/** Sends garbage to all ports and compares counters, logs and the state of the cluster. */
+/** Sends garbage to all ports, and compares the counters, logs and cluster state before and after. */
 export async function isBorne(t: TestContext, nodes: readonly NodeProcess[]): Promise<void> {
   const before = await settled(nodes, { voters: 3 });
   const counted = await Promise.all(nodes.map(counters));

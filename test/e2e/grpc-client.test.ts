@@ -1,4 +1,7 @@
-/** A plain gRPC client that knows clusterfunk's description alone asks every call of real leaders and followers. */
+/**
+ * Tests every RPC against real leaders and followers, using a plain gRPC client that knows only clusterfunk's service
+ * definition.
+ */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +19,7 @@ interface Fault {
   readonly message: string;
 }
 
-/** The fields of all answers; which of them are there depends on the call. */
+/** The fields of all responses. Which of them are present depends on the call. */
 interface Answer {
   readonly error: Fault | null;
   readonly node_id: string;
@@ -74,8 +77,8 @@ async function ask(node: NodeProcess, rpc: string, request: object = {}): Promis
 }
 
 /**
- * Asks and expects success: no error at all, since clusterfunk's tools take any for a failure. On a busy machine a lease may
- * lapse: who is not Operational is asked again.
+ * Makes a call and expects no error at all, because clusterfunk's tools treat any error as a failure. It retries while
+ * the node is not Operational, because a lease can expire on a busy machine.
  */
 async function get(node: NodeProcess, rpc: string, request: object = {}): Promise<Answer> {
   for (const end = performance.now() + PATIENCE_MS; ; await sleep(100)) {
@@ -88,7 +91,7 @@ async function get(node: NodeProcess, rpc: string, request: object = {}): Promis
   }
 }
 
-/** Repeats the call when leadership has changed meanwhile. */
+/** Runs `work`, and retries it if the leader changed in the meantime. */
 async function underOneLeader(nodes: readonly NodeProcess[], work: (leader: string) => Promise<void>): Promise<void> {
   for (let tries = 1; ; tries++) {
     const { leader } = await settled(nodes, { voters: 3 });
@@ -102,7 +105,7 @@ async function underOneLeader(nodes: readonly NodeProcess[], work: (leader: stri
   }
 }
 
-/** Expects this refusal, with words to it; what is not Operational for a moment may say that first. */
+/** Expects the given error code and a message. A node that is briefly not Operational may report that first. */
 async function isRefused(node: NodeProcess, rpc: string, code: string, request: object = {}): Promise<void> {
   await until(
     `${rpc} of ${node.id} is refused`,
@@ -118,7 +121,7 @@ function raftStates({ nodes }: Answer): string {
   return nodes.map(({ node_id, raft_state }) => `${node_id}:${raft_state}`).join(' ');
 }
 
-/** Any node may be asked; the answer names the leader that did it, then or now. */
+/** Sends a command to any node, and checks that the response names the leader from either before or after the call. */
 async function steer(node: NodeProcess, rpc: string, request: object = {}): Promise<void> {
   const before = await get(node, 'GetStatus');
   const { node_id } = await get(node, rpc, request);
@@ -126,7 +129,7 @@ async function steer(node: NodeProcess, rpc: string, request: object = {}): Prom
   assert.ok([before.leader_node_id, after.leader_node_id].includes(node_id), `${rpc}: ${node_id}`);
 }
 
-/** All that can be read of a node in a settled cluster of three. */
+/** Checks everything that can be read from a node in a settled three-node cluster. */
 async function tellsAll(node: NodeProcess, leader: string, cluster: string): Promise<void> {
   const isLeader = node.id === leader;
   const status = await get(node, 'GetStatus');
@@ -169,7 +172,7 @@ async function tellsAll(node: NodeProcess, leader: string, cluster: string): Pro
 }
 
 describe("a plain client of clusterfunk's management service", () => {
-  it('reads and steers a cluster through its leader and through a follower', async () => {
+  it('inspects and manages a cluster through its leader and through a follower', async () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
     const start = (id: string): NodeProcess =>
@@ -180,7 +183,8 @@ describe("a plain client of clusterfunk's management service", () => {
       nodes.find((node) => node.id === id),
     ) as [NodeProcess, NodeProcess, NodeProcess];
 
-    // With --auto-join=false: one voter is added through the leader, one through a node without a vote.
+    // Because of --auto-join=false, voters are added manually, one through the leader and one through a node that has
+    // no vote.
     await steer(lead, 'AddNode', { node_id: second.id });
     await steer(third, 'AddNode', { node_id: third.id });
     await settled(nodes, { voters: 3 });

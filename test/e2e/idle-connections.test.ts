@@ -1,4 +1,4 @@
-/** Idle clients can neither exhaust the file descriptors of a node nor cut it off from its cluster. */
+/** Tests that idle clients can neither exhaust a node's file descriptors nor cut it off from its cluster. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -8,9 +8,9 @@ import { until } from '../support/until.ts';
 import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
 
 const LIMITED: readonly string[] = ['sh', '-c', 'ulimit -n 256 && exec "$@"', 'sh'];
-/** More than the node has descriptors. */
+/** The number of connections, which exceeds the node's file descriptor limit. */
 const FLOOD = 300;
-/** The preface of HTTP/2 and empty settings: all that an idle gRPC client sends. */
+/** The HTTP/2 preface and an empty SETTINGS frame, which is all that an idle gRPC client sends. */
 const GRPC_OPENING = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0';
 
 class IdleClients implements Disposable {
@@ -21,7 +21,7 @@ class IdleClients implements Disposable {
       const socket = connect(Number(endpoint.split(':')[1]), '127.0.0.1');
       this.#sockets.push(socket);
       await once(socket, 'connect', { signal: AbortSignal.timeout(PATIENCE_MS) });
-      // The node resets those that it refuses.
+      // The node resets the connections that it rejects.
       socket.on('error', () => socket.destroy()).resume();
       if (opening !== '') socket.write(opening, 'latin1');
     }
@@ -32,7 +32,7 @@ class IdleClients implements Disposable {
   }
 }
 
-/** Writes enough for the node to open new segments of its log. */
+/** Writes enough data for the node to open new log segments. */
 async function write(node: NodeProcess): Promise<void> {
   const body = JSON.stringify({ key: 'YQ==', value: Buffer.alloc(200_000).toString('base64') });
   const url = `http://${await node.endpoint('ep.client')}/v3/kv/put`;
@@ -47,7 +47,7 @@ async function write(node: NodeProcess): Promise<void> {
 }
 
 describe('a node with 256 file descriptors', () => {
-  it('serves new clients while silent connections fill every port', async () => {
+  it('serves new clients while every port is flooded with idle connections', async () => {
     await using scratch = new Scratch();
     using idle = new IdleClients();
     const rpc = `127.0.0.1:${await freePort()}`;
@@ -68,7 +68,7 @@ describe('a node with 256 file descriptors', () => {
     assert.match(metrics, /^funknode_node_connections_dropped_total\{listener="etcd",reason="evicted"\} [1-9]/m);
   });
 
-  it('lets another node join and write while idle gRPC clients fill its etcd and peer ports', async () => {
+  it('lets another node join and write while idle gRPC clients flood its etcd and peer ports', async () => {
     await using scratch = new Scratch();
     using idle = new IdleClients();
     const cluster = freshClusterName();

@@ -1,4 +1,7 @@
-/** The tokens that a running cluster issues, for tests that compare a restored cluster with the one before. */
+/**
+ * Collects the fencing tokens that a running cluster issues, for tests that compare a restored cluster with the
+ * original.
+ */
 import assert from 'node:assert/strict';
 import { coordination } from '../../src/recipes.ts';
 import type { NodeProcess } from './node-process.ts';
@@ -8,7 +11,7 @@ export interface IssuedTokens {
   readonly epochs: readonly number[];
 }
 
-/** Takes and releases a lock, and reads the epochs of all shards. */
+/** Acquires and releases a lock, and reads the epochs of all shards. */
 export async function issueTokens(node: NodeProcess): Promise<IssuedTokens> {
   const shared = coordination(await node.endpoint('ep.client'), { namespace: 'tokens' });
   try {

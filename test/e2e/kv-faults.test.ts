@@ -1,4 +1,7 @@
-/** Keys and values under load while nodes are killed, paused and cut off: histories of clients are linearizable, and no acknowledged write is lost. */
+/**
+ * Tests the key-value store under load while nodes are killed, paused and partitioned. Client histories must be
+ * linearizable, and no acknowledged write may be lost.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +12,10 @@ import { Namespaces, skipWithoutNamespaces } from './network-namespaces.ts';
 const PROGRAM = fileURLToPath(new URL('./programs/kv-under-faults.js', import.meta.url));
 const SHORT_MS = 6_000;
 
-/** Kinds of faults, one after the other on one cluster. `oneWay`: the leader can only send, or only receive. */
+/**
+ * The kinds of fault, which are injected into one cluster in sequence. With `oneWay`, the leader can only send or only
+ * receive.
+ */
 const HARMS = [
   ['pause', 120_000],
   ['oneWay', 120_000],
@@ -24,7 +30,7 @@ interface Figures {
 }
 
 describe('three voters under load', { skip: skipWithoutNamespaces() || skipWithout('nft') }, () => {
-  it('keep histories linearizable through kills, pauses, a leader that is cut off one way, and a network in three parts', async (t) => {
+  it('keep histories linearizable through kills, pauses, a one-way partition of the leader, and a three-way partition', async (t) => {
     using namespaces = new Namespaces(3);
     const harms = HARMS.map(([harm, longMs]) => [harm, budget({ full: SHORT_MS, long: longMs })] as const);
     const inside = ['netns', 'exec', namespaces.middle, process.execPath, '--enable-source-maps', PROGRAM];

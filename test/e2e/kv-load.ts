@@ -1,6 +1,7 @@
 /**
- * Clients of keys and values that record times and results of their calls. At the end the history of every key must be
- * linearizable (testing.md 4), every write that was answered is there, and none took effect twice (I-23).
+ * Key-value clients that record the timing and results of their calls. At the end, the history of every key must be
+ * linearizable (testing.md 4), every acknowledged write must be present, and no write may have taken effect twice
+ * (I-23).
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,12 +15,12 @@ import {
   type RegisterOperation,
 } from '../sim/history/register.ts';
 
-/** Operations of one key: the check of a history takes longer with each. */
+/** The limit on operations per key. Each operation makes the history slower to check. */
 const OPERATIONS_PER_KEY = 250;
 const KEYS = 5;
 const CALL_MS = 4_000;
 const THINK_MS = 3;
-/** Operations of one key without an answer: the check tries every place for each. */
+/** The limit on operations with an unknown outcome per key. The checker tries every position for each of them. */
 const UNKNOWN_MAX = 8;
 
 export interface LoadFigures {
@@ -29,11 +30,14 @@ export interface LoadFigures {
   readonly refused: number;
   readonly keys: number;
   readonly undecided: number;
-  /** The longest time without an answer to any client. */
+  /** The longest interval in which no client received a response. */
   readonly longestGapMs: number;
 }
 
-/** What the load asks. A write that may have taken effect all the same rejects with the code FUNK_OUTCOME_UNKNOWN, one that has not with another. */
+/**
+ * The client operations that the load uses. A failed write rejects with the code FUNK_OUTCOME_UNKNOWN if it may still
+ * have taken effect, and with another code otherwise.
+ */
 export interface LoadClient {
   get(key: string, options: { readonly timeoutMs: number }): Promise<KeyValue | undefined>;
   put(key: string, value: string, options: { readonly timeoutMs: number }): Promise<unknown>;
@@ -50,7 +54,7 @@ interface Key {
   readonly name: string;
   operations: number;
   unknown: number;
-  /** Writes that succeeded, and those with an unknown outcome. */
+  /** The number of successful writes. `uncertain` counts writes with an unknown outcome. */
   acknowledged: number;
   uncertain: number;
 }
@@ -71,7 +75,7 @@ export class KvLoad {
   #answeredAt = performance.now();
   #longestGapMs = 0;
 
-  /** Only this load uses keys that begin with `prefix`. */
+  /** No other client may use keys that start with `prefix`. */
   constructor(
     endpoints: readonly string[],
     prefix: string,
@@ -96,7 +100,7 @@ export class KvLoad {
     return this.#history.length;
   }
 
-  /** Ends the load, reads every key once more, and checks all histories. */
+  /** Stops the load, reads every key one more time, and checks all histories. */
   async end(): Promise<LoadFigures> {
     this.#isOver = true;
     await Promise.all(this.#loops);
@@ -148,7 +152,7 @@ export class KvLoad {
       const { code } = error as { readonly code?: string };
       if (code === undefined) throw error;
       if (code !== 'FUNK_OUTCOME_UNKNOWN' || input.kind === 'read') {
-        // A read changes nothing, and all other errors say that the write was not done.
+        // A read has no side effects, and all other errors mean that the write was not applied.
         this.#refused += 1;
         return;
       }
@@ -172,7 +176,7 @@ export class KvLoad {
     return succeeded ? input.expected : valueOf(current);
   }
 
-  /** One of the newest keys; new ones replace those that are used up. */
+  /** Picks one of the newest keys, and replaces keys that have reached their limits with new ones. */
   #key(): Key {
     const open = this.#keys
       .slice(-KEYS)

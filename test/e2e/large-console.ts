@@ -1,4 +1,7 @@
-/** The console before a cluster that does not exist: thousands of members and shards, which change as often as the page is told. */
+/**
+ * Serves the console for a fake cluster with thousands of members and shards, which can change as often as the page is
+ * updated.
+ */
 import { PageFiles } from '../../src/servers/console/page-files.ts';
 import { Console, type ConsoleOptions } from '../../src/servers/console/console.ts';
 import { createHttpServer } from '../../src/servers/metrics/http-server.ts';
@@ -7,12 +10,12 @@ import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
 import { LineLogger } from '../servers/metrics/sample-node.ts';
 import { failTest } from '../fake-failures.ts';
 
-/** What every member says of itself. */
+/** The status that every member reports. */
 const STATUS = { version: '1.2.3', loopDelayMs: 1.5, holdsLease: true, certificateEndsInMs: 0 };
 
 export interface LargeConsole extends AsyncDisposable {
   readonly url: string;
-  /** Another member fails, and shards get other owners. */
+  /** Fails another member and reassigns shards. */
   change(): void;
 }
 
@@ -28,7 +31,7 @@ export async function largeConsole(
   const owners = members.slice(0, 200).map(({ name }) => name);
   const view = fakeView({ id: 'node-0000', leader: 'node-0001', members });
   const handle = new FakeNodeHandle({ ...view, shardMap: fakeShardMap(owners, size.shards) });
-  // The budget of questions to members fills with the time.
+  // The clock must advance, because the budget for requests to members refills over time.
   handle.now = () => handle.monotonicMs + performance.now();
   const console = new Console({
     handle,

@@ -1,4 +1,4 @@
-/** Requests with large results at real nodes with a small heap. */
+/** Tests requests with large results against real nodes that have a small heap. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { connectKv } from '../../src/client.ts';
@@ -25,7 +25,7 @@ it('nodes survive requests for huge results, and forward large ones', async () =
   await using scratch = new Scratch();
   const cluster = freshClusterName();
   const env = { NODE_OPTIONS: '--max-old-space-size=256' };
-  // One voter: no election can interrupt a request on a busy machine.
+  // With a single voter, no election can interrupt a request on a busy machine.
   const voter = scratch.start({ id: 'n1', cluster, env, args: ['--bootstrap', '--client-endpoint', '127.0.0.1:0'] });
   await voter.waitForState('Operational');
   const args = ['--role', 'non-voter', '--join', await voter.endpoint('ep.serf'), '--client-endpoint', '127.0.0.1:0'];
@@ -46,7 +46,7 @@ it('nodes survive requests for huge results, and forward large ones', async () =
   assert.equal(await kv.get('written', { timeoutMs }), undefined);
 
   for (let at = 0; at < 6; at++) await kv.put(`jobs/${at}`, new Uint8Array(1_000_000), { timeoutMs });
-  // Together they are more than the link between the nodes queues.
+  // Together, these results exceed the queue limit of the link between the nodes.
   const reads = Array.from({ length: 4 }, () => kv.range({ prefix: 'jobs/' }, { timeoutMs }));
   assert.deepEqual(
     (await Promise.all(reads)).map(({ kvs }) => kvs.length),

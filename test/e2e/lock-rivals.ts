@@ -1,4 +1,7 @@
-/** Programs that want the same lock, each over a line of its own. The one that has it is cut off for longer than its lease, and another takes over. */
+/**
+ * Simulates programs that compete for one lock, each over its own connection. The holder is disconnected for longer
+ * than its lease, and another program takes over.
+ */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FunkError } from '../../src/base/errors.ts';
@@ -7,11 +10,11 @@ import { until } from '../support/until.ts';
 import { PATIENCE_MS } from './node-process.ts';
 import { SeverableLine } from './severable-line.ts';
 
-/** The shortest that etcd grants. */
+/** The shortest TTL that etcd grants. */
 const TTL_MS = 2_000;
 const WORK_MS = 200;
 const STEP_MS = 5;
-/** Every so many times the one that has the lock is cut off. */
+/** The holder is disconnected once in this many acquisitions. */
 const CUT_EVERY = 4;
 
 interface Rival {
@@ -24,7 +27,7 @@ export class LockRivals implements AsyncDisposable {
   readonly #running: Promise<void>[];
   readonly #problems: string[] = [];
   #isOver = false;
-  /** The token under which somebody worked last. */
+  /** The fencing token of the last holder that did any work. */
   #token = 0;
   readonly figures = { locks: 0, cutOff: 0, slowestMs: 0 };
 
@@ -64,7 +67,7 @@ export class LockRivals implements AsyncDisposable {
   async #compete(rival: Rival): Promise<void> {
     while (!this.#isOver) {
       const lock = await rival.shared.lock('one', { timeoutMs: PATIENCE_MS }).catch((error: FunkError) => {
-        // Others mean that the store was away.
+        // Other errors mean that the store was unavailable.
         if (error.code === 'FUNK_TIMED_OUT') this.#problems.push(error.message);
       });
       if (lock === undefined) continue;
@@ -75,7 +78,10 @@ export class LockRivals implements AsyncDisposable {
     }
   }
 
-  /** It works on until it is told, and comes back when another one has worked. */
+  /**
+   * Disconnects the holder, which keeps working until it is notified of the loss. It is reconnected after another
+   * contender has done work.
+   */
   async #cutOff({ lines }: Rival, lock: Hold): Promise<void> {
     this.figures.cutOff += 1;
     for (const line of lines) line.cut();

@@ -1,4 +1,7 @@
-/** Real nodes that lose what they have not synced, and one whose disk fails to sync once. raft.md 11.5, P-53; testing.md 5. */
+/**
+ * Tests real nodes that lose their unsynced writes, and a node whose disk fails one sync. See raft.md 11.5, P-53 and
+ * testing.md 5.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -12,11 +15,11 @@ import { skipWithoutPreload, UnsyncedFolder } from './unsynced.ts';
 const ROUNDS: number = budget({ full: 1, long: 20 });
 const WRITES = 60;
 const CALL_MS = 3_000;
-/** Later than the creation, sooner than the load has ended. */
+/** The number of the sync that fails. It occurs after the cluster is created and before the load ends. */
 const FAILING_SYNC = 60;
 const IDS = ['n1', 'n2', 'n3'] as const;
 
-/** Writes one key after the other until no node answers, or `most` are written. Returns the acknowledged ones. */
+/** Writes keys one at a time until no node responds or `most` keys are written. Returns the acknowledged keys. */
 async function write(
   nodes: readonly NodeProcess[],
   prefix: string,
@@ -55,8 +58,8 @@ function killAll(nodes: readonly NodeProcess[]): void {
 
 const skip = skipWithoutPreload() || (isPlantedNow(0) ? false : 'another commit does');
 
-describe('power cuts that take what was not synced', { skip }, () => {
-  it('lose no acknowledged write of three voters; a voter whose sync fails once stops with 74 and syncs no more, and the others go on', async (t) => {
+describe('power failures that discard unsynced writes', { skip }, () => {
+  it('lose no acknowledged write on three voters, and a voter whose sync fails exits with 74 without syncing again while the others continue', async (t) => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
     const args = ['--zeroconf', '--shards', '30'];
@@ -75,7 +78,7 @@ describe('power cuts that take what was not synced', { skip }, () => {
         assert.deepEqual(folders.get('n2')?.failures(), { failed: 1, triedAgain: 0 });
         assert.ok(acknowledged.length > WRITES / 2, `${acknowledged.length} writes were acknowledged`);
       }
-      // While writes are in progress.
+      // Cut the power while writes are in progress.
       const cut = (count: number): void => {
         if (count === 20) setImmediate(() => killAll(nodes));
       };
@@ -89,7 +92,7 @@ describe('power cuts that take what was not synced', { skip }, () => {
     t.diagnostic(`${acknowledged.length} acknowledged writes are there`);
   });
 
-  it('lose writes of a node whose disk only claims to sync, which proves that the test notices', {
+  it('lose writes on a node whose disk only pretends to sync, which proves that the test detects losses', {
     skip: budget({ full: true, long: false }),
   }, async (t) => {
     await using scratch = new Scratch();

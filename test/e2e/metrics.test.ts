@@ -1,4 +1,4 @@
-/** Metrics of real nodes, compared with what the test did to them. */
+/** Compares the metrics of real nodes with the actions that the test performed. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
@@ -6,7 +6,7 @@ import { until } from '../support/until.ts';
 import { freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
 
 const IDS: readonly string[] = ['n1', 'n2', 'n3'];
-/** Ticks a second, the unit of processor times in `/proc`. */
+/** The number of clock ticks per second, which is the unit of CPU times in `/proc`. */
 const TICKS_PER_SECOND = 100;
 
 async function read(node: NodeProcess, path: string): Promise<string> {
@@ -24,7 +24,7 @@ async function scraped(node: NodeProcess): Promise<string[]> {
   return targets.map(({ labels }) => labels.node);
 }
 
-/** User and system time of that process so far, as the kernel counts it. */
+/** Returns the user and system CPU time that the process has used, according to the kernel. */
 function processorSeconds(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8')
     .replace(/^.*\) /, '')
@@ -32,8 +32,8 @@ function processorSeconds(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
 }
 
-describe('metrics of a running cluster', () => {
-  it('count what happened on each node, and list failed members as targets, also after a restart', async () => {
+describe('the metrics of a running cluster', () => {
+  it('count the events on each node, and list failed members as targets even after a restart', async () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
     const start = (id: string): NodeProcess => scratch.start({ id, cluster, args: ['--zeroconf'] });
@@ -63,7 +63,7 @@ describe('metrics of a running cluster', () => {
     third.signal('SIGKILL');
     await first.waitFor('a death', ({ event }) => event === 'memberFailed');
     assert.deepEqual(await scraped(first), IDS, 'up == 0 needs a target');
-    // The node writes the addresses of members to its disk within seconds.
+    // The node writes the members' addresses to disk within seconds.
     first.signal('SIGTERM');
     await first.ended;
     second.signal('SIGKILL');
@@ -72,7 +72,7 @@ describe('metrics of a running cluster', () => {
     const taken = await back.endpoint('ep.http');
     const others = [second, third];
     const addresses = await Promise.all(others.map((node) => node.endpoint('ep.http')));
-    // A failed member is no target when another one has its address.
+    // A failed member is not a target if another member has taken its address.
     const missing = others.filter((_, place) => addresses[place] !== taken).map(({ id }) => id);
     assert.deepEqual(await scraped(back), ['n1', ...missing], 'nobody has told it yet');
   });

@@ -1,6 +1,7 @@
 /**
- * A small network of namespaces: one for each node, all on a bridge in a namespace of its own, where the test runs too. Ports of the
- * bridge move to a second one and back, so that the network splits and heals while the test reaches everybody.
+ * A small network with one namespace per node. All nodes are attached to a bridge in a separate namespace, where the
+ * test also runs. Moving ports to a second bridge and back partitions and heals the network, while the test can still
+ * reach every node.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -9,21 +10,21 @@ import { skipWithout } from '../peers/peer.ts';
 export const MIDDLE = '10.91.0.254';
 const MIDDLE_MAC = '02:00:0a:5b:00:fe';
 
-/** Why there can be no namespaces here; false when there can. */
+/** Returns the reason that namespaces are unavailable on this machine, or false if they are available. */
 export function skipWithoutNamespaces(): string | false {
   const missing = skipWithout('ip');
   if (missing !== false) return missing;
   return process.getuid?.() === 0 ? false : 'only root makes network namespaces';
 }
 
-/** The namespaces, from outside. */
+/** Manages the namespaces from the outside. */
 export class Namespaces implements Disposable {
   readonly #prefix: string = `funk${process.pid}`;
   readonly #names: string[] = [];
 
   /**
-   * Namespaces for so many nodes; what a half-made network left behind is removed when it fails. `bare`: each has a bridge of containers and no cable
-   * yet, as a machine that boots.
+   * Creates namespaces for `count` nodes, and removes the partially built network on failure. In the `bare` state, each
+   * namespace has a container bridge but is not connected yet, like a machine that is booting.
    */
   constructor(count: number, state: 'plugged' | 'bare' = 'plugged') {
     sweep();
@@ -32,9 +33,10 @@ export class Namespaces implements Disposable {
       ip('netns', 'exec', middle, 'sh', '-c', 'echo 0 >/proc/sys/net/ipv4/ip_forward');
       ip('-n', middle, 'link', 'set', 'lo', 'up');
       for (const bridge of ['left', 'right']) {
-        // With snooping and without a querier, multicast would cease after some minutes.
+        // With snooping enabled and no querier, multicast would stop after a few minutes.
         ip('-n', middle, 'link', 'add', bridge, 'type', 'bridge', 'mcast_snooping', '0');
-        // Else it is that of some port, and changes with the ports; then the nodes would lose sight of the test for a while.
+        // Without a fixed address, the bridge uses the address of one of its ports. It would change when ports move,
+        // and the nodes would lose contact with the test for a while.
         ip('-n', middle, 'link', 'set', bridge, 'address', MIDDLE_MAC);
         ip('-n', middle, 'link', 'set', bridge, 'up');
       }
@@ -55,37 +57,37 @@ export class Namespaces implements Disposable {
     }
   }
 
-  /** Gives the namespace an interface, with this address or none. */
+  /** Adds an interface to the namespace, optionally with an address. */
   plug(at: number, address?: string): void {
     connect(this.middle, namespaceOf(this.#prefix, at), at, []);
     if (address !== undefined) this.readdress(at, undefined, address);
   }
 
-  /** Deletes the interface, and its addresses with it. */
+  /** Deletes the interface along with its addresses. */
   unplug(at: number): void {
     ip('-n', namespaceOf(this.#prefix, at), 'link', 'delete', 'eth0');
   }
 
-  /** Takes an address from the namespace's interface and gives it another one, as a new lease does. */
+  /** Replaces an address on the namespace's interface, as a new DHCP lease does. */
   readdress(at: number, from: string | undefined, to: string): void {
     const namespace = namespaceOf(this.#prefix, at);
     const width = to.includes(':') ? 64 : 24;
     if (from !== undefined) ip('-n', namespace, 'address', 'delete', `${from}/${width}`, 'dev', 'eth0');
-    // No duplicate address detection: no other interface of this network has it.
+    // Skip duplicate address detection, because no other interface on this network has the address.
     ip('-n', namespace, 'address', 'add', `${to}/${width}`, 'dev', 'eth0', ...(width === 64 ? ['nodad'] : []));
   }
 
-  /** The namespace of the bridge, in which the test runs. */
+  /** The bridge's namespace, in which the test runs. */
   get middle(): string {
     return this.#names[0] as string;
   }
 
-  /** What {@link namespaceOf} needs inside. */
+  /** The prefix that code inside the namespaces passes to {@link namespaceOf}. */
   get prefix(): string {
     return this.#prefix;
   }
 
-  /** Ends whatever still runs in the namespaces, and removes them. */
+  /** Kills any processes that are still running in the namespaces, and removes the namespaces. */
   [Symbol.dispose](): void {
     for (const name of this.#names.splice(0).reverse()) {
       for (const pid of ip('netns', 'pids', name).split('\n').filter(Boolean)) kill(Number(pid));
@@ -109,7 +111,10 @@ export function addressOf(at: number): string {
   return `10.91.0.${at}`;
 }
 
-/** Called in the middle: these ports go to a side of their own. We still reach them, they reach nobody else. */
+/**
+ * Moves the given ports into a separate partition, where the test can still reach them but the other nodes cannot. Call
+ * this from the bridge's namespace.
+ */
 export function split(minority: readonly number[]): void {
   for (const at of minority) ip('link', 'set', portOf(at), 'master', 'right');
   for (const at of minority) ip('route', 'replace', `${addressOf(at)}/32`, 'dev', 'right', 'src', MIDDLE);
@@ -124,14 +129,19 @@ export function addressOf6(at: number): string {
   return `fd00:91::${at}`;
 }
 
-/** Takes the IPv4 address of a namespace away and gives it one of IPv6; so that the middle reaches it, call it there. */
+/**
+ * Replaces a namespace's IPv4 address with an IPv6 address. Call this from the bridge's namespace, so that it can reach
+ * the new address.
+ */
 export function useIPv6Alone(prefix: string, at: number): void {
   ip('address', 'replace', `${addressOf6(254)}/64`, 'dev', 'left', 'nodad');
   ip('-n', namespaceOf(prefix, at), 'address', 'delete', `${addressOf(at)}/24`, 'dev', 'eth0');
   ip('-n', namespaceOf(prefix, at), 'address', 'add', `${addressOf6(at)}/64`, 'dev', 'eth0');
 }
 
-/** Gives a namespace a second interface, to a network where nobody else is, and its default route leads there. */
+/**
+ * Adds a second interface to a namespace. It is connected to an otherwise empty network and carries the default route.
+ */
 export function addOtherNetwork(prefix: string, at: number): void {
   const namespace = namespaceOf(prefix, at);
   ip('-n', namespace, 'link', 'add', 'eth1', 'type', 'veth', 'peer', 'name', 'far1');
@@ -140,14 +150,20 @@ export function addOtherNetwork(prefix: string, at: number): void {
   ip('-n', namespace, 'route', 'add', 'default', 'via', '10.92.0.254');
 }
 
-/** Deletes the interface of a namespace and makes another of the same name and address, as a VPN or a bridge does when it starts anew. */
+/**
+ * Deletes a namespace's interface and recreates it with the same name and address, as a VPN or a bridge does when it
+ * restarts.
+ */
 export function remakeInterface(prefix: string, at: number): void {
   const [middle, namespace] = [namespaceOf(prefix, 'm'), namespaceOf(prefix, at)];
   ip('-n', namespace, 'link', 'delete', 'eth0');
   connect(middle, namespace, at);
 }
 
-/** Drops what this namespace sends to the others (`output`), or what it gets from them (`input`). Once for each namespace at a time; until {@link reconnect}. */
+/**
+ * Drops the packets that a namespace sends to the others (`output`) or receives from them (`input`), until
+ * {@link reconnect} is called. Each namespace can have only one such rule at a time.
+ */
 export function cutOff(cut: {
   readonly prefix: string;
   readonly at: number;
@@ -164,14 +180,15 @@ export function reconnect(prefix: string, at: number): void {
   execFileSync('ip', ['netns', 'exec', namespaceOf(prefix, at), 'nft', 'delete', 'table', 'ip', 'cut']);
 }
 
-/** Removes namespaces of tests that were killed: their names have the number of a process that does not run. */
+/** Removes namespaces left behind by killed tests. Their names contain the ID of a process that is not running. */
 function sweep(): void {
   for (const [name, pid] of ip('netns', 'list').matchAll(/^funk(\d+)-\w+/gm))
     if (!existsSync(`/proc/${pid}`)) ip('netns', 'delete', name);
 }
 
 function connect(middle: string, namespace: string, at: number, addresses = [addressOf(at)]): void {
-  // A remade interface keeps its hardware address, as that of a VPN or a bridge does: others would send to a former one for 5 to 10 s.
+  // A recreated interface keeps its MAC address, as a VPN or bridge interface does. Otherwise, peers would send to the
+  // old address for 5 to 10 s.
   const mac = `02:00:0a:5b:01:${at.toString(16).padStart(2, '0')}`;
   ip(
     ...['-n', middle, 'link', 'add', portOf(at), 'type', 'veth'],
@@ -194,7 +211,7 @@ function kill(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');
   } catch (error) {
-    // The process has ended by itself.
+    // The process has already exited.
     if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
 }

@@ -1,4 +1,7 @@
-/** All nodes of a cluster are deleted at once, as by Kubernetes, and return with their disks, each at an address that another one had or nobody. */
+/**
+ * Tests a cluster whose nodes are all deleted at the same time, as Kubernetes does. Each node returns with its disk, at
+ * an address that is either new or belonged to another node.
+ */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -10,12 +13,14 @@ import { freshClusterName, FUNKCTL, type NodeProcess, Scratch } from './node-pro
 const IDS = [1, 2, 3];
 const run = promisify(execFile);
 
-describe('pods that are all deleted at once', { skip: skipWithoutNamespaces() }, () => {
-  it('return as the same cluster, with its log and its keys, at other addresses', async () => {
+describe('pods that are all deleted at the same time', { skip: skipWithoutNamespaces() }, () => {
+  it('return at different addresses as the same cluster, with its log and keys', async () => {
     using namespaces = new Namespaces(IDS.length, 'bare');
     await using scratch = new Scratch();
     const cluster = freshClusterName();
-    /** `at`: the addresses of the three. They are what the name of a headless service stands for. */
+    /**
+     * Starts all nodes. `at` lists their three addresses, which are what a headless service's name would resolve to.
+     */
     const startAll = (at: readonly number[]): NodeProcess[] =>
       IDS.map((id) => {
         const args = ['--join', at.map((one) => `${addressOf(one)}:7946`).join(), '--bootstrap-expect=3'];
@@ -27,7 +32,7 @@ describe('pods that are all deleted at once', { skip: skipWithoutNamespaces() },
           args,
         });
       });
-    /** `funkctl kv`, asked in the first pod. */
+    /** Runs `funkctl kv` in the first pod. */
     const kv = async (at: number, ...words: readonly string[]): Promise<string> => {
       const command = [process.execPath, FUNKCTL, '--endpoint', `${addressOf(at)}:7948`, 'kv', ...words];
       const asked = await run('ip', ['netns', 'exec', namespaceOf(namespaces.prefix, 1), ...command]);
@@ -48,7 +53,7 @@ describe('pods that are all deleted at once', { skip: skipWithoutNamespaces() },
     await Promise.all(before.map((node) => node.ended));
 
     const next = [2, 3, 14];
-    // From the last one on, so that no address is there twice.
+    // Go in reverse order, so that no address is assigned twice.
     for (const id of IDS.toReversed()) namespaces.readdress(id, addressOf(id), addressOf(next[id - 1] as number));
     const after = startAll(next);
     assert.ok((await newestMap(after)) > version, 'the log goes on');

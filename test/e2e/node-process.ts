@@ -1,4 +1,7 @@
-/** Real `funknode` processes for the end-to-end tests: started, watched through their log lines, asked over gRPC, killed by pid. */
+/**
+ * Runs real `funknode` processes for the end-to-end tests, which observe them through their logs, query them over gRPC
+ * and kill them by PID.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -9,13 +12,16 @@ import { budget } from '../budget.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
 export const MAIN: string = fileURLToPath(new URL('../../cmd/funknode/main.js', import.meta.url));
-/** As users start it, from the bundle; the other two are for many runs in one process. */
+/**
+ * The bundled entry point that users run. The other two entry points are for running a program many times in one
+ * process.
+ */
 export const START: string = fileURLToPath(new URL('../../cmd/funknode/start.js', import.meta.url));
 export const FUNKCTL: string = fileURLToPath(new URL('../../cmd/funkctl/main.js', import.meta.url));
 
 /** One line of a node's log. */
 export interface LogLine {
-  /** Milliseconds of `performance.now()` in this process, when the line was read. */
+  /** The value of `performance.now()` in this process when the line was read. */
   readonly at: number;
   readonly event: string;
   readonly fields: Readonly<Record<string, unknown>>;
@@ -24,33 +30,39 @@ export interface LogLine {
 export interface StartOptions {
   readonly id: string;
   readonly cluster: string;
-  /** `--data-dir`; the folder of the scratch unless given; null for none. */
+  /** The value of `--data-dir`, or null to omit it. The default is in the scratch directory. */
   readonly dataDir?: string | null;
   readonly args?: readonly string[];
-  /** 127.0.0.1 unless given; null: the node chooses. */
+  /** The interface to bind to, or null to let the node choose. The default is 127.0.0.1. */
   readonly interface?: string | null;
-  /** Runs the program inside this network namespace. */
+  /** The network namespace in which to run the program. */
   readonly netns?: string;
-  /** A command and its arguments to run the program with, such as one that enters a mount namespace. */
+  /** A wrapper command and its arguments, such as a command that enters a mount namespace. */
   readonly wrap?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** Time limit of each wait: long, since others may keep the machine busy, and long tests give way to all of them. */
+/**
+ * The timeout for each wait. It is long because other processes may keep the machine busy, and long tests run at a
+ * lower priority than all of them.
+ */
 export const PATIENCE_MS: number = budget({ full: 60_000, long: 300_000 });
 
-/** Each question costs a node more processor time than it needs when idle. */
+/** The polling interval. Each request costs a node more CPU time than it uses while idle. */
 const SETTLED_POLL_MS = 250;
 
 let clusters = 0;
 
-/** A cluster name that no other test of this run uses: all of them share the loopback's multicast. */
+/**
+ * Returns a cluster name that is unique within this test run, because all tests share multicast on the loopback
+ * interface.
+ */
 export function freshClusterName(): string {
   clusters += 1;
   return `t${process.pid}-${clusters}`;
 }
 
-/** Folders and processes of one test; both are gone at its end, however it ends. */
+/** The directories and processes of one test, which are cleaned up regardless of how the test ends. */
 export class Scratch implements AsyncDisposable {
   readonly folder: string = tempDir('e2e');
   readonly #nodes: NodeProcess[] = [];
@@ -69,7 +81,7 @@ export class Scratch implements AsyncDisposable {
     rmSync(this.folder, { recursive: true, force: true });
   }
 
-  /** With FUNKNODE_E2E_LOGS the output of every node stays in that folder, for whoever looks into a failure. */
+  /** If FUNKNODE_E2E_LOGS is set, saves the output of every node in that directory for investigating failures. */
   #keepLogs(): void {
     const folder = process.env['FUNKNODE_E2E_LOGS'];
     if (folder === undefined) return;
@@ -82,9 +94,9 @@ export class Scratch implements AsyncDisposable {
 export class NodeProcess {
   readonly id: string;
   readonly lines: LogLine[] = [];
-  /** Everything that was printed, for messages of failing tests. */
+  /** Everything that the process has printed, for use in failure messages. */
   output = '';
-  /** What {@link client} presents to a secured node. */
+  /** The credentials that {@link client} presents to a secured node. */
   credentials: ClusterCredentials | undefined;
   readonly ended: Promise<{ readonly code: number | null; readonly signal: NodeJS.Signals | null }>;
   readonly #child: ChildProcess;
@@ -129,7 +141,10 @@ export class NodeProcess {
     if (!this.#hasEnded) this.#child.kill(name);
   }
 
-  /** The first line from `from` on that fits; rejects after `ms`, or when the process has ended without it. */
+  /**
+   * Resolves with the first matching line at or after index `from`. Rejects after `ms`, or if the process exits without
+   * logging such a line.
+   */
   async waitFor(what: string, fits: (line: LogLine) => boolean, ms: number = PATIENCE_MS, from = 0): Promise<LogLine> {
     const deadline = performance.now() + ms;
     for (let next = from; ; ) {
@@ -156,7 +171,10 @@ export class NodeProcess {
     );
   }
 
-  /** The log line with which the node is Operational under a map of so many owners; the map came at or after line `from`. */
+  /**
+   * Resolves with the log line at which the node is Operational with a map of `owners` owners. The map must have
+   * arrived at or after line `from`.
+   */
   async operationalUnder({
     owners,
     from = 0,
@@ -169,12 +187,12 @@ export class NodeProcess {
     const isMap = ({ event, fields }: LogLine): boolean => event === 'shardMapChanged' && fields['owners'] === owners;
     const map = await this.waitFor(`map of ${owners} owners`, isMap, ms, from);
     const at = this.lines.indexOf(map);
-    // Proposed and committed may arrive together: then the node was Operational all along.
+    // The proposal and its commit may arrive together, in which case the node never stopped being Operational.
     const before = this.lines.slice(0, at).findLast(({ event }) => event === 'stateChanged');
     return before?.fields['to'] === 'Operational' ? map : await this.waitForState('Operational', ms, at);
   }
 
-  /** The endpoint of that tag (`ep.raft`), `host:port`, from the line that tells that the node has started. */
+  /** Returns the `host:port` endpoint for a tag such as `ep.raft`, as given in the node's `started` log line. */
   async endpoint(
     tag: 'ep.serf' | 'ep.raft' | 'ep.clusterfunk.management' | 'ep.liveness' | 'ep.http' | 'ep.client',
   ): Promise<string> {
@@ -205,22 +223,28 @@ export class NodeProcess {
   }
 }
 
-/** Log lines about nodes of other tests, which share the loopback and may have had the same port before. */
+/**
+ * Returns whether a log line is about a node of another test. Such nodes share the loopback interface and may have used
+ * the same port earlier.
+ */
 export function isOfStrangers({ fields }: LogLine): boolean {
   return /not merged: it (?:is of|belongs to) cluster|pingForAnother|refusedAlive|addressed to another member/.test(
     String(fields['msg']),
   );
 }
 
-/** A settled cluster, as every node describes it. */
+/** The state of a settled cluster, on which all nodes agree. */
 export interface Settled {
   readonly clusterId: string;
   readonly leader: string;
-  /** Shards by owner. */
+  /** The number of shards per owner. */
   readonly shares: Readonly<Record<string, number>>;
 }
 
-/** Polls until every node is Operational in one cluster, with one leader and one map that is even among exactly `owners`, and so many voters; rejects after `ms`. */
+/**
+ * Polls until all nodes are Operational in one cluster with one leader, the given number of voters, and one map that is
+ * spread evenly over exactly `owners`. Rejects after `ms`.
+ */
 export async function settled(
   nodes: readonly NodeProcess[],
   { owners = nodes, voters, ms = PATIENCE_MS }: { owners?: readonly NodeProcess[]; voters?: number; ms?: number } = {},
@@ -258,7 +282,7 @@ export async function settled(
 async function pictureOf(node: NodeProcess): Promise<Settled & { readonly state: string; readonly voters: number }> {
   const client = await node.client();
   const { status } = await client.status();
-  // A node that is not Operational is asked again anyway.
+  // A node that is not Operational will be polled again anyway.
   const { map: shardMap } =
     status?.state === 'Operational' ? await client.shardMap({ ownersOnly: true }) : { map: undefined };
   const shares = Object.fromEntries((shardMap?.owners ?? []).map((owner) => [owner.nodeId, owner.shardCount]));
@@ -271,7 +295,7 @@ async function pictureOf(node: NodeProcess): Promise<Settled & { readonly state:
   };
 }
 
-/** Minimum, median, 90th percentile and maximum, in whole milliseconds, for a line of output. */
+/** Formats the minimum, median, 90th percentile and maximum in whole milliseconds. */
 export function distribution(valuesMs: readonly number[]): string {
   const sorted = [...valuesMs].sort((a, b) => a - b);
   const at = (part: number): string =>

@@ -1,4 +1,7 @@
-/** Cases that share one cluster of three voters, later with a non-voter. Each leaves the cluster settled for the next one. */
+/**
+ * Tests that share one cluster of three voters, to which a non-voter is added later. Each test leaves the cluster
+ * settled for the next one.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
@@ -24,9 +27,9 @@ describe('a settled cluster', () => {
 
   after(() => scratch[Symbol.asyncDispose]());
 
-  it('is found by Prometheus through /sd of one node, and scraped', (t) => scrapes(t, cluster, voters));
+  it('is discovered and scraped by Prometheus through one node’s /sd', (t) => scrapes(t, cluster, voters));
 
-  it('keeps a node id for the process that has it: a second one stops with 78, and says why', async () => {
+  it('rejects a second process with a node ID that is in use, which exits with 78 and gives the reason', async () => {
     const old = await settled(voters, { voters: 3 });
     const peer = await (voters[0] as NodeProcess).endpoint('ep.serf');
     const second = scratch.start({
@@ -45,9 +48,9 @@ describe('a settled cluster', () => {
     for (const node of voters) assert.ok(node.isRunning);
   });
 
-  it('counts garbage on every port, logs little of it, and goes on', (t) => isBorne(t, voters));
+  it('counts garbage on every port, logs little of it, and keeps running', (t) => isBorne(t, voters));
 
-  it('accepts a non-voter again that was killed and started at once', async (t) => {
+  it('readmits a non-voter that was killed and immediately restarted', async (t) => {
     const first = startNonVoter();
     await settled([...voters, first], { voters: 3 });
     first.signal('SIGKILL');
@@ -58,5 +61,5 @@ describe('a settled cluster', () => {
     t.diagnostic(`started again to all settled: ${Math.round(performance.now() - startedAt)} ms`);
   });
 
-  it('obeys every command of funkctl', () => obeysEveryVerb(cluster, [...voters, nonVoter]));
+  it('supports every funkctl command', () => obeysEveryVerb(cluster, [...voters, nonVoter]));
 });

@@ -1,11 +1,14 @@
-/** A machine in two networks, with the cluster in the one without the default route: its node moves to that one. */
+/**
+ * Tests a machine on two networks, where the cluster is on the network without the default route. The node must move to
+ * that network.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { addOtherNetwork, addressOf, Namespaces, namespaceOf, skipWithoutNamespaces } from './network-namespaces.ts';
 import { freshClusterName, type LogLine, Scratch } from './node-process.ts';
 
-describe('a machine in two networks', { skip: skipWithoutNamespaces() }, () => {
-  it('has its node join in the network where the cluster is', async () => {
+describe('a node on a machine with two networks', { skip: skipWithoutNamespaces() }, () => {
+  it('joins on the network where the cluster is', async () => {
     using namespaces = new Namespaces(2);
     await using scratch = new Scratch();
     const cluster = freshClusterName();

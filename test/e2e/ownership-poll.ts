@@ -1,14 +1,19 @@
-/** Asks every node again and again whether it owns a sample of shards, and finds out from the answers whether two ever did at once. */
+/**
+ * Polls every node for its ownership of a sample of shards, and determines from the responses whether two nodes ever
+ * owned a shard at the same time.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ManagementClient } from '../../src/client.ts';
 import { until } from '../support/until.ts';
 import type { NodeProcess } from './node-process.ts';
 
-/** A question to one node about one shard. Somewhere between the two instants the answer was true. */
+/**
+ * The result of querying one node about one shard. The result was true at some point between `sentAt` and `receivedAt`.
+ */
 export interface Answer {
   readonly node: string;
   readonly shard: number;
-  /** `performance.now()` of this process. */
+  /** The value of `performance.now()` in this process. */
   readonly sentAt: number;
   readonly receivedAt: number;
   readonly owned: boolean;
@@ -16,7 +21,7 @@ export interface Answer {
 }
 
 const BETWEEN_ROUNDS_MS = 25;
-/** Longer than any pause: a paused node answers when it goes on. */
+/** The timeout is longer than any pause, because a paused node responds when it resumes. */
 const PATIENCE_MS = 60_000;
 
 export class OwnershipPoll implements AsyncDisposable {
@@ -30,12 +35,12 @@ export class OwnershipPoll implements AsyncDisposable {
     for (const node of nodes) this.add(node);
   }
 
-  /** Asks this node as well, until it ends. */
+  /** Adds a node to the poll until it exits. */
   add(node: NodeProcess): void {
     this.#lanes.push(this.#lane(node));
   }
 
-  /** One question beside the rounds for each shard of the sample; resolves with the answers. */
+  /** Sends one query for each sampled shard, outside the regular rounds, and resolves with the responses. */
   async askOnce(node: NodeProcess, by?: ManagementClient): Promise<Answer[]> {
     const client = by ?? (await node.client());
     const asked = this.#shards.map(async (shard): Promise<Answer> => {
@@ -48,7 +53,10 @@ export class OwnershipPoll implements AsyncDisposable {
     return answers;
   }
 
-  /** Resolves when each shard of the sample was served by one of `by`, asked after this instant; rejects after a long time. */
+  /**
+   * Resolves when, for each sampled shard, a query sent after this call has found one of the `by` nodes serving it.
+   * Rejects after a long timeout.
+   */
   async servedBy(by: readonly NodeProcess[]): Promise<void> {
     const since = performance.now();
     const ids = new Set(by.map(({ id }) => id));
@@ -71,7 +79,7 @@ export class OwnershipPoll implements AsyncDisposable {
 
   async #lane(node: NodeProcess): Promise<void> {
     while (!this.#isOver && node.isRunning) {
-      // A node that is killed leaves its questions unanswered; the lane ends with it.
+      // A killed node leaves its queries unanswered, and the loop ends when the node has exited.
       await this.askOnce(node).catch(() => undefined);
       await sleep(BETWEEN_ROUNDS_MS);
     }
@@ -79,16 +87,17 @@ export class OwnershipPoll implements AsyncDisposable {
 }
 
 /**
- * Every pair of answers that proves two owners of one shard. An answer is true at some instant between its sending and its arrival,
- * and a paused node's last answer arrives late; so overlap alone proves nothing. What does: one epoch with two owners, or a yes to a
- * question that was sent after a yes of a newer epoch had arrived.
+ * Returns every pair of responses that proves that a shard had two owners. A response is true at some point between the
+ * request and its arrival, and a paused node's last response arrives late, so overlap alone proves nothing. A conflict
+ * is either one epoch with two owners, or a positive response to a request that was sent after a positive response with
+ * a newer epoch had arrived.
  */
 export function conflicts(answers: readonly Answer[]): string[] {
   const found: string[] = [];
   const yes = answers.filter(({ owned }) => owned);
   for (const shard of new Set(yes.map((answer) => answer.shard))) {
     const ofShard = yes.filter((answer) => answer.shard === shard);
-    /** Per epoch its first answer to arrive. */
+    /** The first response to arrive for each epoch. */
     const firsts = new Map<number, Answer>();
     for (const answer of [...ofShard].sort((a, b) => a.receivedAt - b.receivedAt)) {
       const first = firsts.get(answer.epoch);

@@ -1,4 +1,7 @@
-/** Runs `funknode` and `funkctl` to their end and returns the output: in a process of their own, or (`...Again`) in this one, which is faster. */
+/**
+ * Runs `funknode` and `funkctl` to completion and returns their output. They run in a separate process, except that
+ * `funknodeAgain` and `funkctlAgain` run them in this process, which is faster.
+ */
 import { execFile } from 'node:child_process';
 import { HostedProgram } from '../tools/hosted-program.ts';
 import { FUNKCTL, MAIN, type NodeProcess, START } from './node-process.ts';
@@ -13,12 +16,12 @@ export function funknode(...words: readonly string[]): Promise<ProgramEnd> {
   return started(START, words);
 }
 
-/** Runs `funkctl` against that node. */
+/** Runs `funkctl` against the given node. */
 export async function funkctl(node: NodeProcess, ...words: readonly string[]): Promise<ProgramEnd> {
   return started(FUNKCTL, ['--endpoint', await node.endpoint('ep.clusterfunk.management'), ...words]);
 }
 
-/** In this process: for verbs that another test runs as a program. */
+/** Runs `funknode` in this process. Use it for commands that another test already runs in a separate process. */
 export function funknodeAgain(...words: readonly string[]): Promise<ProgramEnd> {
   return runAgain(hostedFunknode, words);
 }
@@ -27,7 +30,7 @@ export async function funkctlAgain(node: NodeProcess, ...words: readonly string[
   return runAgain(hostedFunkctl, ['--endpoint', await node.endpoint('ep.clusterfunk.management'), ...words]);
 }
 
-/** SIGKILL, and waits for the end of the process. */
+/** Sends SIGKILL and waits for the process to exit. */
 export async function kill(node: NodeProcess): Promise<void> {
   node.signal('SIGKILL');
   await node.ended;
@@ -41,7 +44,7 @@ async function runAgain(program: HostedProgram, words: readonly string[]): Promi
   return { code: Number(code), stdout: out, stderr: err };
 }
 
-/** A process of its own. */
+/** Runs a program in a separate process. */
 export function started(program: string, words: readonly string[]): Promise<ProgramEnd> {
   return new Promise((resolve) => {
     execFile(process.execPath, [program, ...words], { timeout: 60_000 }, (error, stdout, stderr) => {

@@ -1,4 +1,7 @@
-/** Prometheus finds three nodes through `/sd` of one and scrapes them; `promtool` accepts their metrics. */
+/**
+ * Checks that Prometheus discovers three nodes through one node's `/sd` and scrapes them, and that `promtool` accepts
+ * their metrics.
+ */
 import assert from 'node:assert/strict';
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -28,7 +31,7 @@ async function ask<T>(base: string, path: string): Promise<T | string> {
     const answer = await fetch(base + path, { signal: AbortSignal.timeout(2_000) });
     return answer.ok ? ((await answer.json()) as { readonly data: T }).data : `HTTP ${answer.status}`;
   } catch (error) {
-    // It is still starting.
+    // Prometheus is still starting.
     return String(error);
   }
 }
@@ -41,7 +44,7 @@ async function query(base: string, expression: string): Promise<readonly Sample[
   return typeof found === 'string' ? [] : found.result;
 }
 
-/** Runs Prometheus with `/sd` of one node as its only target source. */
+/** Runs Prometheus with one node's `/sd` as its only source of targets. */
 export async function scrapes(test: TestContext, cluster: string, nodes: readonly NodeProcess[]): Promise<void> {
   const prometheus = peerOrSkip(test, 'prometheus');
   const promtool = peerOrSkip(test, 'promtool');
@@ -64,7 +67,7 @@ export async function scrapes(test: TestContext, cluster: string, nodes: readonl
       { job_name: 'funknode', http_sd_configs: [{ url: `http://${http[0]}/sd`, refresh_interval: '1s' }] },
     ],
   };
-  // JSON is YAML.
+  // JSON is valid YAML.
   writeFileSync(join(folder, 'prometheus.yml'), JSON.stringify(config));
   const port = await freePort();
   const base = `http://127.0.0.1:${port}`;
@@ -93,7 +96,8 @@ export async function scrapes(test: TestContext, cluster: string, nodes: readonl
       },
       PATIENCE_MS,
     );
-    // A label of ours that the target has too comes back under another name, and no query of the dashboard would find it.
+    // Prometheus renames a metric label that clashes with a target label, and the dashboard's queries would then not
+    // find it.
     const labels = await ask<readonly string[]>(base, '/api/v1/labels');
     const renamed = typeof labels === 'string' ? [labels] : labels.filter((name) => name.startsWith('exported_'));
     assert.deepEqual(renamed.sort(), ['exported_cluster', 'exported_node'], 'those that say the same twice');

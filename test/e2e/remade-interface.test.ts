@@ -1,4 +1,6 @@
-/** A network interface that is deleted and created again under a running node: a node that starts afterwards still finds the first one. */
+/**
+ * Tests that a node can still be discovered by a later node after its network interface has been deleted and recreated.
+ */
 import { describe, it, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { budget } from '../budget.ts';
@@ -15,9 +17,9 @@ async function remake(t: TestContext, family: 'ipv4' | 'ipv6', rounds: number): 
   t.diagnostic(`a node started meanwhile to one cluster of all: ${distribution(JSON.parse(text) as number[])}`);
 }
 
-describe('an interface that is deleted and created again', { skip: skipWithoutNamespaces() }, () => {
-  it('leaves one cluster, also with nodes that start meanwhile', async (t) =>
+describe('an interface that is deleted and recreated', { skip: skipWithoutNamespaces() }, () => {
+  it('does not split the cluster, even when nodes start in the meantime', async (t) =>
     remake(t, 'ipv4', budget({ full: 1, long: 20 })));
 
-  it('leaves one cluster of hosts that have IPv6 only', async (t) => remake(t, 'ipv6', budget({ full: 1, long: 5 })));
+  it('does not split a cluster of IPv6-only hosts', async (t) => remake(t, 'ipv6', budget({ full: 1, long: 5 })));
 });

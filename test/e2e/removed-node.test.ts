@@ -1,4 +1,7 @@
-/** A removed node of a secured cluster receives no later change of users, so it must stop serving its copy of the keys. */
+/**
+ * A node that is removed from a secured cluster receives no further changes to users, so it must stop serving its copy
+ * of the keys.
+ */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { connectKv } from '../../src/client.ts';
@@ -7,7 +10,7 @@ import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node
 import { kill } from './program-runs.ts';
 import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.ts';
 
-it('a removed node refuses stale reads, whether it was connected, unreachable or down at the time', async () => {
+it('a removed node rejects stale reads, whether it was connected, unreachable or down when it was removed', async () => {
   await using scratch = new Scratch();
   const cluster = freshClusterName();
   const first = scratch.start({ id: 'n1', cluster, env: adminEnvironment(scratch), args: ['--secure'] });

@@ -1,4 +1,6 @@
-/** The server behind `--join` is stopped and replaced by an empty one, which knows none of the nodes that had joined. */
+/**
+ * Tests replacing the server that `--join` points to with an empty one, which knows none of the nodes that had joined.
+ */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { freePort } from '../support/ports.ts';
@@ -6,7 +8,7 @@ import { until } from '../support/until.ts';
 import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch, settled } from './node-process.ts';
 import { funkctlAgain } from './program-runs.ts';
 
-it('lets non-voters and a non-member join the new server, although they still see each other', async () => {
+it('non-voters and a non-member join a replacement server, even though they still see each other', async () => {
   await using scratch = new Scratch();
   const cluster = freshClusterName();
   const port = await freePort();

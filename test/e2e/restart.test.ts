@@ -1,6 +1,6 @@
 /**
- * Restarts: after a graceful stop, a kill of all nodes, at another address, and with lost or damaged data. R-1, R-2, R-3 and R-8 as
- * docs/recovery.md has them: raft.md 14.
+ * Tests restarts after a graceful stop, after all nodes are killed, at a different address, and with lost or corrupt
+ * data. It covers R-1, R-2, R-3 and R-8 as described in docs/recovery.md. See raft.md 14.
  */
 import assert from 'node:assert/strict';
 import {
@@ -26,7 +26,7 @@ import { distribution, freshClusterName, type LogLine, type NodeProcess, Scratch
 import { funkctl, funkctlAgain, funknode, funknodeAgain, kill } from './program-runs.ts';
 import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 
-/** Power cuts of the whole cluster. */
+/** The number of simulated power failures of the whole cluster. */
 const CUTS: number = budget({ full: 1, long: 30 });
 const IDS: readonly string[] = ['n1', 'n2', 'n3'];
 
@@ -64,7 +64,7 @@ class Three implements AsyncDisposable {
     return join(this.scratch.folder, id);
   }
 
-  /** `id@data-id` of every voter, according to the first node. */
+  /** Returns the `id@data-id` of every voter, according to the first node. */
   async voters(): Promise<string[]> {
     const { members } = await (await this.node('n1').client()).members();
     return members
@@ -83,7 +83,7 @@ async function stop(node: NodeProcess): Promise<void> {
   assert.deepEqual(await node.ended, { code: 0, signal: null }, node.output.slice(-4_000));
 }
 
-/** The newest segment of the log, and not the room that is prepared for the next. */
+/** Returns the newest log segment, ignoring the file that is preallocated for the next one. */
 function newestSegment(dataDir: string): string {
   const folder = join(dataDir, 'wal');
   const segments = readdirSync(folder)
@@ -92,7 +92,7 @@ function newestSegment(dataDir: string): string {
   return join(folder, segments.at(-1) as string);
 }
 
-/** Where the records end and the room that was taken in advance, all zero, begins. */
+/** Returns the offset at which the records end and the zero-filled preallocated space starts. */
 function writtenSize(path: string): number {
   const file = openSync(path, 'r');
   const bytes = Buffer.alloc(fstatSync(file).size);
@@ -112,14 +112,17 @@ function flipByte(path: string, offset: number): void {
   closeSync(file);
 }
 
-/** Overwrites some bytes, as a failing disk may. */
+/** Overwrites a few bytes, as a failing disk might. */
 function damage(file: string, at: number): void {
   const fd = openSync(file, 'r+');
   writeSync(fd, Buffer.from('damage'), 0, 6, at);
   closeSync(fd);
 }
 
-/** Writes part of a batch behind the last one, without its header: a write that the power cut interrupted and that was never acknowledged. */
+/**
+ * Appends part of a batch without its header. This simulates a write that a power failure interrupted before it was
+ * acknowledged.
+ */
 function tearLastWrite(folder: string): void {
   const segment = walDump(folder).segments.at(-1);
   const last = segment?.batches.at(-1);
@@ -136,14 +139,14 @@ async function mapVersion(node: NodeProcess): Promise<number> {
   return Number(map?.version ?? 0);
 }
 
-/** Each case leaves the cluster as the next one needs it: settled, of three voters. */
-describe('three voters with their data', () => {
+/** Each test leaves the cluster settled with three voters, which the next test relies on. */
+describe('three voters with persistent data', () => {
   let three: Three;
   let clusterId: string;
   let voters: readonly string[];
 
   before(async () => {
-    // The node is killed often here: without this the leader would give it no shards for a while.
+    // These tests kill the node often. With a flap hold, the leader would withhold shards from it for a while.
     three = new Three(['--zeroconf', '--flap-hold=0ms']);
     clusterId = (await three.settle()).clusterId;
     voters = await three.voters();
@@ -156,7 +159,7 @@ describe('three voters with their data', () => {
     assert.deepEqual(await three.voters(), voters);
   }
 
-  /** The third node is a new member under its old name. */
+  /** Asserts that the third node has rejoined as a new member under its old name. */
   async function thirdIsNew(): Promise<void> {
     assert.equal((await three.settle()).clusterId, clusterId);
     await until(
@@ -171,16 +174,16 @@ describe('three voters with their data', () => {
     voters = await three.voters();
   }
 
-  it('are the same cluster of the same nodes after they were stopped one by one', async () => {
+  it('keep their cluster and identities after being stopped one by one', async () => {
     for (const node of three.all) await stop(node);
     for (const id of IDS) three.start(id);
     await isAsBefore();
   });
 
-  it('R-8: are the same cluster of the same nodes after a power cut of all, also with a torn last write on one disk', async (t) => {
+  it('R-8: keep their cluster and identities after a power failure on all nodes, even with a torn last write on one disk', async (t) => {
     const readyMs: number[] = [];
     for (let cut = 0; cut < CUTS; cut++) {
-      // Changes of the leader keep the disks busy.
+      // Leader changes keep the disks busy.
       const client = await three.node('n1').client();
       for (let i = 0; i < 3; i++) await client.stepDown().catch(() => undefined);
       const version = await mapVersion(three.node('n1'));
@@ -203,7 +206,7 @@ describe('three voters with their data', () => {
     await isAsBefore();
   });
 
-  it('R-1, R-2: refuse to start with lost or damaged data and change nothing; after recover rejoin they return as a new member', async () => {
+  it('R-1, R-2: refuse to start with lost or corrupt data and leave it untouched, and return as a new member after recover rejoin', async () => {
     await kill(three.node('n3'));
     const folder = three.dataDir('n3');
     const segment = newestSegment(folder);
@@ -242,14 +245,14 @@ describe('three voters with their data', () => {
     assert.deepEqual([empty.code, /contains no node data/.test(empty.stderr)], [1, true]);
   });
 
-  it('R-1: accept a node with an empty disk as a new member under its name', async () => {
+  it('R-1: accept a node with an empty disk as a new member under its old name', async () => {
     await kill(three.node('n3'));
     rmSync(three.dataDir('n3'), { recursive: true });
     three.start('n3');
     await thirdIsNew();
   });
 
-  it('return at another address and other ports: first one of them, then all together', {
+  it('return at a different address and ports, first one node and then all together', {
     skip: skipWithoutLoopback('127.0.0.2', '127.0.0.3', '127.0.0.4', '127.0.0.5'),
   }, async () => {
     const serf = await three.node('n1').endpoint('ep.serf');
@@ -268,7 +271,7 @@ describe('three voters with their data', () => {
     await isAsBefore();
   });
 
-  it('R-3: get a node of another name as third voter as soon as the lost one is removed', async () => {
+  it('R-3: promote a node with a new name to third voter as soon as the lost node is removed', async () => {
     const [n1, n2] = [three.node('n1'), three.node('n2')];
     await kill(three.node('n3'));
     rmSync(three.dataDir('n3'), { recursive: true });

@@ -1,4 +1,6 @@
-/** Lock tokens and shard epochs rise through every way of restoring or forcing a cluster. raft.md I-29. */
+/**
+ * Tests that lock tokens and shard epochs keep increasing however a cluster is restored or forced. See raft.md I-29.
+ */
 import assert from 'node:assert/strict';
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +9,7 @@ import { assertAbove, type IssuedTokens, issueTokens } from './issued-tokens.ts'
 import { freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
 import { funkctlAgain, funknodeAgain, kill } from './program-runs.ts';
 
-it('I-29: issues higher tokens after each restore of one backup, and after a forced start of an old copy', async () => {
+it('I-29: a cluster issues higher tokens after each restore of the same backup, and after a forced start from an old copy', async () => {
   await using scratch = new Scratch();
   const cluster = freshClusterName();
   const place = (name: string): string => join(scratch.folder, name);

@@ -1,4 +1,4 @@
-/** Graceful stops of real voters: a stop is never less safe than a crash (raft.md 9.6, I-35). */
+/** Tests that gracefully stopping a real voter is never less safe than a crash (raft.md 9.6, I-35). */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,7 +11,7 @@ import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch, settled } fro
 import { kill } from './program-runs.ts';
 import { adminEnvironment, funkctlAsAdmin, type SecuredStart, securedStart } from './secured-start.ts';
 
-/** Each restart is of one node. */
+/** The number of single-node restarts. */
 const RESTARTS: number = budget({ full: 3, long: 50 });
 type Security = 'plain' | 'secured';
 const SECURITIES: readonly Security[] = budget({ full: ['plain'], long: ['plain', 'secured'] });
@@ -24,7 +24,7 @@ class Three implements AsyncDisposable {
   readonly #args: readonly string[];
   readonly #nodes: Map<string, NodeProcess> = new Map();
   #secured: SecuredStart | undefined;
-  /** Every process so far. */
+  /** Every process that has been started so far. */
   readonly started: NodeProcess[] = [];
 
   constructor(args: readonly string[]) {
@@ -88,7 +88,7 @@ class Writer implements AsyncDisposable {
     this.#loop = this.#run();
   }
 
-  /** Whether the write was acknowledged. */
+  /** Writes a new key and returns whether the write was acknowledged. */
   async write(): Promise<boolean> {
     const { running } = this.#three;
     const key = `w/${this.#attempts++}`;
@@ -102,7 +102,7 @@ class Writer implements AsyncDisposable {
     return true;
   }
 
-  /** The cluster acknowledges a new write, and has all that it acknowledged before. */
+  /** Asserts that the cluster acknowledges a new write and still has every write that it acknowledged earlier. */
   async assertServing(when: string): Promise<void> {
     await until(`a write ${when}`, async () => (await this.write()) || 'not acknowledged', PATIENCE_MS);
     const expected = [...this.acknowledged];
@@ -149,7 +149,7 @@ async function takePermit(three: Three, id: string): Promise<void> {
   await until(`a restart permit for ${id}`, acquire, PATIENCE_MS);
 }
 
-/** The numbers of voters that any process has logged since the cluster first had three. */
+/** Returns the voter counts that any process has logged since the cluster first had three voters. */
 function loggedVoterCounts(three: Three): number[] {
   const counts = three.started.flatMap(({ lines }, place) => {
     const changes = lines.filter(({ event }) => event === 'configurationChanged');
@@ -161,7 +161,7 @@ function loggedVoterCounts(three: Three): number[] {
 
 for (const security of SECURITIES)
   describe(`three declared voters, ${security}`, () => {
-    it('serve whenever two run and never acknowledge a write from one disk, through restarts with a crash in each', async (t) => {
+    it('serve whenever two are running and never acknowledge a write stored on one disk, even with a crash during each restart', async (t) => {
       await using three = new Three([security === 'plain' ? '--bootstrap-expect=3' : '--min-voters=3']);
       await three.startAll(security);
       await settled(three.running, { voters: 3 });
@@ -188,7 +188,7 @@ for (const security of SECURITIES)
       t.diagnostic(`${RESTARTS} restarts, ${writer.acknowledged.length} acknowledged writes`);
     });
 
-    it('form a cluster from any two after all were stopped, together or one at a time', async () => {
+    it('re-form the cluster from any two nodes after all were stopped, together or one at a time', async () => {
       await using three = new Three([security === 'plain' ? '--bootstrap-expect=3' : '--min-voters=3']);
       await three.startAll(security);
       const { clusterId } = await settled(three.running, { voters: 3 });
@@ -210,7 +210,7 @@ for (const security of SECURITIES)
   });
 
 describe('three undeclared voters', () => {
-  it('shrink only at the stop that would cost the quorum, report that, and grow back', async () => {
+  it('shrink only when a stop would otherwise lose the quorum, report it, and grow back', async () => {
     await using three = new Three([]);
     await three.startAll();
     await settled(three.running, { voters: 3 });

@@ -1,4 +1,4 @@
-/** What a test needs to add nodes to a cluster that it started with `--secure`, and to call them as root. */
+/** Helpers for adding nodes to a cluster that a test started with `--secure`, and for calling them as root. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,14 +8,14 @@ import { FUNKCTL, type NodeProcess, type Scratch } from './node-process.ts';
 
 export interface SecuredStart {
   readonly credentials: Credential;
-  /** The path of a token for `--token`. */
+  /** The path of a token file for `--token`. */
   readonly token: string;
 }
 
 const { FUNKCTL_ENDPOINT: _, ...INHERITED } = process.env;
 const funkctl = new HostedProgram(FUNKCTL, INHERITED);
 
-/** The environment of the first node, which saves root's credential there. */
+/** Returns the environment for the first node, which determines where it saves root's credential. */
 export function adminEnvironment(scratch: Scratch): Readonly<Record<string, string>> {
   return { XDG_CONFIG_HOME: join(scratch.folder, 'admin') };
 }

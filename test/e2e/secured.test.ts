@@ -1,4 +1,7 @@
-/** A cluster secured by the commands of docs/security.md: two nodes, who manages it, and who may only look. */
+/**
+ * Tests a two-node cluster that is secured with the commands in docs/security.md, with an administrator and a read-only
+ * user.
+ */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,17 +13,17 @@ const { FUNKCTL_ENDPOINT: _, ...INHERITED } = process.env;
 const funkctl = new HostedProgram(FUNKCTL, INHERITED);
 const funknode = new HostedProgram(MAIN, INHERITED);
 
-/** What was printed. */
+/** Asserts that the command succeeded, and returns its output. */
 function done({ code, out, err }: Ended): string {
   assert.equal(code, 0, err);
   return out;
 }
 
 describe('a secured cluster', () => {
-  it('is made by one command, joined by a second, and obeys only who may manage it', async () => {
+  it('is created with one command, joined with a second, and accepts changes only from authorized users', async () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
-    // Each person has a home.
+    // Each user has a separate configuration directory.
     const admin = { XDG_CONFIG_HOME: join(scratch.folder, 'admin') };
     const ann = { XDG_CONFIG_HOME: join(scratch.folder, 'ann') };
     const fileWith = (name: string, text: string): string => {
@@ -56,7 +59,7 @@ describe('a secured cluster', () => {
     noSecretIn([first, second], [token, forAnn]);
   });
 
-  it('is made of one that runs, by a restart of each node and a last command', async () => {
+  it('can be converted from a running cluster by restarting each node and running a final command', async () => {
     await using scratch = new Scratch();
     const cluster = freshClusterName();
     const env = { XDG_CONFIG_HOME: join(scratch.folder, 'admin') };

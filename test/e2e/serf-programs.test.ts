@@ -1,4 +1,7 @@
-/** Real Serf agents and funknodes in one gossip cluster: all list all members, and report joins, leaves and failures. */
+/**
+ * Tests real Serf agents and funknodes in one gossip cluster. Each must list all members and report joins, leaves and
+ * failures.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
@@ -7,15 +10,16 @@ import { type AgentMember, SerfAgent } from '../peers/serf-agent.ts';
 import { until } from '../support/until.ts';
 import { freshClusterName, isOfStrangers, type NodeProcess, Scratch, settled } from './node-process.ts';
 
-/** The nodes run together so long without a warning in any log. */
+/** How long the nodes must run together without a warning in any log. */
 const QUIET_MS = budget({ full: 15_000, long: 600_000 });
 /**
- * LAN timing: a death is believed some ten seconds later, after 24 s of suspicion at the latest. An agent believes in a dead node's new address when it
- * has forgotten the old one, half a minute later, and hears of the new one by the push/pull after that.
+ * With LAN timing, a member is declared dead after about ten seconds, or after at most 24 s of suspicion. An agent
+ * accepts a dead node's new address only when it has forgotten the old one, half a minute later, and learns the new
+ * address from the next push/pull.
  */
 const FAILURE_MS = 150_000;
 
-/** Nodes and agents of one test; all are gone at its end. */
+/** The nodes and agents of one test, all of which are stopped when the test ends. */
 class Company implements AsyncDisposable {
   readonly cluster: string = freshClusterName();
   readonly nodes: Map<string, NodeProcess> = new Map();
@@ -46,7 +50,10 @@ class Company implements AsyncDisposable {
     return [...this.nodes.values()];
   }
 
-  /** Waits until every running member lists exactly these, `name:status` sorted. What gossip missed comes by push/pull, every 30 s. */
+  /**
+   * Waits until every running member lists exactly `statuses`, a sorted list of `name:status`. Updates that gossip
+   * missed arrive by push/pull, which runs every 30 s.
+   */
   async allSee(statuses: string, timeoutMs = 60_000): Promise<void> {
     for (const agent of this.agents.values())
       await until(`${agent.name} sees ${statuses}`, async () => matching(await agent.statuses(), statuses), timeoutMs);
@@ -76,7 +83,7 @@ async function tagsAt(agent: SerfAgent): Promise<Map<string, AgentMember>> {
 
 const TROUBLE = /^(?:memberFailed|memberLeft|dropped|warning)$/;
 
-/** For {@link QUIET_MS} no member fails, and no agent logs a warning. */
+/** Asserts that no member fails and no agent logs a warning for {@link QUIET_MS}. */
 async function stayQuiet(company: Company, statuses: string): Promise<void> {
   for (const agent of company.agents.values()) agent.beginQuiet();
   const marks = new Map(company.voters.map((node) => [node, node.lines.length]));
@@ -92,8 +99,8 @@ async function stayQuiet(company: Company, statuses: string): Promise<void> {
     );
 }
 
-describe('real programs of Serf and ours', { skip: skipWithout('serf'), concurrency: 2 }, () => {
-  it('agents join our three, and all see each other leave, die and return', async () => {
+describe('real Serf agents and funknodes', { skip: skipWithout('serf'), concurrency: 2 }, () => {
+  it('see each other leave, fail and return after agents join three funknodes', async () => {
     await using company = new Company();
     for (const id of ['n1', 'n2', 'n3']) company.startNode(id, ['--zeroconf']);
     await settled(company.voters, { voters: 3 });
@@ -141,7 +148,7 @@ describe('real programs of Serf and ours', { skip: skipWithout('serf'), concurre
     await settled(company.voters, { voters: 3 });
   });
 
-  it('ours join a cluster of agents and become a cluster of their own in it', async () => {
+  it('share one gossip cluster after funknodes join agents and form their own cluster within it', async () => {
     await using company = new Company();
     const first = await company.startAgent('s1', []);
     const { host, port } = first.address;
@@ -158,7 +165,7 @@ describe('real programs of Serf and ours', { skip: skipWithout('serf'), concurre
       };
       assert.deepEqual([...Acks].sort(), ['n1', 'n2', 'n3', 's1', 's2']);
     });
-    // The agent that the nodes joined through dies: they know the others by gossip.
+    // Kill the agent that the nodes joined through. They know the other members from gossip.
     await first.kill();
     company.agents.delete('s1');
     await company.allSee('n1:alive n2:alive n3:alive s1:failed s2:alive', FAILURE_MS);

@@ -1,4 +1,7 @@
-/** A way to a port that can be cut: connections stay open, new ones are accepted, and nothing comes through. */
+/**
+ * A TCP proxy that can be cut. While it is cut, connections stay open and new ones are accepted, but no data gets
+ * through.
+ */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { freePort } from '../support/ports.ts';
 
@@ -8,7 +11,7 @@ export class SeverableLine implements AsyncDisposable {
   readonly #server: Server;
   #isCut = false;
 
-  /** To loopback unless the host is given. */
+  /** Creates a proxy to `port` on `host`, which defaults to loopback. */
   static async to(port: number, host = '127.0.0.1'): Promise<SeverableLine> {
     const line = new SeverableLine(await freePort(), { port, host });
     await new Promise<void>((resolve) => line.#server.listen(line.port, '127.0.0.1', resolve));
@@ -32,7 +35,7 @@ export class SeverableLine implements AsyncDisposable {
     for (const socket of this.#sockets) socket.unpipe().pause();
   }
 
-  /** For new connections: those that were cut end now. */
+  /** Restores forwarding for new connections, and closes the ones that were cut. */
   mend(): void {
     this.#isCut = false;
     for (const socket of this.#sockets) socket.destroy();

@@ -1,4 +1,7 @@
-/** Applications that write for the shards they own, in real processes on a network that is harmed: never two owners at one instant, and no stale write is taken. */
+/**
+ * Tests applications that write to the shards that they own, in real processes on a faulty network. A shard must never
+ * have two owners at the same time, and no stale write may be accepted.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -12,7 +15,7 @@ const HARM_MS = budget({ full: 9_000, long: 600_000 });
 const PAUSE_MS_MAX = budget({ full: 4_000, long: 60_000 });
 
 describe('exclusive writers', { skip: skipWithoutNamespaces() || skipWithout('nft') }, () => {
-  it('never own a shard at one instant, in spite of kills, pauses, steps of the wall clock, and partitions that flap or go one way', async (t) => {
+  it('never own a shard at the same time, despite kills, pauses, wall clock steps, and flapping or one-way partitions', async (t) => {
     using namespaces = new Namespaces(4);
     const inside = ['netns', 'exec', namespaces.middle, process.execPath, '--enable-source-maps', PROGRAM];
     const args = [namespaces.prefix, String(HARM_MS), String(PAUSE_MS_MAX)];

@@ -1,4 +1,6 @@
-/** `funknode --signal-upgrade` signals the node and no other process, and reports success only if it did. */
+/**
+ * Tests that `funknode --signal-upgrade` signals the node and no other process, and reports success only if it did so.
+ */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -8,7 +10,7 @@ import { describe, it } from 'node:test';
 import { freshClusterName, Scratch, START } from './node-process.ts';
 import { funknode } from './program-runs.ts';
 
-/** The command runs as process 1 of a new PID namespace, and dies with `unshare`. */
+/** With these flags, the command runs as process 1 of a new PID namespace and exits along with `unshare`. */
 const UNSHARE = ['--pid', '--fork', '--kill-child', '--mount-proc'];
 const skip = spawnSync('unshare', [...UNSHARE, 'true']).status === 0 ? false : 'PID namespaces need root and unshare';
 const LOCK_MODULE = new URL('../../src/io/storage/directory-lock.js', import.meta.url).href;
@@ -17,7 +19,7 @@ function upgradeWords(dataDir: string): string[] {
   return ['--signal-upgrade', '--interface', '127.0.0.1', '--data-dir', dataDir];
 }
 
-/** Starts an application that locks the directory, as one with an embedded node does. */
+/** Starts an application that locks the directory, as an application with an embedded node does. */
 async function startApplication(dataDir: string): Promise<ChildProcess> {
   mkdirSync(dataDir);
   const script = `const { DirectoryLock } = await import('${LOCK_MODULE}');
@@ -41,7 +43,7 @@ describe('--signal-upgrade', () => {
     assert.match(stderr, /was not signalled: process \d+ is not the funknode program/);
   });
 
-  it('waits for the permit when it is repeated', async () => {
+  it('keeps waiting for the restart permit when it is run again', async () => {
     await using scratch = new Scratch();
     const node = scratch.start({ id: 'n1', cluster: freshClusterName(), args: ['--bootstrap'] });
     await node.waitForState('Operational');
@@ -55,7 +57,7 @@ describe('--signal-upgrade', () => {
     assert.deepEqual(await node.ended, { code: 0, signal: null });
   });
 
-  it('refuses from a PID namespace in which another process has the pid of the node', { skip }, async () => {
+  it('fails in a PID namespace where another process has the node’s PID', { skip }, async () => {
     await using scratch = new Scratch();
     // In both namespaces, the shell is process 1 and its first child is process 2.
     const wrap = ['unshare', ...UNSHARE, 'sh', '-c', '"$@" & wait', 'sh'];
@@ -72,7 +74,7 @@ describe('--signal-upgrade', () => {
 
   it('reaches a node in a container from the host', { skip }, async () => {
     await using scratch = new Scratch();
-    // The outer namespace plays the host, so that a wrong signal cannot leave the test.
+    // The outer namespace acts as the host, so that a misdirected signal cannot escape the test.
     const dataDir = join(scratch.folder, 'n1');
     const script = `unshare ${UNSHARE.join(' ')} "$@" 2>"$DATA.log" &
       until grep -qs Operational "$DATA.log"; do sleep 0.2; done

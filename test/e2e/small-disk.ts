@@ -1,4 +1,7 @@
-/** A disk of its own for one node: a tmpfs of fixed size in a mount namespace, which lives as long as a process that holds it. */
+/**
+ * A dedicated disk for one node. It is a fixed-size tmpfs in a mount namespace, which exists for as long as a holder
+ * process runs.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
@@ -7,7 +10,7 @@ import { skipWithout } from '../peers/peer.ts';
 
 const CHUNK: Uint8Array = new Uint8Array(64 * 1024);
 
-/** Why there can be no such disk here; false when there can. */
+/** Returns the reason that such a disk is unavailable on this machine, or false if it is available. */
 export function skipWithoutMounts(): string | false {
   const missing = skipWithout('unshare') || skipWithout('nsenter');
   if (missing !== false) return missing;
@@ -31,12 +34,12 @@ export class SmallDisk implements AsyncDisposable {
     this.#holder = holder;
   }
 
-  /** Words before a program that is to see the disk. */
+  /** The command prefix that makes the disk visible to a program. */
   get wrap(): readonly string[] {
     return ['nsenter', '-t', String(this.#holder.pid), '-m'];
   }
 
-  /** Fills the disk with a file. */
+  /** Fills the disk with a ballast file. */
   fill(): void {
     const fd = openSync(this.#ballast, 'a');
     try {
@@ -48,7 +51,7 @@ export class SmallDisk implements AsyncDisposable {
     }
   }
 
-  /** Deletes that file. */
+  /** Deletes the ballast file. */
   free(): void {
     rmSync(this.#ballast, { force: true });
   }

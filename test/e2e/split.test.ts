@@ -1,4 +1,7 @@
-/** A network of five nodes that splits 2|3 and heals: the minority stops serving, the majority serves all shards, and afterwards it is one cluster without an operator. */
+/**
+ * Tests a five-node network that is partitioned 2|3 and then heals. The minority stops serving, the majority serves all
+ * shards, and the nodes then form one cluster again without operator action.
+ */
 import { describe, it, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { budget } from '../budget.ts';
@@ -26,15 +29,15 @@ async function splits(test: TestContext, way: 'zeroconf' | 'join', rounds: numbe
   test.diagnostic(`healed to all five Operational: ${distribution(measured.healed)}; ${measured.answers} answers`);
 }
 
-describe('a network of five that splits 2|3', { skip: skipWithoutNamespaces() }, () => {
-  it('is one cluster again after it heals, with the leader on either side, by addresses', async (t) =>
+describe('a five-node network that is partitioned 2|3', { skip: skipWithoutNamespaces() }, () => {
+  it('is one cluster again after it heals, with join addresses and the leader on either side', async (t) =>
     splits(t, 'join', budget({ full: 2, long: 8 }), 2_000));
 
-  it('is one cluster again after it heals, found by multicast', async (t) =>
+  it('is one cluster again after it heals, with multicast discovery', async (t) =>
     splits(t, 'zeroconf', budget({ full: 1, long: 8 }), 2_000));
 
   it(
-    'is one cluster again after a split that gossip has given up on',
+    'is one cluster again after a partition that lasts until gossip has given up',
     { skip: budget({ full: true, long: false }) },
     async (t) => splits(t, 'zeroconf', 2, 60_000),
   );

@@ -1,4 +1,7 @@
-/** `npm start` from a terminal and from a script: first and second start, one node and three. */
+/**
+ * Tests `npm start` from a terminal and from a script, covering the first and second start with one node and with
+ * three.
+ */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
@@ -10,7 +13,10 @@ import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 import { freshClusterName } from './node-process.ts';
 
-/** The build that `npm start` would begin with is the one that this test runs from; rebuilding it would disturb the other tests. */
+/**
+ * Skips the build that `npm start` normally runs first. This test runs from that build, and rebuilding it would disrupt
+ * the other tests.
+ */
 const NPM_START: readonly string[] = ['start', '--ignore-scripts', '--silent', '--'];
 const PATIENCE_MS = 90_000;
 const CTRL_C = '\u0003';
@@ -34,7 +40,7 @@ function everything(): string {
   return started.map(({ output }) => output).join('\n');
 }
 
-/** One `npm start` in its own process group, as in a terminal of its own. */
+/** An `npm start` process in its own process group, as if it ran in a separate terminal. */
 class NpmStart {
   readonly child: ChildProcess;
   output = '';
@@ -55,7 +61,7 @@ class NpmStart {
     return new NpmStart('npm', [...NPM_START, '--log-format', 'json', '--cluster-name', cluster], folder);
   }
 
-  /** Resolves with the match when the output holds the pattern. */
+  /** Resolves with the match when the output matches the pattern. */
   async says(pattern: RegExp): Promise<RegExpExecArray> {
     for (const end = performance.now() + PATIENCE_MS; ; await sleep(20)) {
       const found = pattern.exec(this.output);
@@ -69,7 +75,7 @@ class NpmStart {
     return this.child.exitCode === null && this.child.signalCode === null;
   }
 
-  /** What a Ctrl-C in a terminal is: a SIGINT to every process of the foreground group. */
+  /** Simulates Ctrl-C in a terminal, which sends SIGINT to every process in the foreground group. */
   interrupt(): void {
     process.kill(-(this.child.pid as number), 'SIGINT');
   }
@@ -98,7 +104,7 @@ describe('npm start', () => {
     await Promise.all(started.map(({ ended }) => ended));
   });
 
-  it('is Operational, ends with 0 when the process group is interrupted, and is the same node the next time', async (t) => {
+  it('becomes Operational, exits with 0 when the process group is interrupted, and restarts as the same node', async (t) => {
     const cluster = freshClusterName();
     const begunAt = performance.now();
     const first = NpmStart.piped(cluster);
@@ -112,7 +118,7 @@ describe('npm start', () => {
     await second.stopsInOrder();
   });
 
-  it('started three times, and again after all have stopped, runs the same three nodes in the same cluster', async () => {
+  it('restores the same three nodes and cluster when it is run three times again after all have stopped', async () => {
     const cluster = freshClusterName();
     const identities = async (nodes: readonly NpmStart[]): Promise<string[]> => {
       for (const node of nodes) await node.says(/3334,?.*of 10000 shards[\s\S]*"to":"Operational"/);
@@ -127,7 +133,7 @@ describe('npm start', () => {
     await Promise.all(before.map((node) => node.stopsInOrder()));
     const after = three();
     assert.deepEqual(await identities(after), ids);
-    // One after the other this time: whoever is left goes on, and stands alone at the end.
+    // This time, stop the nodes one at a time. The remaining nodes continue, until the last one runs alone.
     for (const node of after) await node.stopsInOrder();
     const alone = NpmStart.piped(cluster);
     const { clusterId, id } = await alone.identity();
@@ -136,7 +142,7 @@ describe('npm start', () => {
   });
 
   for (const signal of ['SIGKILL', 'SIGINT'] as const)
-    it(`recovers the cluster alone after ${signal} to three nodes at once`, async () => {
+    it(`recovers the cluster with one node after ${signal} is sent to all three at the same time`, async () => {
       const cluster = freshClusterName();
       const three = [1, 2, 3].map(() => NpmStart.piped(cluster));
       for (const node of three) await node.says(/"msg":"voters \w+ \w+ \w+"/);
@@ -148,7 +154,7 @@ describe('npm start', () => {
       await alone.stopsInOrder();
     });
 
-  it('shows a banner on a terminal, and leaves with a Ctrl-C there', { skip: skipWithout('script') }, async () => {
+  it('prints a banner on a terminal, and leaves on Ctrl-C', { skip: skipWithout('script') }, async () => {
     const words = ['npm', ...NPM_START, '--cluster-name', freshClusterName()];
     const terminal = new NpmStart('script', [
       '--quiet',

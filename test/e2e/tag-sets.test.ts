@@ -1,4 +1,4 @@
-/** More tags than gossip carries, through the library and the command line. */
+/** Tests nodes with more tags than fit in gossip, through the library and the command line. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { FunkNode, type NodeOptions, TagsTooLargeError } from '../../src/index.ts';
@@ -11,8 +11,8 @@ const COUNT = 60;
 const many = (mark: string): Record<string, string> =>
   Object.fromEntries(Array.from({ length: COUNT }, (_, i) => [`x-${i}`, `${mark} ${'v'.repeat(60)}`]));
 
-describe('a node with more tags than gossip carries', { timeout: 120_000 }, () => {
-  it('shows all of them and its endpoints to other nodes, refuses tags above the limit, and keeps them after a restart', async () => {
+describe('a node with more tags than fit in gossip', { timeout: 120_000 }, () => {
+  it('exposes all tags and endpoints to other nodes, rejects tags above the limit, and keeps them after a restart', async () => {
     const folder = tempDir('tags');
     const clusterName = freshClusterName();
     const common: NodeOptions = { clusterName, interface: '127.0.0.1' };
@@ -33,7 +33,7 @@ describe('a node with more tags than gossip carries', { timeout: 120_000 }, () =
     try {
       await until('all tags are seen', () => shows(`x-${COUNT - 1}`, many('one')[`x-${COUNT - 1}`]), 60_000);
 
-      // An endpoint for which gossip has no room is observed all the same.
+      // An endpoint that does not fit in gossip is still observed.
       const changes: string[] = [];
       const watching = f2.streams.endpoints.subscribe(({ change, name }) => changes.push(`${change} ${name}`));
       const far = Object.fromEntries(Array.from({ length: 10 }, (_, i) => [`ep.far-${i}`, `10.0.0.1:${1_000 + i}`]));
@@ -44,7 +44,7 @@ describe('a node with more tags than gossip carries', { timeout: 120_000 }, () =
       assert.ok(!changes.some((change) => change.startsWith('removed')), 'nothing comes and goes meanwhile');
       watching.unsubscribe();
 
-      // Never silently dropped: what is too much is refused, and nothing has changed.
+      // Tags are never dropped silently. An oversized update is rejected and changes nothing.
       await assert.rejects(f1.setTags({ huge: 'x'.repeat(70_000) }), (error: unknown) => {
         assert.ok(error instanceof TagsTooLargeError);
         assert.match(

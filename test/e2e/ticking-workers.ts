@@ -1,11 +1,17 @@
-/** An application that runs in several workers on one machine, with no signal handler, and the journal by which tests judge it. */
+/**
+ * An application without a signal handler that runs in several workers on one machine, and the journal that tests use
+ * to verify it.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '../support/until.ts';
 import { PATIENCE_MS } from './node-process.ts';
 
-/** Each tick also increments a key, so a lost write shows as a count that does not rise. It then takes a while, so most kills interrupt a run. */
+/**
+ * Each tick also increments a key, so a lost write shows up as a count that does not increase. The tick then runs for a
+ * while, so most kills interrupt a run.
+ */
 const APPLICATION = `
 import { appendFileSync } from 'node:fs';
 import { FunkNode } from 'funknode';
@@ -43,11 +49,11 @@ type Entry = { readonly pid: number; readonly time: number } & (
 
 export class TickingWorkers {
   readonly script: string;
-  /** For the workers. Their default data directories are below the project. */
+  /** The workers' environment, which places their default data directories inside the project. */
   readonly env: Readonly<Record<string, string>>;
   readonly #journal: string;
 
-  /** `project` resolves the package `funknode`. */
+  /** The `funknode` package must be resolvable from `project`. */
   constructor(project: string) {
     this.script = join(project, 'worker.mjs');
     this.#journal = join(project, 'journal');
@@ -56,7 +62,10 @@ export class TickingWorkers {
     writeFileSync(this.#journal, '');
   }
 
-  /** Waits until these processes are the cluster's only live members and all own shards, and a tick has run since the call. */
+  /**
+   * Waits until these processes are the cluster's only live members and all own shards, and a tick has run since the
+   * call.
+   */
   async settled(pids: readonly number[], voters?: number): Promise<void> {
     const since = Date.now();
     const check = (): true | string => {
@@ -76,7 +85,10 @@ export class TickingWorkers {
     await until(`${pids.length} workers settle`, check, PATIENCE_MS);
   }
 
-  /** Asserts one cluster, no repeated tick, rising tokens and no lost write. Returns the longest time before a tick that ran after `since`, in milliseconds. */
+  /**
+   * Asserts that there is one cluster, that tokens increase, and that no tick was repeated and no write was lost.
+   * Returns the longest gap, in milliseconds, before a tick that ran after `since`.
+   */
   check(since = 0): number {
     const entries = this.#read();
     const ticks = entries.filter((entry) => entry.kind === 'tick');

@@ -1,6 +1,7 @@
 /**
- * Two clusters of one name that meet, as an operator has them: real processes, and the commands that `funkctl status` prints, typed as they
- * stand there, until all nodes are of one cluster. docs/recovery.md, Two clusters with the same name.
+ * Tests two clusters with the same name that meet, from an operator's point of view. It uses real processes, and runs
+ * the commands that `funkctl status` prints verbatim until all nodes are in one cluster. See "Two clusters with the
+ * same name" in docs/recovery.md.
  */
 import assert from 'node:assert/strict';
 import { after, beforeEach, describe, it } from 'node:test';
@@ -9,7 +10,7 @@ import type { NodeStatus } from '../../src/client.ts';
 import { freshClusterName, MAIN, type NodeProcess, Scratch, settled } from './node-process.ts';
 import { funkctl, funknode, kill, type ProgramEnd, started } from './program-runs.ts';
 
-/** Four nodes and the operator's commands, on a busy machine. */
+/** The timeout allows for four nodes and the operator's commands on a busy machine. */
 const PATIENCE_MS = 180_000;
 const UNHURRIED: readonly string[] = ['--raft-profile', 'steady', '--lease', '4s'];
 
@@ -21,7 +22,7 @@ async function put(node: NodeProcess, key: string): Promise<ProgramEnd> {
   return await funkctl(node, 'kv', 'put', key, '1');
 }
 
-/** Waits until the node's cluster has given way to another one; returns the advice that the node prints. */
+/** Waits until the node's cluster has been superseded by another, and returns the advice that the node prints. */
 async function stopped(node: NodeProcess): Promise<string> {
   const isIt = ({ event, fields }: { event: string; fields: Readonly<Record<string, unknown>> }): boolean =>
     event === 'clusterConflict' && fields['goesOn'] === 'theirs';
@@ -32,7 +33,7 @@ async function stopped(node: NodeProcess): Promise<string> {
   return waiting?.advice ?? '';
 }
 
-/** Runs the commands of the advice as they stand. */
+/** Runs the commands in the advice verbatim. */
 async function follow(advice: string, node: NodeProcess, start: (args: string[]) => NodeProcess): Promise<NodeProcess> {
   const command = /`funknode ([^`]+)`/.exec(advice)?.[1];
   const join = /(--join) (\S+)$/.exec(advice)?.slice(1);
@@ -44,7 +45,7 @@ async function follow(advice: string, node: NodeProcess, start: (args: string[])
   return start(join);
 }
 
-describe('two clusters of one name that meet', () => {
+describe('two clusters with the same name that meet', () => {
   let scratch: Scratch;
   let cluster: string;
   const start = (id: string, ...args: string[]): NodeProcess =>
@@ -58,7 +59,7 @@ describe('two clusters of one name that meet', () => {
 
   after(() => scratch[Symbol.asyncDispose]());
 
-  it('one goes on; the other stops, stays readable, and its nodes join by the commands that they print', async () => {
+  it('leave one running, while the other stops, stays readable, and prints the commands that move its nodes over', async () => {
     const nodes = [start('a', '--bootstrap'), start('b', '--bootstrap')] as const;
     await Promise.all(nodes.map((node) => settled([node], { ms: PATIENCE_MS })));
     for (const node of nodes) assert.equal((await put(node, node.id)).code, 0);
@@ -75,7 +76,7 @@ describe('two clusters of one name that meet', () => {
     assert.equal(clusterId, (await statusOf(winner)).clusterId);
   });
 
-  it('a cluster made by force-new-cluster goes on when the lost machines return, and they join it', async () => {
+  it('keep the one from force-new-cluster running when the lost machines return, and those machines join it', async () => {
     const ids = ['n1', 'n2', 'n3'];
     const before = ids.map((id) => start(id, '--zeroconf'));
     const old = await settled(before, { voters: 3, ms: PATIENCE_MS });

@@ -1,6 +1,7 @@
 /**
- * A power cut under real nodes: what they wrote and did not sync is taken back, names included. kill -9 alone loses nothing, for the kernel
- * has it all. A library that is preloaded into the node keeps the journal (programs/unsynced.c); it is compiled where there is a compiler.
+ * Simulates a power failure for real nodes by undoing everything that they wrote but did not sync, including changes to
+ * file names. `kill -9` alone loses nothing, because the kernel still has the data. A library that is preloaded into
+ * the node (programs/unsynced.c) records the journal, and is compiled if a compiler is available.
  */
 import { execFileSync } from 'node:child_process';
 import {
@@ -46,7 +47,7 @@ export class UnsyncedFolder {
   readonly #library: string;
   readonly #journal: string;
 
-  /** `beside`: a folder on the same file system, for the library and the journal. */
+  /** `beside` is a directory on the same file system that holds the library and the journal. */
   constructor(folder: string, beside: string) {
     this.folder = folder;
     this.#library = join(beside, 'unsynced.so');
@@ -64,7 +65,10 @@ export class UnsyncedFolder {
       ]);
   }
 
-  /** `failAt`: the how manieth sync of a file fails, once; `lies`: all of them succeed and sync nothing. */
+  /**
+   * Returns the environment for the node. With `failAt`, the nth file sync fails once. With `lies`, every sync reports
+   * success without syncing anything.
+   */
   env({ failAt, lies }: { readonly failAt?: number; readonly lies?: true } = {}): Record<string, string> {
     return {
       LD_PRELOAD: this.#library,
@@ -75,7 +79,7 @@ export class UnsyncedFolder {
     };
   }
 
-  /** Syncs that failed, and those of the same file after that: P-53 wants none. */
+  /** Counts the failed syncs, and the later syncs of the same file, which P-53 forbids. */
   failures(): { readonly failed: number; readonly triedAgain: number } {
     const records = this.#records();
     const at = records.findIndex(({ kind }) => kind === 'F');
@@ -84,7 +88,7 @@ export class UnsyncedFolder {
     return at < 0 ? { failed: 0, triedAgain: 0 } : { failed: 1, triedAgain: later.length };
   }
 
-  /** The node has been killed: everything that was not durable is as it was before. */
+  /** Reverts every change that was not durable. Call this after the node has been killed. */
   cutPower(): CutFigures {
     const records = this.#records();
     const syncedAfter = (at: number, kind: 'S' | 'D', inode: number): boolean =>
@@ -109,7 +113,7 @@ export class UnsyncedFolder {
     return { writes, names };
   }
 
-  /** A new process begins a new journal. */
+  /** Deletes the journal, so that the next process starts a new one. */
   forget(): void {
     const [folder, name] = [join(this.#journal, '..'), this.#journal.slice(this.#journal.lastIndexOf('/') + 1)];
     for (const each of readdirSync(folder)) if (each.startsWith(name)) rmSync(join(folder, each));

@@ -1,4 +1,7 @@
-/** The files that users give to the programs: objects, tokens, passwords, credentials and certificates, also as PowerShell saves them. */
+/**
+ * Tests the files that users pass to the programs (objects, tokens, passwords, credentials and certificates), including
+ * files in the encoding that PowerShell uses.
+ */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
@@ -65,7 +68,7 @@ it('tokens, passwords, credentials and certificates may be in UTF-16', { skip: s
   assert.match(await run({ XDG_CONFIG_HOME: path('c') }, ...words, 'whoami'), /User: +root/);
 });
 
-it('objects are stored exactly, and one that is refused holds up neither the others nor the dump', async () => {
+it('objects are stored exactly, and a rejected object blocks neither the others nor the dump', async () => {
   await using scratch = new Scratch();
   const file = join(scratch.folder, 'objects.yaml');
   const documents = [
@@ -76,7 +79,7 @@ it('objects are stored exactly, and one that is refused holds up neither the oth
   ];
   writeFileSync(file, documents.join('\n---\n'));
   const dump = join(scratch.folder, 'running_objects.json');
-  // The first dumps fail.
+  // A directory at this path makes the first dumps fail.
   mkdirSync(dump);
   const objects = [
     '--initial-object-config-files',

@@ -1,4 +1,4 @@
-/** The register detects two owners of a shard in made-up records. */
+/** Tests that the register detects two owners of a shard in synthetic records. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type OwnedSpan, WriterRegister } from './writer-register.ts';
@@ -7,8 +7,8 @@ function span(node: string, epoch: number, firstAt: number, lastAt: number): Own
   return { node, shard: 7, epoch, firstAt, lastAt };
 }
 
-describe('the register of exclusive writers', () => {
-  it('takes writes in the order of their tokens, and counts the stale', () => {
+describe('the exclusive writer register', () => {
+  it('accepts writes in token order, and counts stale writes', () => {
     const register = new WriterRegister();
     register.write(span('a', 4, 0, 10));
     register.write(span('b', 9, 20, 30));
@@ -18,7 +18,7 @@ describe('the register of exclusive writers', () => {
     assert.deepEqual(register.conflicts(), [], 'a late write is no second owner');
   });
 
-  it('detects an owner that still got a yes after the next owner had begun', () => {
+  it('detects an owner that still claimed the shard after the next owner had started', () => {
     const register = new WriterRegister();
     register.write(span('a', 4, 0, 10));
     register.write(span('b', 9, 20, 30));
@@ -27,7 +27,7 @@ describe('the register of exclusive writers', () => {
     assert.match(register.conflicts()[0] ?? '', /shard 7: b owns in epoch 9 from 20\.000, a in 4 still at 21\.000/);
   });
 
-  it('finds two owners of one epoch', () => {
+  it('detects two owners in the same epoch', () => {
     const register = new WriterRegister();
     register.write(span('a', 4, 0, 10));
     register.write(span('b', 4, 20, 30));

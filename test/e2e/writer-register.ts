@@ -1,25 +1,34 @@
 /**
- * A register that the owners of shards write to, as an application's store would be: it takes a write whose fencing token is at least the newest it
- * has seen, and counts the refused ones. From the times of `owns` that owners report it also finds out whether two ever owned a shard at once.
+ * A register that shard owners write to, which models an application's store. It accepts a write whose fencing token is
+ * at least the highest that it has seen, and counts the writes that it rejects. It also uses the times of the `owns`
+ * calls that owners report to detect whether two nodes ever owned a shard at the same time.
  */
 
-/** So many of 10,000 shards are written for: enough that every owner has some of them. */
+/**
+ * The number of shards, out of 10,000, that are written to. It is large enough for every owner to have some of them.
+ */
 export const WRITTEN_SHARDS = 50;
 
-/** The time in which a node owned a shard, as it saw it. Instants are of CLOCK_MONOTONIC, which all processes of a machine share, in milliseconds. */
+/**
+ * The interval in which a node owned a shard, as observed by that node. Times are in milliseconds of CLOCK_MONOTONIC,
+ * which all processes on a machine share.
+ */
 export interface OwnedSpan {
   readonly node: string;
   readonly shard: number;
   readonly epoch: number;
-  /** Right after the first yes of `owns`. */
+  /** The time just after `owns` first confirmed ownership. */
   readonly firstAt: number;
-  /** Right before the newest one. */
+  /** The time just before `owns` last confirmed ownership. */
   readonly lastAt: number;
 }
 
 export interface RegisterFigures {
   readonly accepted: number;
-  /** Refused: a newer token was known. Without the check they would have overwritten what a later owner wrote. */
+  /**
+   * The number of writes that were rejected because a newer token was known. Without the check, they would have
+   * overwritten a later owner's data.
+   */
   readonly stale: number;
   readonly ownerships: number;
 }
@@ -31,7 +40,7 @@ export class WriterRegister {
   #accepted = 0;
   #stale = 0;
 
-  /** One write. */
+  /** Records one write. */
   write(span: OwnedSpan): void {
     const { shard, epoch, node } = span;
     const newest = this.#newest.get(shard) ?? 0;
@@ -52,7 +61,7 @@ export class WriterRegister {
     return { accepted: this.#accepted, stale: this.#stale, ownerships: this.#spans.size };
   }
 
-  /** Every proof that two owned one shard at one instant. */
+  /** Returns every piece of evidence that two nodes owned a shard at the same time. */
   conflicts(): string[] {
     const found = [...this.#wrong];
     for (const spans of grouped(this.#spans.values()).values()) {

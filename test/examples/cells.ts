@@ -6,8 +6,8 @@ export interface Cell {
   readonly node: string;
   readonly security: 'plain' | 'secured';
   /**
-   * `embedded`: the node that holds the data runs inside an application, for a program inside the example itself. `remote`: it runs in another process, and
-   * the example is a client or a non-voter.
+   * With `embedded`, the node that holds the data runs inside an application, which is the example itself if the
+   * example is a program. With `remote`, it runs in another process, and the example is a client or a non-voter.
    */
   readonly placement: 'embedded' | 'remote';
 }
@@ -27,7 +27,9 @@ export function appliesTo({ security, placement }: Cell, only: Restriction | und
   return (only?.security ?? security) === security && (only?.placement ?? placement) === placement;
 }
 
-/** CI rotates through these: every release of Node.js, and every combination of security and placement. */
+/**
+ * The cells that CI rotates through. They cover every Node.js release and every combination of security and placement.
+ */
 export const CI_CELLS: readonly Cell[] = [
   { node: '20.9.0', security: 'plain', placement: 'embedded' },
   { node: '20.19.5', security: 'secured', placement: 'embedded' },
@@ -36,12 +38,15 @@ export const CI_CELLS: readonly Cell[] = [
   { node: '26.15.1', security: 'secured', placement: 'remote' },
 ];
 
-/** Every commit has one cell, so a run can be repeated. */
+/** Maps each commit to one cell, so that a run can be reproduced. */
 export function cellOfCommit(commit: string): Cell {
   return CI_CELLS[Number.parseInt(commit.slice(0, 8), 16) % CI_CELLS.length] as Cell;
 }
 
-/** A word names cells by security, by placement, or by the start of a version of Node.js: `22`, `20.9`. */
+/**
+ * Returns whether `word` selects the cell by its security, its placement, or a prefix of its Node.js version such as
+ * `22` or `20.9`.
+ */
 export function isNamed({ node, security, placement }: Cell, word: string): boolean {
   return word === security || word === placement || `${node}.`.startsWith(`${word}.`);
 }

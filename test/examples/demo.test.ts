@@ -1,4 +1,7 @@
-/** The demo as a reader would run it, shortened: it ends by itself, loses no addition, and fails no request for a shard that stayed. */
+/**
+ * Runs a shortened version of the demo as a reader would. It must exit on its own, lose no addition, and fail no
+ * request for a shard that did not move.
+ */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -8,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 const ENDS_WITHIN_MS = 180_000;
 
 describe('the demo', { timeout: ENDS_WITHIN_MS }, () => {
-  it('kills the leader under load, takes it back, and counts every addition once', async (context) => {
+  it('kills the leader under load, restarts it, and counts every addition exactly once', async (context) => {
     const path = fileURLToPath(new URL('../../examples/demo/demo.js', import.meta.url));
     const demo = spawn(process.execPath, [path, '--rate', '60', '--seconds', '4'], {
       stdio: ['ignore', 'pipe', 'pipe'],

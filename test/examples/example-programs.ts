@@ -1,4 +1,4 @@
-/** The programs of the manual and of examples/: how they are found, and how one runs in a cell. */
+/** Finds the programs in the manual and in examples/, and runs them in a cell. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,15 +9,15 @@ import { findBlocks, SESSIONS } from './sessions.ts';
 
 export interface Program {
   readonly name: string;
-  /** Its source, from the root of the project. */
+  /** The path of the source file, relative to the project root. */
   readonly file: string;
   readonly text: string;
   readonly args?: string;
-  /** What it must print. */
+  /** Patterns that the output must match. */
   readonly prints: readonly RegExp[];
-  /** It runs until Ctrl-C, which it gets when it has printed this. */
+  /** For a program that runs until Ctrl-C, the output after which it is interrupted. */
   readonly interruptAfter?: string;
-  /** It starts all nodes of its cluster. */
+  /** Whether the program starts all nodes of its cluster itself. */
   readonly isSelfContained?: boolean;
   readonly only?: Restriction;
 }
@@ -32,7 +32,10 @@ const TEST_CLUSTER: Partial<Program> = {
   only: { placement: 'embedded', security: 'plain', because: 'a test cluster runs in one process, without TLS' },
 };
 
-/** Any other file directly in examples/ runs without arguments, and must print `done` last. */
+/**
+ * The programs that need special handling. Any other file directly in examples/ runs without arguments, and must print
+ * `done` last.
+ */
 const SPECIAL: Readonly<Record<string, Partial<Program>>> = {
   'examples/client.ts': { args: '10.0.0.1', interruptAfter: 'synced:', prints: [/^status: n1 is \w+/mu] },
   'examples/recipes.ts': { args: '10.0.0.1:2379' },
@@ -48,7 +51,7 @@ const SPECIAL: Readonly<Record<string, Partial<Program>>> = {
   },
 };
 
-/** `root` is a checkout. */
+/** Returns all programs in the checkout at `root`. */
 export function readPrograms(root: string): Program[] {
   const blocks = readBlocks(root);
   const savingSteps = SESSIONS.flatMap(({ steps }) => steps).filter(({ saveAs }) => saveAs !== undefined);
@@ -82,7 +85,10 @@ function createsNode(text: string): boolean {
   return text.includes('new FunkNode(');
 }
 
-/** A comment `// prints: …` after `console.log` promises a line; `…` stands for anything. */
+/**
+ * Returns the expected output lines. Each is declared by a `// prints: …` comment after a `console.log` call, in which
+ * `…` matches anything.
+ */
 function promisedLines(text: string): RegExp[] {
   const escaped = (part: string): string => part.replace(/[.*+?^${}()|[\]\\]/gu, '\\$&');
   return [...text.matchAll(/console\.log\(.*\); \/\/ prints: (.*)$/gmu)].map(
@@ -90,7 +96,7 @@ function promisedLines(text: string): RegExp[] {
   );
 }
 
-/** `project` comes from `createExampleProject`. */
+/** Runs a program in a cell. `project` must have been created by `createExampleProject`. */
 export async function runProgram(project: string, cell: Cell, program: Program): Promise<void> {
   using machine = new Machine(project, cell);
   const command = `${await prepare(machine, project, cell, program)} ${program.args ?? ''}`;
@@ -113,7 +119,7 @@ async function prepare(machine: Machine, project: string, cell: Cell, program: P
   if (isSelfContained === true || (createsNode(text) && isEmbedded)) return `node ${built}`;
 
   if (createsNode(text)) {
-    // The example's node is to own all shards, as it does alone.
+    // The example's node must own all shards, as it does when it runs alone.
     await machine.startCluster({ nodes: 1, settings: { zeroconf: true, 'no-shards': true } });
     if (cell.security === 'secured') machine.env['EXAMPLE_TOKEN'] = await machine.createToken();
     return `node ${built}`;
@@ -122,13 +128,15 @@ async function prepare(machine: Machine, project: string, cell: Cell, program: P
     machine.env['EXAMPLE_PROGRAM'] = built;
     return `node ${join(project, 'variant', 'with-embedded-node.js')}`;
   }
-  // A reader looks for the shop, which only an application can serve. Other clients call an application's node, or the program.
+  // A cluster reader looks for the shop, which only an application can serve. Other clients call either an
+  // application's node or the `funknode` program.
   const needsShop = text.includes('openClusterReader(');
   await machine.startCluster({ nodes: 1, application: needsShop || isEmbedded ? 'shop-application.js' : undefined });
   if (cell.security === 'plain' || /from '(?:funknode|\.\.\/src)/u.test(text)) return `node ${built}`;
-  // A gRPC client that does not use this package takes the certificate as files.
+  // A gRPC client that does not use this package reads the certificate from files.
   const files = ['CACERT', 'KEY', 'CERT'].map((name) => `readPem(process.env.ETCDCTL_${name})`);
-  // grpc-js would send the IP address as the TLS server name, which Node.js 26 refuses. The certificate is still checked against the address.
+  // grpc-js would send the IP address as the TLS server name, which Node.js 26 rejects. The certificate is still
+  // checked against the address.
   const verify = `{ checkServerIdentity: (_, certificate) => checkServerIdentity('10.0.0.1', certificate) }`;
   const channel = `createSsl(${files.join(', ')}, ${verify}), { 'grpc.ssl_target_name_override': 'funknode' }`;
   const secured = `import { checkServerIdentity } from 'node:tls';\n${readFileSync(built, 'utf8').replace('createInsecure()', channel)}`;

@@ -1,4 +1,4 @@
-/** A user's project that has installed the packed tarball and compiled the examples against its types. */
+/** Creates a user project that installs the packed tarball and compiles the examples against its types. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -21,7 +21,7 @@ const COMPILER_OPTIONS = {
   rewriteRelativeImportExtensions: true,
 };
 
-/** `programs` are those of the checkout `root`. They are compiled into `out/` of the project. */
+/** Creates the project, and compiles `programs` from the checkout at `root` into the project's `out/` directory. */
 export function createExampleProject(project: string, root: string, programs: readonly Program[]): void {
   createPackedProject(project);
   cpSync(join(root, 'examples'), join(project, 'examples'), { recursive: true });
@@ -51,7 +51,7 @@ function entryPoint(name: string): string {
   return name === 'index' ? 'funknode' : `funknode/${name}`;
 }
 
-/** Packages that an example uses besides this one, and their types, come from the checkout. */
+/** Links a third-party package that an example uses, and its types, from the checkout. */
 function linkPackage(project: string, name: string): void {
   for (const one of [name, `@types/${name}`]) {
     const [from, to] = [join(ROOT, 'node_modules', one), join(project, 'node_modules', one)];
@@ -61,7 +61,10 @@ function linkPackage(project: string, name: string): void {
   }
 }
 
-/** The compiled examples find a package `funknode` nearer than the installed one, which adapts it to the cell: see `programs/variant.ts`. */
+/**
+ * Installs a wrapper package named `funknode` that the compiled examples resolve before the installed one. The wrapper
+ * adapts the real package to the cell (see `programs/variant.ts`).
+ */
 function installVariants(project: string): void {
   cpSync(join(ROOT, 'dist/test/examples/programs'), join(project, 'variant'), { recursive: true });
   const nearer = join(project, 'out/node_modules/funknode');

@@ -1,4 +1,4 @@
-/** The programs of `examples/` as a reader would run them: built, as processes of their own, on loopback. */
+/** Runs the compiled programs in `examples/` as a reader would, in separate processes on the loopback interface. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -30,7 +30,7 @@ class Program implements AsyncDisposable {
     this.ended = once(child, 'close').then(([code]) => code as number | null);
   }
 
-  /** Resolves when `text` was printed; rejects when the program ends without it. */
+  /** Resolves when `text` has been printed, and rejects if the program exits first. */
   async printed(text: string): Promise<void> {
     const hasEnded = this.ended.then(() => true);
     while (!this.out.includes(text)) {
@@ -54,7 +54,7 @@ class Program implements AsyncDisposable {
 }
 
 describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
-  it('embed: two nodes in one process share the shards, and one goes on alone', async () => {
+  it('embed: two nodes in one process share the shards, and one continues alone', async () => {
     await using program = new Program('embed');
     const code = await program.ended;
     const report = `${program.out}\n${program.err}`;
@@ -66,7 +66,7 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     assert.match(program.out, /^a: map \d+, a 5000, b 5000$/m);
     assert.ok(lines.includes('b: ep.shop of a is 127.0.0.1:8080'), report);
     assert.ok(lines.includes('a: Stopping'), report);
-    // The last word on the shard is its new owner's, under a token of its own.
+    // The last line about the shard comes from its new owner, with a new token.
     const tokens = [...program.out.matchAll(/^(\w): serves shard 4711, token (\d+)$/gm)];
     assert.equal(tokens.at(-1)?.[1], 'b', report);
     assert.ok(lines.includes('a: releasing 5000 shards'), report);
@@ -85,7 +85,7 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     assert.match(program.out, /^b: acquired 4 shards with token \d+, 4 of them with state from the previous owner$/m);
   });
 
-  it('routing: any node takes any request, and its owner answers', async () => {
+  it('routing: any node accepts any request, and the owner responds', async () => {
     await using program = new Program('routing');
     const code = await program.ended;
     const report = `${program.out}\n${program.err}`;
@@ -101,7 +101,7 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     assert.deepEqual(byOwner('b', 12), ['b', 'b', 'b', 'b'], report);
   });
 
-  it('client: shows the picture and every change, until Ctrl-C or the end of the node', async () => {
+  it('client: prints the cluster state and every change, until Ctrl-C or until the node stops', async () => {
     await using node = new FunkNode({
       clusterName: `watched-${process.pid}`,
       nodeId: 'watched',
@@ -130,7 +130,7 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     assert.match(patient.err, /^FUNK_UNREACHABLE: .*left gracefully/);
   });
 
-  it('clients: a client follows a service and asks the owner of each key, and goes on when a node stops', async () => {
+  it('clients: a client watches a service, calls the owner of each key, and continues when a node stops', async () => {
     await using program = new Program('clients');
     const code = await program.ended;
     const report = `${program.out}\n${program.err}`;
@@ -144,8 +144,8 @@ describe('examples', { timeout: ENDS_WITHIN_MS }, () => {
     assert.equal(lines.at(-1), 'done', report);
   });
 
-  it('client: says that nobody answers', async () => {
-    // Port 9 (discard) is nobody's on a machine without inetd.
+  it('client: reports an unreachable node', async () => {
+    // Nothing listens on port 9 (discard) on a machine without inetd.
     await using program = new Program('client', ['127.0.0.1:9']);
     assert.equal(await program.ended, 3, program.out);
     assert.match(program.err, /^FUNK_UNREACHABLE: cannot connect to 127\.0\.0\.1:9\n$/);

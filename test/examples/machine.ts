@@ -1,4 +1,7 @@
-/** A machine for one example: a network namespace that reaches nothing else, an empty home, and the packed package with the cell's Node.js. */
+/**
+ * A simulated machine for one example. It has an isolated network namespace, an empty home directory, the packed
+ * package and the cell's Node.js version.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,11 +23,13 @@ export interface Outcome {
 }
 
 export interface ClusterOptions {
-  /** n1, n2, … at 10.0.0.1, 10.0.0.2, … */
+  /** The number of nodes. They are named n1, n2, … and have the addresses 10.0.0.1, 10.0.0.2, … */
   readonly nodes: number;
-  /** The script that runs each node, in `variant/` of the project; by default the program `funknode`. */
+  /**
+   * The script in the project's `variant/` directory that runs each node. By default, the `funknode` program runs them.
+   */
   readonly application?: string | undefined;
-  /** As in a settings file. */
+  /** The nodes' settings, in the format of a settings file. */
   readonly settings?: Readonly<Record<string, unknown>> | undefined;
 }
 
@@ -55,7 +60,8 @@ export class Machine implements Disposable {
       HOME: this.home,
       PATH: path.join(':'),
       XDG_CACHE_HOME: join(project, 'cache'),
-      // etcdctl logs in within its dial timeout, and hashing a password can take longer than the default 2 s on a busy machine.
+      // etcdctl logs in within its dial timeout, and hashing a password can take longer than the default 2 s on a busy
+      // machine.
       ETCDCTL_DIAL_TIMEOUT: '30s',
       EXAMPLE_SECURITY: cell.security,
       EXAMPLE_PLACEMENT: cell.placement,
@@ -70,7 +76,7 @@ export class Machine implements Disposable {
     execFileSync('ip', ['-n', this.#namespace, '-batch', '-'], { input: commands.join('\n') });
   }
 
-  /** Runs a shell script in the home directory; it stops at the first command that fails. */
+  /** Runs a shell script in the home directory. The script stops at the first command that fails. */
   async run(script: string): Promise<Outcome> {
     const child = spawn('ip', ['netns', 'exec', this.#namespace, 'bash', '-ec', script], {
       cwd: this.home,
@@ -96,7 +102,7 @@ export class Machine implements Disposable {
     return outcome.out;
   }
 
-  /** For the message of a failure, with the last lines of all logs. */
+  /** Formats a failure message that includes the last lines of all logs. */
   async report(script: string, { code, out, errors }: Outcome): Promise<string> {
     const logs = await this.run('tail -v -n 8 ./*.log');
     return `${script}\nexit code ${code}\n${out}${errors}\n${logs.out}`;
@@ -127,7 +133,7 @@ export class Machine implements Disposable {
     const entry = { join: addresses, ...(isSecured && { token: await this.createToken() }) };
     const others = addresses.slice(1).map((_, index) => configure(index + 1, entry));
     await this.succeed(`systemctl start ${others.join(' ')}`);
-    // From now on n1 is a member like the others, also if it loses its data.
+    // From here on, n1 is an ordinary member, even if it loses its data.
     configure(0, entry);
     await this.succeed(`until funkctl status | grep -q 'Voters: *${nodes}'; do sleep 0.5; done`);
   }
@@ -136,7 +142,9 @@ export class Machine implements Disposable {
     return (await this.succeed('funkctl --endpoint 10.0.0.1 token create')).trim();
   }
 
-  /** Gives root's certificate to `etcdctl`, `curl` and programs, as docs/security.md does with options. */
+  /**
+   * Provides root's certificate to `etcdctl`, `curl` and the example programs, as docs/security.md does with options.
+   */
   #useCertificate(): void {
     const {
       authorities,
@@ -160,7 +168,7 @@ export class Machine implements Disposable {
       try {
         process.kill(Number(pid), 'SIGKILL');
       } catch {
-        // It has exited since it was listed.
+        // The process has exited since it was listed.
       }
     }
   }

@@ -1,16 +1,16 @@
-/** Finds the code blocks of README.md and docs/, and says what each of them is. */
+/** Finds and classifies the code blocks in README.md and docs/. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 export interface Block {
   readonly page: string;
-  /** `docs/kv.md:5` */
+  /** The block's location, such as `docs/kv.md:5`. */
   readonly name: string;
   readonly language: string;
   readonly text: string;
   /**
-   * A `program` has imports; a `fragment` has none and quotes a file in examples/. `output` has no language and no command: sample output, a diagram or
-   * the layout of a message.
+   * A `program` has imports, while a `fragment` has none and quotes a file in examples/. An `output` block has no
+   * language and no commands, and contains sample output, a diagram or a message layout.
    */
   readonly kind: 'program' | 'fragment' | 'commands' | 'yaml' | 'output' | 'unknown';
 }
@@ -43,7 +43,7 @@ function classify(language: string, text: string): Block['kind'] {
   return 'unknown';
 }
 
-/** In a transcript, commands follow `$ ` and all other lines are their output. */
+/** Splits a transcript into its commands, which follow `$ `, and their output, which is every other line. */
 export function splitTranscript({ text }: Block): { readonly script: string; readonly output: string } {
   const lines = text.split(/(?<=\n)/u);
   const commands = lines.filter((line) => line.startsWith('$ '));

@@ -1,7 +1,10 @@
 /**
- * Runs the examples of the manual and of examples/ from the packed tarball. In a run of all tests it takes the one cell that the commit selects.
- * `npm run test:examples` takes all cells. Its arguments narrow that down: `secured`, `plain`, `embedded`, `remote`, a version of Node.js, or part of an
- * example's name. `--ci` keeps to the cells that CI rotates through.
+ * Runs the examples in the manual and in examples/ against the packed tarball. As part of a full test run, it uses only
+ * the cell that the commit selects.
+ *
+ * `npm run test:examples` uses all cells. Its arguments narrow the selection, and can be `secured`, `plain`,
+ * `embedded`, `remote`, a Node.js version, or part of an example's name. `--ci` restricts it to the cells that CI
+ * rotates through.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -18,7 +21,7 @@ import { readBlocks } from './manual-blocks.ts';
 import { checkYaml, runSession } from './run-session.ts';
 import { SESSIONS } from './sessions.ts';
 
-/** Examples spend much of their time waiting for elections and for stops. */
+/** Examples spend much of their time waiting for elections and shutdowns. */
 const CONCURRENCY = 2;
 
 interface Example {
@@ -42,7 +45,7 @@ function selectCells(): readonly Cell[] {
 const skip =
   skipWithoutNamespaces() || ['etcdctl', 'serf', 'promtool', 'curl', 'openssl'].map(skipWithout).find(Boolean);
 
-describe('the examples, from the tarball', { skip: skip ?? false }, () => {
+describe('the examples, run against the tarball', { skip: skip ?? false }, () => {
   const project = tempDir('examples');
   const blocks = readBlocks(ROOT);
   const programs = readPrograms(ROOT);

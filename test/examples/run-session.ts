@@ -1,4 +1,4 @@
-/** Runs the shell commands and checks the YAML files that the manual prints. */
+/** Runs the shell commands and checks the YAML files that appear in the manual. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { Machine } from './machine.ts';
 import { type Block, splitTranscript } from './manual-blocks.ts';
 import { findBlocks, type Session, type Step } from './sessions.ts';
 
-/** Belongs to no cluster. */
+/** A well-formed token that does not belong to any cluster. */
 const SOME_TOKEN: string = tokenText({ fingerprint: 'a'.repeat(26), id: 'a'.repeat(8), secret: new Uint8Array(16) });
 
 export async function runSession(
@@ -46,7 +46,7 @@ async function runStep(machine: Machine, cell: Cell, step: Step, block: Block): 
     script = `background start ${step.background}`;
   }
   if (step.before !== undefined) await machine.succeed(step.before);
-  // In a subshell, because `set -e` ignores a failure in the middle of `a && b`.
+  // Use a subshell, because `set -e` ignores a failure in the middle of `a && b`.
   const outcome = await machine.run(`(\n${script}\n)`);
   const isPrinted =
     step.prints === 'exactly' ? outcome.out === transcript.output : (step.prints?.test(outcome.out) ?? true);
@@ -55,12 +55,15 @@ async function runStep(machine: Machine, cell: Cell, step: Step, block: Block): 
   if (step.after !== undefined) await machine.succeed(step.after);
 }
 
-/** Moves system directories into the machine's home, and names its first node. */
+/**
+ * Rewrites system paths to point into the machine's home directory, and replaces the host name with the first node's
+ * name.
+ */
 function localize({ home }: Machine, text: string): string {
   return text.replace(/(?<![\w/.])\/(etc|var)\//gu, `${home}/$1/`).replaceAll('$(uname -n)', 'n1');
 }
 
-/** Prometheus and `funknode` must accept the files that are meant for them. */
+/** Checks that Prometheus and `funknode` accept the YAML files that are meant for them. */
 export async function checkYaml(project: string, cell: Cell, blocks: readonly Block[]): Promise<void> {
   using machine = new Machine(project, cell);
   for (const name of ['token', 'ca.crt', 'etc/funknode.token'])

@@ -1,32 +1,37 @@
 /**
- * How each block of shell commands in the manual is run, or why it is not. `test/docs-examples.test.ts` fails for a block that is not named here.
+ * Defines how each block of shell commands in the manual is run, or why it is not. `test/docs-examples.test.ts` fails
+ * if a block is not listed here.
  *
- * A session has one machine, with `nodes` running nodes: n1, n2 and n3 at 10.0.0.1, 10.0.0.2 and 10.0.0.3. `bin/` has its `sudo` and `systemctl`.
+ * A session has one machine with `nodes` running nodes, named n1, n2 and n3, at 10.0.0.1, 10.0.0.2 and 10.0.0.3. The
+ * machine's `sudo` and `systemctl` commands are in `bin/`.
  */
 import type { Restriction } from './cells.ts';
 import type { Block } from './manual-blocks.ts';
 
-/** All blocks of the page that contain this text, or match it. */
+/** Selects all blocks on a page that contain the given text or match the given pattern. */
 export interface BlockSelector {
   readonly page: string;
   readonly block: string | RegExp;
 }
 
 export interface Step extends BlockSelector {
-  /** Real values for the placeholders of the manual. */
+  /** Real values for the manual's placeholders. */
   readonly replace?: Readonly<Record<string, string>>;
-  /** What the manual says to change in a secured cluster. */
+  /** The changes that the manual prescribes for a secured cluster. */
   readonly replaceIfSecured?: Readonly<Record<string, string>>;
-  /** Scripts for what the text around the block says to do, and to check the result. */
+  /** A script that performs the steps described in the surrounding text. `after` can also check the result. */
   readonly before?: string;
   readonly after?: string;
-  /** The block keeps running, under this name for `bin/background`. */
+  /** For a block that keeps running, the name under which `bin/background` runs it. */
   readonly background?: string;
-  /** The block is a program that is saved under this name for a later step. It does not run as a separate example. */
+  /**
+   * For a block that is a program, the name under which it is saved for a later step. It does not run as a separate
+   * example.
+   */
   readonly saveAs?: string;
-  /** `exactly`: the output that the block shows. */
+  /** A pattern for the expected output, or `exactly` to expect the output that the block shows. */
   readonly prints?: RegExp | 'exactly';
-  /** By default only 0. */
+  /** The acceptable exit codes. By default, only 0 is accepted. */
   readonly exitCodes?: readonly number[];
   readonly only?: Restriction;
 }
@@ -36,7 +41,7 @@ export interface Session {
   readonly nodes: 0 | 1 | 3;
   readonly settings?: Readonly<Record<string, unknown>>;
   readonly env?: Readonly<Record<string, string>>;
-  /** Runs before the nodes start. */
+  /** A script that runs before the nodes start. */
   readonly setup?: string;
   readonly steps: readonly Step[];
   readonly only?: Restriction;
@@ -79,7 +84,7 @@ export const SESSIONS: readonly Session[] = [
       },
       { page: TOUR, block: '/readyz', replace: TO_N1, prints: /"node":"n1"/u },
       { page: OPERATING, block: 'funkctl status | grep', prints: /^State:.*^Voters:/msu },
-      // A busy machine causes warnings.
+      // A busy machine can cause warnings.
       { page: OPERATING, block: '$ funkctl check', prints: /^FUNKNODE \w+ - /u, exitCodes: [0, 1, 2] },
       { page: OPERATING, block: '$ funkctl pause', prints: /paused for 2h00m/u, after: 'funkctl resume' },
       { page: OPERATING, block: '$ funkctl events', prints: /command +pause/u },
@@ -99,7 +104,7 @@ export const SESSIONS: readonly Session[] = [
       {
         page: OPERATING,
         block: 'restart-permit acquire',
-        // The machine reaches no registry, and has the package already.
+        // The machine cannot reach a registry, and the package is already installed.
         replace: { 'sudo npm install -g': ':', 'OWN-ADDRESS': '10.0.0.1' },
         replaceIfSecured: { 'http://': '-k https://' },
         prints: /"ready":true/u,
@@ -190,7 +195,7 @@ export const SESSIONS: readonly Session[] = [
       {
         page: 'docs/clients.md',
         block: '--service-name shop',
-        // The node keeps running, so the next command is for another terminal.
+        // The node keeps running, so a reader would run the next command in another terminal.
         replace: { '8080\n': `8080 >shop.log 2>&1 &\n${awaitOutput('funkctl endpoints', 'ep.shop')}\n` },
         replaceIfSecured: { '--join': `${NEW_TOKEN} --join` },
         prints: /10\.0\.0\.9:8080/u,
@@ -198,7 +203,7 @@ export const SESSIONS: readonly Session[] = [
       {
         page: 'docs/clients.md',
         block: 'funknode seed',
-        // n1 has these ports.
+        // n1 already uses these ports.
         replace: { ':7946': ':9946', ':7950': ':9950' },
         replaceIfSecured: { '--node-id': `${NEW_TOKEN} --join 10.0.0.1:7946 --node-id` },
         background: 'seed',
@@ -227,7 +232,7 @@ export const SESSIONS: readonly Session[] = [
       {
         page: SECURITY,
         block: 'funkctl certificate certs',
-        // etcdctl refuses an option that the environment also sets.
+        // etcdctl rejects an option that is also set in the environment.
         replace: { 'etcdctl ': 'env -i PATH="$PATH" etcdctl ', 'curl ': 'curl -q ' },
         prints: /^funknode_/mu,
       },
@@ -324,7 +329,7 @@ export interface Exclusion extends BlockSelector {
   readonly because: string;
 }
 
-/** An empty `block` selects all blocks of the page. */
+/** The blocks that are not run. An empty `block` selects all blocks on the page. */
 export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
   {
     page: 'README.md',
@@ -344,7 +349,7 @@ export const EXCLUDED_BLOCKS: readonly Exclusion[] = [
   },
 ];
 
-/** Files below examples/ that no program of the matrix uses, by the start of their path. */
+/** The path prefixes of files in examples/ that no program in the matrix uses. */
 export const EXCLUDED_FILES: Readonly<Record<string, string>> = {
   'examples/deploy/': 'they need systemd, a container engine or Kubernetes',
 };

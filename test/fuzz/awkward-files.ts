@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { OPTION_KEYS, optionMeta, optionName } from '../../src/config/option-table.ts';
 import { type AwkwardValues, nested } from './awkward-values.ts';
 
-/** Options that make a node neither listen, dial, nor run anything, whatever their value. */
+/** Options that never make a node listen, connect or run a program, whatever their value. */
 const HARMLESS_NAMES: readonly string[] = [
   ...['tag', 'label', 'service-name', 'deployment', 'log-level', 'metrics', 'thread', 'raft-profile', 'profile'],
   ...['secure', 'encrypt', 'no-shards', 'clock-drift', 'gossip-compression', 'disable-coordinates'],
 ];
-/** Each option whose value is a number, with the bounds that its description names. */
+/** The numeric options, with the bounds that their descriptions state. */
 const NUMERIC: readonly { readonly name: string; readonly bounds: readonly string[] }[] = OPTION_KEYS.filter((key) =>
   ['count', 'duration'].includes(optionMeta(key).valueName ?? ''),
 ).map((key) => ({ name: optionName(key), bounds: optionMeta(key).expected.match(/\d+(?:ms|s|m|h)?/g) ?? ['1'] }));
@@ -48,7 +48,7 @@ const YAML_PIECES: readonly string[] = [
   ],
 ];
 
-/** The text as some editor saves it. */
+/** Encodes the text the way a randomly chosen editor might save it. */
 export function encoded(values: AwkwardValues, text: string): Buffer {
   const lines = text.replaceAll('\n', values.pick(['\n', '\r\n', '\r']));
   return values.pick([
@@ -59,12 +59,12 @@ export function encoded(values: AwkwardValues, text: string): Buffer {
   ])();
 }
 
-/** A string in double quotes, with escapes that JSON and YAML read alike. */
+/** Returns a double-quoted string whose escapes have the same meaning in JSON and YAML. */
 export function quoted(text: string): string {
   return JSON.stringify(text).replaceAll(/[^ -~]/g, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** Text that may follow `name: `. It is often not valid YAML. */
+/** Returns text to put after `name: `. It is often not valid YAML. */
 export function awkwardYaml(values: AwkwardValues): string {
   return values.pick([
     () => values.pick(YAML_PIECES),
@@ -78,7 +78,10 @@ export function awkwardYaml(values: AwkwardValues): string {
   ])();
 }
 
-/** Lines for any of `names`. By default they are safe to start a node with, and about half of the files are valid. */
+/**
+ * Generates a settings file with lines for some of `names`. With the default names, it is safe to start a node with the
+ * file, and about half of the files are valid.
+ */
 export function awkwardSettings(values: AwkwardValues, names: readonly string[] = HARMLESS_NAMES): string {
   const lines = new Map<string, string>();
   for (let count = 1 + values.below(4); count > 0; count--) {
@@ -90,14 +93,14 @@ export function awkwardSettings(values: AwkwardValues, names: readonly string[] 
   return [...lines].map(([name, value]) => `${name}: ${value}\n`).join('');
 }
 
-/** Documents with awkward names and contents. */
+/** Generates documents with edge-case names and contents. */
 export function awkwardObjects(values: AwkwardValues): string {
   const document = (): string =>
     `name: ${quoted(values.string())}\n${quoted(values.string(100))}: ${awkwardYaml(values)}\n`;
   return Array.from({ length: 1 + values.below(5) }, document).join('---\n');
 }
 
-/** Creates something that is hardly a usable file, below `directory`, and returns its path. */
+/** Creates a file or other entry in `directory` that is difficult or impossible to use, and returns its path. */
 export function awkwardPath(values: AwkwardValues, directory: string): string {
   const path = join(directory, 'given');
   const file = (content: string | Uint8Array): string => {
@@ -125,11 +128,14 @@ export function awkwardPath(values: AwkwardValues, directory: string): string {
 
 export interface WrittenObject {
   readonly yaml: string;
-  /** Strings, bigints, arrays and maps. */
+  /** The value that the YAML represents, built from strings, bigints, arrays and maps. */
   readonly meaning: unknown;
 }
 
-/** A valid YAML value that uses anchors, aliases, merge keys and 64-bit integers, together with its meaning. */
+/**
+ * Generates valid YAML that uses anchors, aliases, merge keys and 64-bit integers, together with the value that it
+ * represents.
+ */
 export function validValue(values: AwkwardValues): WrittenObject {
   type Value = string | bigint | readonly Value[] | ReadonlyMap<string, Value>;
   const anchors: Value[] = [];

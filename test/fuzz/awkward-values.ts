@@ -1,4 +1,4 @@
-/** Seeded generators of legal but awkward values, shared by the fuzzers of running nodes and routers. */
+/** Seeded generators of legal edge-case values, shared by the fuzzers for running nodes and routers. */
 import { randomBelow, SeededRandom } from '../../src/base/random.ts';
 import { budget } from '../budget.ts';
 
@@ -64,7 +64,7 @@ const LENGTHS: readonly number[] = [
 ];
 const DEPTHS: readonly number[] = [1, 2, 3, 8, 31, 33, 63, 65, 127, 129, 1_000, 5_000, 20_000, 100_000];
 
-/** Small values, and the neighbours of every power of two at which an integer type ends. */
+/** Small values, and the neighbors of every power of two that bounds an integer type. */
 export const INTEGERS: readonly bigint[] = [
   ...[0n, 1n, -1n, 2n, 1_000n],
   ...[7n, 8n, 16n, 31n, 32n, 53n, 63n, 64n].flatMap((bits) =>
@@ -104,7 +104,9 @@ export const HEADER_SETS: readonly (readonly Header[])[] = [
   Array.from({ length: 150 }, (_, at): Header => [`x-${at}`, '1']),
 ];
 
-/** Headers that contradict each other or the body about its length. A server may refuse them or close the connection. */
+/**
+ * Headers that contradict each other or the body about its length. A server may reject them or close the connection.
+ */
 export const FRAMING_HEADER_SETS: readonly (readonly Header[])[] = [
   repeated('content-length', '0', '1'),
   repeated('transfer-encoding', 'chunked', 'identity'),
@@ -127,7 +129,7 @@ export class AwkwardValues {
     this.random = new SeededRandom(seed);
   }
 
-  /** An integer in [0, bound). */
+  /** Returns an integer in [0, bound). */
   below(bound: number): number {
     return randomBelow(this.random, bound);
   }
@@ -140,14 +142,14 @@ export class AwkwardValues {
     return items[this.below(items.length)] as T;
   }
 
-  /** At most `lengthMax` UTF-16 code units. About one in twenty is long. */
+  /** Returns a string of at most `lengthMax` UTF-16 code units. About one in twenty is long. */
   string(lengthMax = 65_536): string {
     if (this.chance(0.05)) return ''.padEnd(this.length(lengthMax), this.pick(STRINGS) || 'x');
     const text = this.chance(0.75) ? this.pick(STRINGS) : this.pick(STRINGS) + this.pick(STRINGS);
     return text.slice(0, lengthMax);
   }
 
-  /** Often not valid UTF-8. */
+  /** Returns bytes that are often not valid UTF-8. */
   bytes(lengthMax = 65_536): Buffer {
     if (this.chance(0.6)) return Buffer.from(this.string(lengthMax)).subarray(0, lengthMax);
     if (this.chance(0.1)) return Buffer.alloc(this.length(lengthMax), this.pick([0x00, 0x80, 0xff]));
@@ -155,27 +157,33 @@ export class AwkwardValues {
     return Buffer.from(Array.from({ length }, () => this.pick([0x00, 0xff, 0xc0, this.below(256)])));
   }
 
-  /** A length near a common limit, at most `lengthMax`. */
+  /** Returns a length that is near a common limit and at most `lengthMax`. */
   length(lengthMax: number): number {
     return this.pick([...LENGTHS.filter((length) => length < lengthMax), lengthMax]);
   }
 
-  /** May exceed 64 bits by one; `BigInt.asIntN` and `BigInt.asUintN` narrow it to a type. */
+  /**
+   * Returns an integer that may exceed the 64-bit range by one. Use `BigInt.asIntN` or `BigInt.asUintN` to narrow it to
+   * a type.
+   */
   integer(): bigint {
     return this.pick(INTEGERS);
   }
 
-  /** Includes fractions, NaN and infinities. */
+  /** Returns a number, which may be a fraction, NaN or infinite. */
   number(): number {
     return this.chance(0.7) ? Number(this.integer()) : this.pick(FLOATS);
   }
 
-  /** A nesting depth, at most `depthMax`. */
+  /** Returns a nesting depth of at most `depthMax`. */
   depth(depthMax = 100_000): number {
     return this.pick([...DEPTHS.filter((depth) => depth < depthMax), depthMax]);
   }
 
-  /** JSON text of any type. It is text because `JSON.stringify` cannot write deep nesting, repeated names or 64-bit integers. */
+  /**
+   * Returns a JSON value of any type. The result is text because `JSON.stringify` cannot produce deep nesting,
+   * duplicate names or 64-bit integers.
+   */
   json(): string {
     const text = (): string => JSON.stringify(this.string(1_025));
     return this.pick([
@@ -189,7 +197,7 @@ export class AwkwardValues {
     ])();
   }
 
-  /** One to three of `HEADER_SETS`, and sometimes one of `names` with awkward values. */
+  /** Returns one to three entries of `HEADER_SETS`, and sometimes one of `names` with edge-case values. */
   headers(names: readonly string[] = []): Header[] {
     const headers = Array.from({ length: 1 + this.below(3) }, () => this.pick(HEADER_SETS)).flat();
     if (names.length === 0 || this.chance(0.5)) return headers;
@@ -197,21 +205,21 @@ export class AwkwardValues {
     return [...headers, ...repeated(this.pick(names), ...values)];
   }
 
-  /** Only characters that HTTP allows in a field value; send it as Latin-1. */
+  /** Returns a string with only the characters that HTTP allows in a field value. Send it as Latin-1. */
   headerValue(): string {
     const text = this.chance(0.3) ? String(this.integer()) : this.string(1_025);
     return text.replaceAll(/[^\x20-\x7e\x80-\xff]/g, '?').trim();
   }
 }
 
-/** `inner`, wrapped `depth` times in `open` and `close`. */
+/** Wraps `inner` in `open` and `close`, `depth` times. */
 export function nested(open: string, inner: string, close: string, depth: number): string {
   return open.repeat(depth) + inner + close.repeat(depth);
 }
 
 /**
- * The seeds of a fuzzer: `fixed` in the real-process tests. In a long run, consecutive seeds from FUNKNODE_FUZZ_SEED (default 1,000) until
- * FUNKNODE_FUZZ_SECONDS (default 60) have passed.
+ * Yields the seeds for a fuzzer. The real-process tests use `fixed`. A long run uses consecutive seeds from
+ * FUNKNODE_FUZZ_SEED (default 1,000) until FUNKNODE_FUZZ_SECONDS (default 60) have passed.
  */
 export function* fuzzSeeds(fixed: readonly number[]): Generator<number> {
   if (!budget({ full: false, long: true })) return yield* fixed;
@@ -219,7 +227,7 @@ export function* fuzzSeeds(fixed: readonly number[]): Generator<number> {
   for (let seed = Number(process.env['FUNKNODE_FUZZ_SEED'] ?? 1_000); performance.now() < endsAt; seed++) yield seed;
 }
 
-/** The duration of each long run, for the timeout of its test. */
+/** Returns the duration of a long run in seconds, for use in test timeouts. */
 export function fuzzSeconds(): number {
   return budget({ full: 0, long: Number(process.env['FUNKNODE_FUZZ_SECONDS'] ?? 60) });
 }

@@ -1,4 +1,4 @@
-/** The decoders of what nodes send each other beside gossip, and of what they find on their disk. */
+/** Fuzz targets for the decoders of on-disk data and of all messages between nodes other than gossip. */
 import { createHash } from 'node:crypto';
 import { concatBytes, utf8 } from '../../src/base/bytes.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
@@ -55,12 +55,12 @@ const BACKUP: Omit<Backup, 'meta' | 'image'> = {
   takenAt: 1_750_000_000_000,
 };
 
-/** A door that answers with a value: what is not of use counts as refused. */
+/** Normalizes the result of a decoder that returns its errors. Any unusable result counts as a rejection. */
 function door(answer: unknown): unknown {
   return answer instanceof DecodeError || answer instanceof FormatFault || answer === 'newer' ? REFUSED : answer;
 }
 
-/** Decoders inside of wire/ that throw: everything but a DecodeError is a fault. */
+/** Calls one of the decoders in wire/ that throw. Any exception other than a `DecodeError` is a bug. */
 function inner(decode: () => unknown): unknown {
   try {
     return decode();
@@ -70,7 +70,7 @@ function inner(decode: () => unknown): unknown {
   }
 }
 
-/** Three of them at a time. */
+/** Groups lease messages into batches of three. */
 function leaseBatches(leases: readonly Uint8Array[]): Uint8Array[] {
   const messages = leases
     .map(decodeLeaseMessage)
@@ -78,7 +78,7 @@ function leaseBatches(leases: readonly Uint8Array[]): Uint8Array[] {
   return messages.map((_, at) => encodeLeaseBatch(messages.slice(at, at + 3)));
 }
 
-/** What the log holds for the shard map. */
+/** Extracts the shard map commands from log commands. */
 function shardCommandsIn(commands: readonly Uint8Array[]): Uint8Array[] {
   return commands.flatMap((bytes) => {
     const command = decodeCommand(bytes);
@@ -86,7 +86,7 @@ function shardCommandsIn(commands: readonly Uint8Array[]): Uint8Array[] {
   });
 }
 
-/** A header of 4,096 bytes whose checksum is right again. */
+/** Returns a 4,096-byte segment header with a recomputed checksum. */
 function resealSegment(mutated: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
   bytes.set(mutated.subarray(0, SEGMENT_HEADER_BYTES));
@@ -94,7 +94,7 @@ function resealSegment(mutated: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Mutated records as a batch around which everything is right. */
+/** Wraps mutated records in an otherwise valid batch. */
 function resealBatch(payload: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(batchSize(payload.length));
   const tail = { term: 1 as Term, index: 1 as LogIndex };
@@ -110,7 +110,7 @@ function readBatch(bytes: Uint8Array): unknown {
   return payload instanceof FormatFault ? REFUSED : door(decodeRecords(payload, header.recordCount));
 }
 
-/** The checksums of a snapshot file are right again, where its lengths still lead to them. */
+/** Recomputes the checksums of a snapshot file, as far as its length fields still locate them. */
 function resealSnapshot(mutated: Uint8Array): Uint8Array {
   const bytes = mutated.slice();
   if (bytes.length < 12 + SHA256_BYTES) return bytes;

@@ -1,11 +1,11 @@
-/** Where fuzzing starts from: every byte string of the golden vectors, however deep in the file. */
+/** The seed corpus for fuzzing, which consists of every byte string in the golden vectors at any nesting depth. */
 import { fromHex, vectors } from '../vectors.ts';
 
-/** Longer seeds cost time and teach nothing new. */
+/** Longer seeds take more time without finding anything new. */
 const SEED_BYTES_MAX = 4_096;
 const HEX = /^(?:[0-9a-f]{2})+$/;
 
-/** All different byte strings of these files under keys that end in `hex`, and match `key`. */
+/** Returns the distinct byte strings in `files` whose keys end in `hex` and match `key`. */
 export function seedsOf(files: readonly string[], key: RegExp = /hex$/): Uint8Array[] {
   const found = new Set<string>();
   for (const file of files) collect(vectors<unknown>(`${file}.json`), key, found);

@@ -1,4 +1,4 @@
-/** Three voters and a non-voter as processes, for the fuzzer of the etcd port. */
+/** Runs three voters and a non-voter as processes for the etcd port fuzzer. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -17,14 +17,14 @@ import {
 import { runProgram } from '../peers/peer.ts';
 import { until } from '../support/until.ts';
 
-/** Longer timeouts: large results must not cause elections on a busy machine. */
+/** Uses longer timeouts, so that large results do not trigger elections on a busy machine. */
 const STEADY: readonly string[] = ['--raft-profile', 'steady'];
 
 export class EtcdCluster {
   readonly nodes: NodeProcess[] = [];
   readonly #scratch: Scratch;
   readonly #started: Map<NodeProcess, StartOptions> = new Map();
-  /** Of the user root; undefined in a plain cluster. */
+  /** The root user's credential, or undefined in a plain cluster. */
   #credential: ClientMaterial | undefined;
 
   private constructor(scratch: Scratch) {
@@ -63,7 +63,7 @@ export class EtcdCluster {
     return started;
   }
 
-  /** `anonymous`: without a client certificate. */
+  /** Connects to a node's etcd port. An `anonymous` connection presents no client certificate. */
   async connect(node: NodeProcess, protocol: 'h2' | 'http/1.1', as: 'root' | 'anonymous'): Promise<Socket> {
     const port = Number((await node.endpoint('ep.client')).split(':')[1]);
     if (this.#credential === undefined) return connect({ host: '127.0.0.1', port, noDelay: true });
@@ -72,7 +72,7 @@ export class EtcdCluster {
     return connectTls({ host: '127.0.0.1', port, ALPNProtocols: [protocol], ...tls }).setNoDelay();
   }
 
-  /** The sum of all samples of a metric. */
+  /** Returns the sum of all samples of a metric. */
   async metric(node: NodeProcess, name: string): Promise<number> {
     const socket = await this.connect(node, 'http/1.1', 'root');
     socket.write('GET /metrics HTTP/1.0\r\n\r\n');
@@ -81,7 +81,7 @@ export class EtcdCluster {
     return samples.length === 0 ? Number.NaN : samples.reduce((sum, [, value]) => sum + Number(value), 0);
   }
 
-  /** The leader, a follower and the non-voter. */
+  /** Returns the leader, a follower and the non-voter. */
   async byRole(): Promise<readonly [NodeProcess, NodeProcess, NodeProcess]> {
     const voters = this.nodes.filter(({ id }) => id !== 'non-voter');
     let leader = -1;

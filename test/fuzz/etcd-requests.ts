@@ -1,11 +1,17 @@
-/** Generates requests for every method of etcd's API from its field tables, as protobuf and as JSON, with awkward contents. */
+/**
+ * Generates requests with edge-case contents for every etcd API method from its field tables, both as protobuf and as
+ * JSON.
+ */
 import { METHODS, type Methods } from '../../src/gen/etcd-messages.ts';
 import { type Field, fieldsOf } from '../../src/wire/etcd/message-codec.ts';
 import { type AwkwardValues, nested } from './awkward-values.ts';
 
 export type Path = keyof Methods;
 
-/** A message or a field in both encodings. They are written here because the node's encoders cannot express extreme values. */
+/**
+ * A message or a field in both encodings. The fuzzer encodes them itself because the node's encoders cannot express
+ * extreme values.
+ */
 export interface Encoded {
   readonly proto: Buffer;
   readonly json: string;
@@ -24,10 +30,12 @@ const FREQUENT: readonly Path[] = [
   '/etcdserverpb.Watch/Watch',
   '/etcdserverpb.Lease/LeaseGrant',
 ];
-/** Few enough that requests meet each other's keys. `big/` and `many/` are filled beforehand. */
+/**
+ * The set is small so that requests operate on the same keys. The `big/` and `many/` prefixes are populated in advance.
+ */
 const KEYS: readonly string[] = ['a', 'a/1', 'b', 'big/', 'big/1', 'many/', 'many/7', '\0'];
 const RANGE_ENDS: readonly string[] = ['\0', 'b', 'big0', 'many0', ''];
-/** Never `root`: changing that user would lock the fuzzer out. */
+/** The list omits `root`, because changing that user would lock the fuzzer out. */
 const NAMES: readonly string[] = ['u', 'r', '__proto__', 'constructor'];
 const LEASES: readonly bigint[] = [0n, 1n, 2n, -1n, 2n ** 63n - 1n, -(2n ** 63n)];
 const REQUEST_BYTES = 1_536 * 1_024;
@@ -41,7 +49,7 @@ export function generateRequest(values: AwkwardValues): EtcdRequest {
   return { path, messages: messages.map((message) => nestTransaction(message, values.depth())) };
 }
 
-/** A transaction that puts these keys. */
+/** Returns a transaction that puts the given keys. */
 export function putAll(keys: readonly string[], value: Buffer): EtcdRequest {
   const puts = keys.map((key) => delimited(2, delimited(2, delimited(1, Buffer.from(key)), delimited(2, value))));
   const json = keys.map((key) => ({ request_put: { key: btoa(key), value: value.toString('base64') } }));
@@ -129,7 +137,7 @@ function nestTransaction(inner: Encoded, depth: number): Encoded {
   const heads: Buffer[] = [];
   let size = inner.proto.length;
   for (let level = 0; level < 2 * depth; level++) {
-    // RequestOp.request_txn and TxnRequest.success, in turn.
+    // Alternate between RequestOp.request_txn and TxnRequest.success.
     const head = Buffer.concat([varint((level % 2 === 0 ? 4 : 2) * 8 + 2), varint(size)]);
     heads.push(head);
     size += head.length;

@@ -1,4 +1,7 @@
-/** Clients of both transports of the etcd port that send any headers and protocol version, which the clients of Node.js refuse to do. */
+/**
+ * Clients for both transports of the etcd port. Unlike the Node.js clients, they can send arbitrary headers and
+ * protocol versions.
+ */
 import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { ROUTES } from '../../src/servers/etcd-api/http/routes.ts';
@@ -15,9 +18,11 @@ export interface Exchange extends EtcdRequest {
 }
 
 export interface Answer {
-  /** `OK`, or the status code with its message, or `closed` if the connection ended without a status. */
+  /**
+   * The status, which is `OK`, an error code with its message, or `closed` if the connection closed without a status.
+   */
   readonly status: string;
-  /** A digest of the body without its response headers, which name the node. */
+  /** A digest of the body, excluding the response headers because they identify the node. */
   readonly body: string;
 }
 
@@ -25,7 +30,7 @@ const CLOSED: Answer = { status: 'closed', body: '' };
 const URLS: ReadonlyMap<string, string> = new Map([...ROUTES].map(([url, path]) => [path, url]));
 const WINDOW = 2 ** 30;
 
-/** Uses the socket for one request, and resolves when it has closed. */
+/** Sends one request on the socket, and resolves when the socket has closed. */
 export function exchange(socket: Socket, sent: Exchange): Promise<Answer> {
   const readAnswer = sent.transport === 'gRPC' ? sendGrpc(socket, sent) : sendHttp(socket, sent);
   // The node may close a connection before it has read the whole request.
@@ -49,7 +54,7 @@ function sendHttp(socket: Socket, { path, messages, transport, headers }: Exchan
     const text = Buffer.concat(pieces).toString('latin1').replace('HTTP/1.1 100 Continue\r\n\r\n', '');
     const code = /^HTTP\/1\.1 (\d+)/.exec(text)?.[1];
     if (code === undefined) return CLOSED;
-    // JSON has no raw carriage return, so these are the sizes of chunks.
+    // JSON never contains a raw carriage return, so every match is chunk framing.
     const content = text.slice(text.indexOf('\r\n\r\n') + 2).replaceAll(/\r\n(?:[0-9a-f]+\r\n)?/g, '');
     if (code !== '200') return { status: `${code} ${content}`, body: '' };
     return { status: 'OK', body: digest(content.replaceAll(/"header":\{[^}]*\}/g, '')) };
@@ -59,7 +64,7 @@ function sendHttp(socket: Socket, { path, messages, transport, headers }: Exchan
 function sendGrpc(socket: Socket, { path, messages, headers }: Exchange): () => Answer {
   let unsent = Buffer.concat(messages.map(({ proto }) => message(proto)));
   let isSent = false;
-  /** Of the connection, and of the only stream. */
+  /** The flow control windows of the connection and of its only stream. */
   const windows: [number, number] = [DEFAULT_WINDOW, DEFAULT_WINDOW];
   const sendData = (): void => {
     while (!isSent && Math.min(...windows) > 0) {
@@ -99,13 +104,13 @@ function sendGrpc(socket: Socket, { path, messages, headers }: Exchange): () => 
     const code = fields.get('grpc-status');
     if (code === undefined) return CLOSED;
     if (code !== '0') return { status: `${code} ${fields.get('grpc-message')}`, body: '' };
-    // After the prefix of five bytes comes the header: field 1, with a length of one byte.
+    // Skip the five-byte prefix and the response header, which is field 1 and has a one-byte length.
     const body = Buffer.concat(pieces);
     return { status: 'OK', body: digest(body.subarray(7 + (body[6] ?? 0))) };
   };
 }
 
-/** Literal fields of any length (RFC 7541 6.2.2). */
+/** Encodes headers as literal fields of any length (RFC 7541 6.2.2). */
 function headerBlock(headers: readonly Header[]): Buffer {
   const literal = (text: string): Buffer[] => [
     ...(text.length < 127 ? [Buffer.of(text.length)] : [Buffer.of(127), varint(text.length - 127)]),

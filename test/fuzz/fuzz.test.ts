@@ -1,4 +1,4 @@
-/** Every decoder against hostile bytes: 20,000 inputs each, a million in the long form; the table tells how it went. */
+/** Fuzzes every decoder with 20,000 hostile inputs, or a million in a long run, and prints a table of the results. */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -7,35 +7,36 @@ import { clusterTargets } from './cluster-targets.ts';
 import { GOSSIP_TARGETS } from './gossip-targets.ts';
 import { fuzz, type FuzzResult, REFUSED, tableOf } from './harness.ts';
 
-// Most inputs are refused by an error: the place is enough, and a whole stack takes a sixth of the time.
+// Most inputs are rejected with an error. The top frames are enough, and capturing full stacks takes a sixth of the run
+// time.
 Error.stackTraceLimit = 3;
 
 const INPUTS = budget({ full: 20_000, long: 1_000_000 });
 
-describe('hostile bytes', () => {
+describe('hostile inputs', () => {
   const targets = [...GOSSIP_TARGETS, ...clusterTargets()];
   const results: FuzzResult[] = [];
 
   for (const [index, target] of targets.entries()) {
-    it(`do no more than be refused: ${target.name}, ${INPUTS} times`, () => {
+    it(`are at worst rejected by ${target.name} (${INPUTS} inputs)`, () => {
       const result = fuzz(target, INPUTS, 1_000 + index);
       results.push(result);
-      // A harness whose inputs are all refused, or all accepted, tests little.
+      // A harness proves little if its inputs are all rejected or all accepted.
       assert.ok(result.accepted > 0, 'some come through');
       assert.ok(result.refused > 0 || target.name === 'address', 'and some do not');
     });
   }
 
-  it('leave this table', (t) => {
+  it('are summarized in a table', (t) => {
     for (const line of tableOf(results)) t.diagnostic(line);
     assert.equal(results.length, targets.length);
   });
 });
 
-describe('the harness for hostile bytes', () => {
+describe('the fuzz harness', () => {
   const seeds = [Uint8Array.from({ length: 24 }, (_, i) => i)];
 
-  it('catches an exception, a hang, an answer that is too large, and changed input', () => {
+  it('detects an exception, a hang, an oversized result and a modified input', () => {
     const thrower = { name: 'thrower', seeds, decode: (): unknown => JSON.parse('{') as unknown };
     assert.throws(() => fuzz(thrower, 10, 1), /thrower threw for 0001/);
     const slow = { name: 'slow', seeds, decode: (): unknown => spin(60) };
@@ -46,7 +47,7 @@ describe('the harness for hostile bytes', () => {
     assert.throws(() => fuzz(writer, 10, 1), /writer changes its input/);
   });
 
-  it('catches what is kept', () => {
+  it('detects a memory leak', () => {
     const kept: unknown[] = [];
     const keeper = {
       name: 'keeper',
@@ -57,7 +58,7 @@ describe('the harness for hostile bytes', () => {
   });
 });
 
-/** Uses so much processor time, however busy the machine is. */
+/** Consumes `ms` of CPU time, regardless of how busy the machine is. */
 function spin(ms: number): number {
   const from = process.cpuUsage();
   for (let turns = 0; ; turns++) if (process.cpuUsage(from).user > ms * 1_000) return turns;

@@ -1,4 +1,4 @@
-/** The decoders of gossip, each with its entry function and the vectors it starts from. */
+/** Fuzz targets for the gossip decoders, each with its entry function and seed vectors. */
 import { EMPTY_BYTES, utf8 } from '../../src/base/bytes.ts';
 import { DecodeError } from '../../src/base/errors.ts';
 import { type Random, randomBelow } from '../../src/base/random.ts';
@@ -37,9 +37,9 @@ const KEY: Uint8Array = Uint8Array.from({ length: 32 }, (_, i) => i);
 const SEALED: GossipGuard = { ...NO_GUARD, keys: [Uint8Array.from({ length: 16 }, () => 7), KEY] };
 const LABEL: Uint8Array = new TextEncoder().encode('cluster-a');
 const LABELLED: GossipGuard = { ...SEALED, label: LABEL };
-/** What one datagram, or one message of a stream, may decompress to (packet.ts, stream.ts). */
+/** The maximum decompressed size of a datagram or a stream message (packet.ts, stream.ts). */
 const DATAGRAM_DECOMPRESSED_BYTES = 262_144;
-/** A compressed stream may become a hundred times as long (testing.md 8). */
+/** A compressed stream may expand by a factor of 100 (testing.md 8). */
 const STREAM_RATIO = 100;
 const LZW_OUTPUT_BYTES = 65_536;
 
@@ -53,13 +53,13 @@ const tagSetSeeds: readonly Uint8Array[] = [1, 20].map((count) =>
 );
 const SET_DIGEST: TagDigest = digestOf(tagSetSeeds[0] ?? EMPTY_BYTES);
 
-/** A packet is refused when nothing of it is of use. */
+/** Decodes a packet. It counts as rejected if it contains no usable message. */
 function packet(bytes: Uint8Array, guard: GossipGuard): unknown {
   const { messages, failures } = decodePacket(bytes, guard);
   return messages.length === 0 ? REFUSED : { messages, failures };
 }
 
-/** In pieces of random size, as TCP brings it; memory is looked at after each. */
+/** Feeds the bytes in randomly sized chunks, as TCP delivers them, and checks the buffered size after each chunk. */
 function stream(
   bytes: Uint8Array,
   random: Random,
@@ -77,7 +77,7 @@ function stream(
   return { kind: 'more', buffered: into.buffered };
 }
 
-/** Decoders inside of wire/ that throw: everything but a DecodeError is a fault. */
+/** Calls one of the decoders in wire/ that throw. Any exception other than a `DecodeError` is a bug. */
 function inner<T>(decode: () => T): T | typeof REFUSED {
   try {
     return decode();
@@ -99,7 +99,7 @@ function checked(body: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** What is decompressed is shared by the messages in it. */
+/** The messages in a compressed datagram share one decompressed buffer. */
 const afterDecompression = (input: Uint8Array): number => weightAllowed(input) + DATAGRAM_DECOMPRESSED_BYTES;
 
 export const GOSSIP_TARGETS: readonly FuzzTarget[] = [

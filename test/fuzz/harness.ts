@@ -1,6 +1,7 @@
 /**
- * One decoder under hostile inputs: it returns values and never throws, in bounded time and bounded memory
- * (testing.md 8). What it answers is weighed, since a decoder that builds more than its input allows works more, too.
+ * Runs a decoder on hostile inputs, and checks that it never throws and stays within time and memory bounds (testing.md
+ * 8). The size of each result is measured, because a decoder that allocates more than its input justifies also does
+ * more work.
  */
 import assert from 'node:assert/strict';
 import { setFlagsFromString } from 'node:v8';
@@ -11,11 +12,11 @@ import { mutate } from './mutate.ts';
 export interface FuzzTarget {
   readonly name: string;
   readonly seeds: readonly Uint8Array[];
-  /** Decodes; what is accepted comes back, `REFUSED` for what the decoder turned down by its own rules. */
+  /** Returns the decoded value, or `REFUSED` if the decoder rejected the input by its own rules. */
   decode(bytes: Uint8Array, random: Random): unknown;
-  /** Puts layers around what was mutated, so that it comes through checksums and keys. */
+  /** Wraps the mutated bytes in valid outer layers, so that they pass checksum verification and decryption. */
   readonly wrap?: (mutated: Uint8Array, random: Random) => Uint8Array;
-  /** What its answer may weigh; by default {@link weightAllowed}. */
+  /** Returns the maximum size of the result. The default is {@link weightAllowed}. */
   readonly weightMax?: (input: Uint8Array) => number;
 }
 
@@ -26,21 +27,27 @@ export interface FuzzResult {
   readonly inputs: number;
   readonly accepted: number;
   readonly refused: number;
-  /** Largest weight of an answer in relation to what its input allows. */
+  /** The largest ratio of a result's size to the size that its input allows. */
   readonly heaviest: number;
   readonly slowestMs: number;
   readonly heapGrowthBytes: number;
 }
 
-/** Each input takes microseconds; a collection of garbage or a busy machine may hit any one of them, but not three times. */
+/**
+ * Each input takes microseconds. Garbage collection or a busy machine can delay any one input, but not three times in a
+ * row.
+ */
 const INPUT_MS_MAX = 50;
 const TRIES = 3;
-/** After a full collection: what a decoder keeps of a million inputs is a leak; caches and compiled code are less. */
+/**
+ * The limit on heap growth after a full garbage collection. Caches and compiled code stay below it, while a leak over a
+ * million inputs does not.
+ */
 const HEAP_GROWTH_BYTES_MAX = 24 * 1_024 * 1_024;
-/** A value that no honest decoder needs is not weighed to its end. */
+/** Measuring stops at this many parts, which is more than any correct decoder produces. */
 const WEIGHT_PARTS_MAX = 2_000_000;
 
-/** Four times the input and 64 KiB: what a decoder may hold at most. */
+/** Returns the most memory that a decoder may retain, which is four times the input size plus 64 KiB. */
 export function weightAllowed(input: Uint8Array): number {
   return 4 * input.length + 65_536;
 }
@@ -54,7 +61,7 @@ export function fuzz(target: FuzzTarget, inputs: number, seed: number): FuzzResu
   let slowestMs = 0;
   let heapBefore = 0;
   for (let i = 0; i < inputs; i++) {
-    // Warm: code is compiled and caches are filled.
+    // By this point, the code has been compiled and the caches are warm.
     if (i === Math.min(2_000, inputs >> 1)) heapBefore = heapAfter(collect);
     const input = drawInput(target, random, i);
     const copy = input.slice();
@@ -62,7 +69,7 @@ export function fuzz(target: FuzzTarget, inputs: number, seed: number): FuzzResu
     const answer = decodeOrFail(target, input, random);
     let tookMs = performance.now() - startedAt;
     for (let again = 1; again < TRIES && tookMs > INPUT_MS_MAX; again++) {
-      // By the processor's clock now: others may have had their turn meanwhile.
+      // Measure CPU time on retries, because other processes may have run in the meantime.
       const from = process.cpuUsage();
       decodeOrFail(target, copy.slice(), random);
       const { user, system } = process.cpuUsage(from);
@@ -90,7 +97,7 @@ export function fuzz(target: FuzzTarget, inputs: number, seed: number): FuzzResu
 
 function drawInput(target: FuzzTarget, random: Random, i: number): Uint8Array {
   const pick = (): Uint8Array => target.seeds[randomBelow(random, target.seeds.length)] as Uint8Array;
-  // The seeds themselves first: they show that the harness reaches what it means to test.
+  // Run the unmodified seeds first, to show that the harness reaches the code under test.
   const inner = i < target.seeds.length ? (target.seeds[i] as Uint8Array) : mutate(random, pick(), pick());
   return target.wrap === undefined ? inner.slice() : target.wrap(inner, random);
 }
@@ -103,7 +110,10 @@ function decodeOrFail(target: FuzzTarget, input: Uint8Array, random: Random): un
   }
 }
 
-/** Bytes that an answer holds beyond its input: copied bytes, text, and eight for each field, entry or element. */
+/**
+ * Estimates the bytes that a result holds in addition to its input. It counts copied bytes, text, and eight bytes per
+ * field, entry or element.
+ */
 export function weigh(value: unknown, input: ArrayBufferLike): number {
   let weight = 0;
   const buffers = new Set<ArrayBufferLike>([input]);
@@ -137,7 +147,7 @@ function garbageCollector(): () => void {
   return runInNewContext('gc') as () => void;
 }
 
-/** The results as rows of words, widths aligned. */
+/** Formats the results as the rows of a table with aligned columns. */
 export function tableOf(results: readonly FuzzResult[]): string[] {
   const rows = [['decoder', 'inputs', 'accepted', 'refused', 'slowest ms', 'heaviest', 'heap KiB']];
   for (const result of results) {

@@ -1,4 +1,7 @@
-/** Seeds from life: a few simulated minutes of a cluster, and every kind of bytes that its nodes sent and wrote. */
+/**
+ * Collects realistic fuzzing seeds by simulating a cluster for a few minutes and recording every kind of data that its
+ * nodes send and write.
+ */
 import type { ClusterEffect } from '../../src/core/cluster/messages.ts';
 import type { PersistBatch, SnapshotMeta } from '../../src/model/log.ts';
 import { decodePeerFrame } from '../../src/wire/peer/peer-message.ts';
@@ -9,9 +12,9 @@ import { mustBecome } from '../sim/swarm.ts';
 import { Trace } from '../sim/trace.ts';
 import { missing } from '../sim/health.ts';
 
-/** More of a kind teach nothing new. */
+/** The limit on seeds of each kind. More would not find anything new. */
 const EACH_MAX = 60;
-/** Longer seeds cost time. */
+/** Longer seeds slow the fuzzer down. */
 const BYTES_MAX = 4_096;
 
 export class Harvest {
@@ -64,7 +67,10 @@ class HarvestedSimulation extends Simulation {
   }
 }
 
-/** Three voters and a non-voter: created, one killed and back, one left, the leader stepped down, snapshots on the way. */
+/**
+ * Simulates three voters and a non-voter. The cluster is created, one node is killed and restarted, one leaves, and the
+ * leader steps down, with snapshots taken along the way.
+ */
 export function harvestCluster(): Harvest {
   const options = quietOptions(7, { voters: 3, nonVoters: 1, shards: 64, snapshots: { entries: 10, trailing: 3 } });
   const simulation = new HarvestedSimulation(options, new Trace());

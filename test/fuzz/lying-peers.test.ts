@@ -1,6 +1,6 @@
 /**
- * Members of a simulated cluster receive variations of the frames that they send each other. Raft trusts its peers, so a node may stop and say
- * why, but no frame may reach an assertion or cause another exception in the core.
+ * Sends the members of a simulated cluster variations of the frames that they send each other. Raft trusts its peers,
+ * so a node may stop with an explanation, but no frame may trigger an assertion or any other exception in the core.
  */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
@@ -20,7 +20,7 @@ import { DecodeError } from '../../src/base/errors.ts';
 const LIES_PER_SEED = 250;
 const RECENT_MAX = 6;
 
-/** Keeps recent frames of each kind, and checks none of the promises that a lying member can break. */
+/** A simulation that keeps recent frames of each kind, and skips the invariants that a lying member can violate. */
 class LiedToSimulation extends Simulation {
   readonly recent: Map<string, PeerFrame[]> = new Map();
 
@@ -68,7 +68,7 @@ function lieTo(seed: number, lies: PeerLies): void {
   simulation.run(2_000);
 }
 
-it('no well-formed frame of a peer causes an exception in the core', {
+it('no well-formed frame from a peer causes an exception in the core', {
   timeout: 1_000 * (fuzzSeconds() + 600),
 }, (test) => {
   const lies = new PeerLies();

@@ -1,17 +1,17 @@
 /**
- * Hostile inputs from honest ones: plain damage to bytes, and damage that knows msgpack, where lengths, types, counts, keys and
- * nesting are (testing.md 8). Everything from a seed.
+ * Derives hostile inputs from valid ones. Some mutations corrupt raw bytes, and others understand msgpack and target
+ * lengths, types, counts, keys and nesting (testing.md 8). All mutations are determined by a seed.
  */
 import { concatBytes } from '../../src/base/bytes.ts';
 import { type Random, randomBelow } from '../../src/base/random.ts';
 
 export type Mutator = (random: Random, seed: Uint8Array, other: Uint8Array) => Uint8Array;
 
-/** Nothing grows beyond this, however often it is doubled. */
+/** The size limit for an input, however often it is doubled. */
 const BYTES_MAX = 8_192;
 const NESTING_MOST = 200;
 
-/** Integers at the edges of every width, signed and not, and of what a double holds exactly. */
+/** Integers at the limits of every signed and unsigned width, and at the limits of what a double represents exactly. */
 const INTEGERS: readonly string[] = [
   '00',
   '7f',
@@ -43,7 +43,7 @@ const INTEGERS: readonly string[] = [
   'c2',
   'c3',
 ];
-/** Headers that promise more than there is, of every kind with a length. */
+/** Headers of every length-prefixed type that declare more data than is present. */
 const PROMISES: readonly string[] = [
   'da0000',
   'daffff',
@@ -69,7 +69,7 @@ const PROMISES: readonly string[] = [
   'd800',
   'c1',
 ];
-/** Keys that must be nothing special. */
+/** Keys that must not get special treatment. */
 const NAMES: readonly string[] = [
   '__proto__',
   'constructor',
@@ -150,7 +150,10 @@ const splice: Mutator = (random, seed, other) => {
   return concatBytes([head, other.subarray(randomBelow(random, other.length + 1))]);
 };
 
-/** A big-endian integer of 1, 2, 4 or 8 bytes at an edge, wherever: lengths of compounds, of streams, of sealed messages. */
+/**
+ * Writes a big-endian boundary value of 1, 2, 4 or 8 bytes at a random offset. This targets the lengths of compound
+ * messages, streams and encrypted messages.
+ */
 const overwriteNumber: Mutator = (random, seed) => {
   const width = oneOf(random, [1, 2, 4, 8]);
   const bytes = seed.slice();
@@ -168,7 +171,7 @@ const swapType: Mutator = (random, seed) => {
   return bytes;
 };
 
-/** One msgpack item: where it stands, and whether a map or array begins there. */
+/** The position of a msgpack item, and whether it starts a map or an array. */
 interface Item {
   readonly at: number;
   readonly end: number;
@@ -176,7 +179,9 @@ interface Item {
   readonly isText: boolean;
 }
 
-/** Items from `start` on, those inside of others too; stops where the bytes are no msgpack any more. */
+/**
+ * Returns the items from `start` onward, including nested ones. It stops at the first bytes that are not valid msgpack.
+ */
 function itemsOf(bytes: Uint8Array, start: number): Item[] {
   const items: Item[] = [];
   for (let at = start; at < bytes.length && items.length < 512; ) {
@@ -191,7 +196,7 @@ function itemsOf(bytes: Uint8Array, start: number): Item[] {
   return items;
 }
 
-/** Sizes of items by their first byte, where that alone says it. */
+/** The sizes of the items whose first byte alone determines their size. */
 const FIXED_SIZES: ReadonlyMap<number, number> = new Map([
   [0xc0, 1],
   [0xc2, 1],
@@ -212,7 +217,7 @@ const FIXED_SIZES: ReadonlyMap<number, number> = new Map([
   [0xdf, 5],
 ]);
 
-/** Of a container only its header, of everything else the whole of it. */
+/** Returns the size of the header for a container, and the size of the whole item for anything else. */
 function headerSize(bytes: Uint8Array, at: number): number | undefined {
   const tag = bytes[at] as number;
   if (tag <= 0x7f || tag >= 0xe0 || (tag >= 0x80 && tag <= 0x9f)) return 1;
@@ -226,7 +231,7 @@ function headerSize(bytes: Uint8Array, at: number): number | undefined {
 }
 
 function pickItem(random: Random, bytes: Uint8Array, isWanted: (item: Item) => boolean = () => true): Item | undefined {
-  // Messages bear a type byte in front; some have none, and compounds have many.
+  // Most messages start with a type byte, but some have none, and compound messages have many.
   const items = itemsOf(
     bytes,
     randomBelow(random, 4) === 0 ? randomBelow(random, Math.max(1, bytes.length)) : 1,
@@ -234,7 +239,7 @@ function pickItem(random: Random, bytes: Uint8Array, isWanted: (item: Item) => b
   return items.length === 0 ? undefined : oneOf(random, items);
 }
 
-/** Puts one of `values` in the place of one item. */
+/** Returns a mutator that replaces one item with one of `values`. */
 function itemBy(values: readonly Uint8Array[], isWanted?: (item: Item) => boolean): Mutator {
   return (random, seed) => {
     const item = pickItem(random, seed, isWanted);
@@ -242,7 +247,7 @@ function itemBy(values: readonly Uint8Array[], isWanted?: (item: Item) => boolea
   };
 }
 
-/** A map entry twice, with the count raised, or not. */
+/** Duplicates a map entry, with or without incrementing the entry count. */
 const repeatEntry: Mutator = (random, seed) => {
   const items = itemsOf(seed, 1);
   const map = items.findIndex((item) => item.isMap);
@@ -256,7 +261,7 @@ const repeatEntry: Mutator = (random, seed) => {
   return doubled;
 };
 
-/** Wraps an item in arrays or maps, many deep. */
+/** Wraps an item in deeply nested arrays or maps. */
 const nest: Mutator = (random, seed) => {
   const item = pickItem(random, seed);
   if (item === undefined) return seed;

@@ -1,4 +1,4 @@
-/** Seeds for what the log and the management service carry of shard maps and keys. */
+/** Fuzzing seeds for the shard maps and key-value data in the log and the management service. */
 import { ByteWriter, utf8 } from '../../src/base/bytes.ts';
 import { DecodeError } from '../../src/base/errors.ts';
 import type { KvMutation, StoreOperation } from '../../src/model/kv.ts';
@@ -8,7 +8,7 @@ import { encodeKvItem, type KvItem, writeKvBatch } from '../../src/wire/kv/batch
 import { encodeShardCommand } from '../../src/wire/sharding/map-entry.ts';
 import { decodeMapImage } from '../../src/wire/sharding/map-image.ts';
 
-/** The active maps of these images. */
+/** Returns the active maps in the given images. */
 export function mapsIn(images: readonly Uint8Array[]): ShardMap[] {
   return images.flatMap((bytes) => {
     const image = decodeMapImage(bytes);
@@ -16,7 +16,10 @@ export function mapsIn(images: readonly Uint8Array[]): ShardMap[] {
   });
 }
 
-/** Proposals that are told as a change of this map: some shards go to another owner, or all of one owner's to the last. */
+/**
+ * Returns proposals that are encoded as changes to `base`. They move either some shards to another owner, or all of one
+ * owner's shards to the last owner.
+ */
 export function changesOf(base: ShardMap): Uint8Array[] {
   const last = base.owners.length - 1;
   const moved = (isMoved: (shard: number) => boolean): Uint8Array => {

@@ -1,4 +1,7 @@
-/** Awkward settings and object files are used exactly or refused with a message: when they are parsed, at a start, and at a reload. */
+/**
+ * Tests that edge-case settings and object files are either applied exactly or rejected with a message, during parsing,
+ * at startup and on reload.
+ */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { mkdtempSync, writeFileSync } from 'node:fs';
@@ -27,7 +30,7 @@ const RELOADS_PER_SEED = 30;
 const KEYRING = JSON.stringify([Buffer.alloc(32, 1).toString('base64')]);
 
 it('a settings file yields a configuration or a list of problems', () => {
-  // These settings are only printed, so they may name any option.
+  // These settings are only printed, so they can include any option.
   const names = [...SPELLINGS.keys(), 'cluster', '<<', '__proto__'];
   for (const seed of fuzzSeeds([1, 2, 3])) {
     const values = new AwkwardValues(seed);
@@ -46,7 +49,7 @@ it('a settings file yields a configuration or a list of problems', () => {
   }
 });
 
-it('an object keeps its exact meaning, and a damaged one yields JSON or an error', async () => {
+it('an object keeps its exact meaning, and a corrupt one yields JSON or an error', async () => {
   await using scratch = new Scratch();
   const path = join(scratch.folder, 'objects.yaml');
   for (const seed of fuzzSeeds([1, 2])) {
@@ -55,7 +58,7 @@ it('an object keeps its exact meaning, and a damaged one yields JSON or an error
       const { yaml, meaning } = validValue(values);
       writeFileSync(path, encoded(values, `name: valid\nvalue: ${yaml}\n`));
       const json = readObjects([path], { say: () => undefined }).get('valid') ?? '';
-      // JSON is YAML, and this parser keeps large integers.
+      // JSON is valid YAML, and this parser preserves large integers.
       const stored = parse(json, { intAsBigInt: true, mapAsMap: true }) as Map<string, unknown> | null;
       assert.deepEqual(stored?.get('value'), meaning, `seed ${seed}: ${yaml}`);
 
@@ -102,7 +105,7 @@ it('a node starts, or exits with 78 and a message', async () => {
   }
 });
 
-it('a reload takes a file or refuses it, and the node counts each refusal', async () => {
+it('a reload accepts or rejects a file, and the node counts each rejection', async () => {
   await using scratch = new Scratch();
   const [settings, keyring] = [join(scratch.folder, 'node.yaml'), join(scratch.folder, 'keyring.json')];
   writeFileSync(settings, '');

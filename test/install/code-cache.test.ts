@@ -1,6 +1,6 @@
 /**
- * The tarball's programs start with any Node.js binary and any state of V8's code cache. A program replaces a cache that it did not use, so a file that
- * stays in place was used.
+ * Tests that the tarball's programs start with any Node.js binary and any state of V8's code cache. A program replaces
+ * a cache file that it did not use, so an unchanged file shows that the cache was used.
  */
 import assert from 'node:assert/strict';
 import { type SpawnSyncReturns, spawn, spawnSync } from 'node:child_process';
@@ -29,7 +29,7 @@ import { until } from '../support/until.ts';
 import { nodeBinary } from '../tools/node-releases.ts';
 import { createPackedProject } from './packed-project.ts';
 
-/** V8 has nearly the same version in these, and accepts a cache from another of them. */
+/** These releases have nearly the same V8 version, so each accepts a cache that another one wrote. */
 const RELEASES = ['20.9.0', '20.18.3', '20.19.5', '20.20.1'] as const;
 const ARM_RELEASE = '20.20.2';
 const EXIT_UNREACHABLE = 3;
@@ -61,7 +61,7 @@ class User {
     return spawnSync(command, rest, options);
   }
 
-  /** Fails unless the program succeeds and prints nothing on stderr. */
+  /** Runs a program, and asserts that it succeeds and prints nothing to stderr. */
   run(program: string, ...args: readonly string[]): string {
     const { status, signal, stdout, stderr } = this.spawn(program, args);
     assert.deepEqual({ status, signal, stderr }, { status: 0, signal: null, stderr: '' });
@@ -127,7 +127,9 @@ function describeFile(file: string): string {
   return `${ino} ${ctimeNs}`;
 }
 
-/** Both programs start without a cache, next to those of other binaries, and with their own. */
+/**
+ * Asserts that both programs start without a cache, with caches from other binaries present, and with their own cache.
+ */
 async function assertStarts(node: readonly string[]): Promise<void> {
   const user = new User();
   for (const program of ['funknode', 'funkctl']) user.printVersion(program);
@@ -140,7 +142,7 @@ async function assertStarts(node: readonly string[]): Promise<void> {
     assert.ok(user.usesCache(own, () => user.printVersion(program)));
   }
   await user.withNode(async (management) => {
-    // Under emulation, a first connection takes longer than funkctl waits for it.
+    // Under emulation, the first connection takes longer than funkctl's connection timeout.
     if (node.length > 1) user.node = [process.execPath];
     const responds = (): true | string => {
       const { status, stdout, stderr } = user.spawn('funkctl', ['--endpoint', management, '--timeout', '1m', 'status']);
@@ -152,7 +154,7 @@ async function assertStarts(node: readonly string[]): Promise<void> {
   });
 }
 
-describe('the programs of the tarball', () => {
+describe('the programs in the tarball', () => {
   it('are bundled, and ship no code cache', () => {
     const files = readdirSync(installed, { recursive: true, encoding: 'utf8' });
     assert.ok(files.includes('dist/bundle/funknode.cjs'));
@@ -188,7 +190,7 @@ describe('the code cache', () => {
     });
   });
 
-  it('is not used after the binary was replaced, by another release or by a copy', () => {
+  it('is not used after the binary is replaced by another release or by a copy', () => {
     const user = new User();
     const binary = join(user.home, 'node');
     user.node = [binary];
@@ -200,7 +202,7 @@ describe('the code cache', () => {
     }
   });
 
-  it('is not used after the bundle changed, even if its length did not', () => {
+  it('is not used after the bundle changes, even if its length stays the same', () => {
     const user = new User();
     user.run('funkctl', '--help');
     const bundle = join(installed, 'dist', 'bundle', 'funkctl.cjs');
@@ -247,7 +249,7 @@ describe('the code cache', () => {
   };
   for (const [what, spoil] of Object.entries(spoilers))
     it(`is replaced if it is ${what}`, () => {
-      // Before 20.15 the checksum is computed in another way.
+      // Before Node.js 20.15, the checksum is computed differently.
       for (const release of what.includes('code')
         ? RELEASES.slice(0, 2)
         : budget({ full: [RELEASES[1]], long: [...RELEASES] })) {
@@ -259,7 +261,7 @@ describe('the code cache', () => {
       }
     });
 
-  it('moves to the temporary directory if others can write to its own', () => {
+  it('falls back to the temporary directory if other users can write to the cache directory', () => {
     const user = new User();
     user.warmUp();
     chmodSync(user.cache, 0o777);
@@ -276,13 +278,13 @@ describe('the code cache', () => {
     assert.deepEqual(readdirSync(user.home), []);
   });
 
-  it('is not needed: the directories may be read-only or missing, and it can be turned off', () => {
+  it('is optional, so its directories can be read-only or missing, and it can be disabled', () => {
     const user = new User();
     user.env['NODE_DISABLE_COMPILE_CACHE'] = '1';
     user.printVersion();
     delete user.env['NODE_DISABLE_COMPILE_CACHE'];
     if (IS_ROOT) {
-      // Modes do not restrict root, and other users may be unable to reach its binary.
+      // File modes do not restrict root, and other users may be unable to access root's Node.js binary.
       user.uid = NOBODY;
       user.node = [join(scratch, 'node')];
       copyFileSync(process.execPath, join(scratch, 'node'));

@@ -1,4 +1,7 @@
-/** The README's library example, followed by `programs/checks.ts`, as the application of a project that has installed the package. */
+/**
+ * Runs the README's library example, followed by `programs/checks.ts`, as the application of a project that has
+ * installed the package.
+ */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -11,16 +14,16 @@ import { tempDir } from '../support/temp-dir.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
 const ENDPOINTS = ['serf', 'raft', 'management', 'liveness', 'http', 'client'];
-/** Bun and Deno would otherwise report crashes and look for updates. */
+/** Without these variables, Bun and Deno would send crash reports and check for updates. */
 const OFFLINE = { DO_NOT_TRACK: '1', DENO_NO_UPDATE_CHECK: '1', NO_COLOR: '1', CI: '1' };
 
 export interface RunOptions {
   readonly node?: NodeOptions;
-  /** `recipe` is quicker: it leaves out the servers and the second node. */
+  /** The checks to run. `recipe` is faster because it skips the servers and the second node. */
   readonly checks?: 'all' | 'recipe';
 }
 
-/** Returns a directory that is deleted after the tests of the file. */
+/** Returns a directory that is deleted after all tests in the file have run. */
 export function scratchDirectory(): string {
   const directory = tempDir('loading');
   after(() => rmSync(directory, { recursive: true, force: true }));
@@ -34,7 +37,7 @@ export function writeFiles(directory: string, files: Readonly<Record<string, str
   }
 }
 
-/** A TypeScript module that exports the example as `async function example()`, followed by `end`. */
+/** Returns a TypeScript module that exports the example as `async function example()`, followed by `end`. */
 export function exampleSource(end = 'void example();'): string {
   const readme = /```ts\n(import .*)\n([^`]*(?:`[^`][^`]*)*)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'));
   const [, imports = '', body = ''] = readme ?? [];
@@ -49,7 +52,10 @@ export function exampleScript(format: 'cjs' | 'esm', end?: string): string {
   return transformSync(exampleSource(end), { loader: 'ts', format, target: 'node20' }).code;
 }
 
-/** Runs a command with an empty home. Its nodes have a cluster name of their own and stay on loopback. Rejects unless the exit code is 0. */
+/**
+ * Runs a command with an empty home directory. Its nodes use a unique cluster name and stay on the loopback interface.
+ * Rejects unless the exit code is 0.
+ */
 export function run(
   cwd: string,
   [command = '', ...args]: readonly string[],
@@ -70,7 +76,7 @@ export function run(
   });
 }
 
-/** Returns what the command printed. */
+/** Asserts that the command runs the example successfully, and returns its output. */
 export async function assertExampleRuns(
   cwd: string,
   command: readonly string[],

@@ -1,4 +1,7 @@
-/** The installed tarball: its contents, `require` and `import`, TypeScript's module modes, and bundles from esbuild. */
+/**
+ * Tests the installed tarball's contents, loading it with `require` and `import`, TypeScript's module modes, and
+ * esbuild bundles.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -26,7 +29,7 @@ const entries: readonly string[] = Object.keys(exports)
   .filter((path) => !path.endsWith('.json'))
   .map((path) => `funknode${path.slice(1)}`);
 
-// TypeScript 7 no longer has the resolution that `module: commonjs` implies.
+// TypeScript 5 is needed because TypeScript 7 does not support the module resolution that `module: commonjs` implies.
 before(() => createPackedProject(project, ['typescript@5.9.3', '@types/node@20.19.43']));
 
 function installedFiles(): string[] {
@@ -36,21 +39,21 @@ function installedFiles(): string[] {
 }
 
 describe('the package', () => {
-  it('has at most 6 MB', (t) => {
+  it('is at most 6 MB', (t) => {
     const files = installedFiles();
     const bytes = files.reduce((sum, name) => sum + statSync(join(installed, name)).size, 0);
     t.diagnostic(`${bytes} bytes in ${files.length} files`);
     assert.ok(bytes <= UNPACKED_BYTES_MAX, `${bytes} bytes`);
   });
 
-  it('has every file that the README links to', () => {
+  it('contains every file that the README links to', () => {
     const links = [...readFileSync(join(installed, 'README.md'), 'utf8').matchAll(/\]\((?!\w+:)([^)#]+)/g)];
     assert.ok(links.length > 20);
     const missing = links.map(([, path = '']) => path).filter((path) => !existsSync(join(installed, path)));
     assert.deepEqual(missing, []);
   });
 
-  it('has every page of the manual that another one links to', () => {
+  it('contains every manual page that another page links to', () => {
     const missing = installedFiles()
       .filter((name) => name.startsWith('docs') && name.endsWith('.md'))
       .flatMap((name) =>
@@ -63,7 +66,7 @@ describe('the package', () => {
 });
 
 describe('require and import', () => {
-  it('give the same objects under the same names, on Node.js 20.9', async () => {
+  it('return the same objects under the same names on Node.js 20.9', async () => {
     const script = `import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 const require = createRequire(import.meta.url);
@@ -89,7 +92,7 @@ console.log(seen.size, typeof globalThis.require);`;
     await assertExampleRuns(project, [nodeBinary('20.9.0'), 'example.cjs']);
   });
 
-  it('name the required version on Node.js 18', async () => {
+  it('report the required version on Node.js 18', async () => {
     const message = /requires at least Node\.js 20\.9\.0, .* this runtime is Node\.js 18\.20\.8/;
     for (const args of [
       ['-e', "require('funknode')"],
@@ -132,7 +135,7 @@ describe('TypeScript', { concurrency: 2 }, () => {
     });
   }
 
-  it('takes a node from an ES module for one from CommonJS', async () => {
+  it('accepts a node from an ES module where a CommonJS module expects one', async () => {
     const directory = join(project, 'mixed');
     writeFiles(directory, {
       'plugin.cts': `import { FunkNode } from 'funknode';\nexport const use = (node: FunkNode) => node.state;`,
@@ -144,8 +147,8 @@ describe('TypeScript', { concurrency: 2 }, () => {
   });
 });
 
-describe('a single-file bundle from esbuild', { concurrency: 2 }, () => {
-  /** The bundle is alone in a directory from which no node_modules can be reached. */
+describe('a single-file esbuild bundle', { concurrency: 2 }, () => {
+  /** Writes a bundle to an otherwise empty directory from which no node_modules can be resolved. */
   function bundle(name: string, contents: string, minify = false): string {
     const outfile = join(scratch, name.replace('.', '-'), name);
     const format = name.endsWith('.mjs') ? 'esm' : 'cjs';
@@ -160,7 +163,7 @@ describe('a single-file bundle from esbuild', { concurrency: 2 }, () => {
     await assertExampleRuns(dirname(file), [process.execPath, file]);
   });
 
-  it('runs the example as CommonJS, secured', async () => {
+  it('runs the example as CommonJS in a secured cluster', async () => {
     const file = bundle('secured.cjs', exampleScript('cjs'));
     await assertExampleRuns(dirname(file), [process.execPath, file], { node: { secure: true } });
   });
@@ -170,7 +173,7 @@ describe('a single-file bundle from esbuild', { concurrency: 2 }, () => {
     await assertExampleRuns(dirname(file), [process.execPath, file], { node: { thread: 'caller' }, checks: 'recipe' });
   });
 
-  it('leaves the node out when the application imports only the recipes', () => {
+  it('omits the node when the application imports only the recipes', () => {
     const file = bundle('lock.mjs', `export { coordination } from 'funknode/recipes';`);
     assert.doesNotMatch(readFileSync(file, 'utf8'), /node-worker/);
   });

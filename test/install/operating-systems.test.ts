@@ -1,4 +1,7 @@
-/** The installed package in a root directory that has only Node.js, and on a simulated macOS. Each run has its own network namespace. */
+/**
+ * Tests the installed package in a root file system that contains only Node.js, and on a simulated macOS. Each run has
+ * its own network namespace.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, mkdirSync } from 'node:fs';
@@ -37,7 +40,7 @@ describe('the installed package', { skip: skipWithoutPreload() || skipWithoutNam
     writeFiles(project, { 'example.mjs': exampleScript('esm'), 'second-node.mjs': SECOND_NODE });
   });
 
-  describe('in a root directory with no shell, flock, passwd or HOME', () => {
+  describe('in a root file system with no shell, flock, passwd or HOME', () => {
     before(() => {
       const libraries = execFileSync('ldd', [process.execPath], { encoding: 'utf8' }).match(/\/\S+/g) ?? [];
       for (const path of libraries) cpSync(path, join(root, path), { dereference: true });
@@ -59,7 +62,7 @@ describe('the installed package', { skip: skipWithoutPreload() || skipWithoutNam
       assert.match(run('/app/second-node.mjs /data/locked'), /FUNK_DIRECTORY_LOCKED/);
     });
 
-    it('says what to set when it needs a default data directory', () => {
+    it('explains what to set when it needs a default data directory', () => {
       const output = run('/app/node_modules/funknode/dist/cmd/funknode/start.js --zeroconf');
       assert.match(output, /cannot be used: EACCES.*--data-dir.*XDG_STATE_HOME/);
     });

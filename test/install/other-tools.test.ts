@@ -1,4 +1,7 @@
-/** The README's example from the installed tarball, with other people's test runners, frameworks, bundlers and runtimes. They take turns: see `rotation.ts`. */
+/**
+ * Runs the README's example from the installed tarball with third-party test runners, frameworks, bundlers and
+ * runtimes. They are tested in rotation (see `rotation.ts`).
+ */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -44,7 +47,7 @@ describe('the example', () => {
     });
 
   if (isInRotation('nestjs'))
-    it('runs in a project from `nest new` of NestJS 10', async () => {
+    it('runs in a NestJS 10 project created by `nest new`', async () => {
       const nestjs = ['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@10.4.15`);
       const others = ['@nestjs/cli@10.4.9', 'reflect-metadata@0.2.2', '@types/node@20.19.43'];
       const parent = createProject('nestjs', [...nestjs, ...others], {});
@@ -62,7 +65,7 @@ describe('the example', () => {
     });
 
   if (isInRotation('webpack'))
-    it('runs from a single file that webpack built for production', async () => {
+    it('runs from a single-file webpack production build', async () => {
       const output = { path: join(scratch, 'webpack-output') };
       const config = { mode: 'production', target: 'node', entry: './example.mjs', output };
       const build = `require('webpack')(${JSON.stringify(config)}, (error, stats) => console.log(error ?? stats.toString('errors-warnings')));`;
@@ -76,7 +79,7 @@ describe('the example', () => {
       await assertExampleRuns(output.path, [NODE, 'main.js']);
     });
 
-  // The makers' packages of the binaries alone.
+  // These are the vendors' binary-only packages.
   const bun = `@oven/bun-linux-${process.arch === 'arm64' ? 'aarch64' : 'x64'}`;
   const deno = `@deno/linux-${process.arch}-glibc`;
   const runtimes = [
@@ -84,7 +87,7 @@ describe('the example', () => {
     { name: 'deno', release: `${deno}@2.9.6`, command: [`node_modules/${deno}/deno`, 'run', '-A', '--cached-only'] },
   ] as const;
   for (const { name, release, command } of runtimes.filter(({ name }) => isInRotation(name)))
-    it(`runs in ${name}: plain, secured, and in the caller's thread`, async () => {
+    it(`runs in ${name} as a plain node, as a secured node, and in the caller's thread`, async () => {
       const project = createProject(name, [release], { 'example.ts': exampleSource() });
       for (const node of [{}, { secure: true }, { thread: 'caller' }] as const)
         await assertExampleRuns(project, [...command, 'example.ts'], { node });

@@ -1,6 +1,7 @@
 /**
- * The package as users get it: from the tarball of `npm pack`, and from a git URL, which npm builds. Outside this checkout, with the Node.js that runs this test:
- * `npm run test:matrix -- install` takes the other versions.
+ * Installs the package the way users do, from the `npm pack` tarball and from a git URL, which npm builds. It is
+ * installed outside this checkout, with the Node.js version that runs this test. `npm run test:matrix -- install`
+ * covers the other versions.
  */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
@@ -17,7 +18,7 @@ import { ROOT, trackedPaths } from '../tools/source-tree.ts';
 const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
 const folder: string = tempDir('install');
 
-/** The version of Node.js that runs this test comes first, for scripts that look for `node`. */
+/** Puts the Node.js binary that runs this test first, for scripts that look up `node`. */
 const PATH = `${dirname(process.execPath)}:${process.env['PATH']}`;
 
 function run(cwd: string, program: string, args: readonly string[], path: string = PATH): string {
@@ -51,7 +52,7 @@ const node: FunkNode = new FunkNode(options);
 console.log(node.state, shardOfString('a', 10), [wrong, connectKv, openClusterReader, inspectDirectory, coordination, ShardRouter].length);
 `;
 
-/** Types, the library and both programs, in a project that has the package. */
+/** Asserts that the types, the library and both programs work in a project that has installed the package. */
 async function assertUsable(project: string): Promise<void> {
   assert.match(run(project, 'npx', ['--no-install', 'funknode', '--version']), /^\d+\.\d+\.\d+$/m);
   assert.match(run(project, 'npx', ['--no-install', 'funkctl', '--help']), /status/);
@@ -76,7 +77,7 @@ async function assertUsable(project: string): Promise<void> {
   await assertRuns(project, PATH);
 }
 
-/** A node with data on the disk starts, answers `funkctl`, and stops in order. */
+/** Asserts that a node with a data directory starts, responds to `funkctl`, and stops gracefully. */
 async function assertRuns(project: string, path: string): Promise<void> {
   const management = `127.0.0.1:${await freePort()}`;
   const cluster = ['--cluster-name', `install-${process.pid}`, '--interface', '127.0.0.1', '--bootstrap'];
@@ -133,13 +134,14 @@ describe('installing the package', () => {
     await assertUsable(project);
   });
 
-  it('works with the tools of BusyBox', { skip: skipWithout('busybox') }, async () => {
+  it('works with the BusyBox tools', { skip: skipWithout('busybox') }, async () => {
     const tools = join(folder, 'busybox');
     mkdirSync(tools);
     const busybox = programPath('busybox') as string;
     const names = run(folder, busybox, ['--list']).trim().split('\n');
     for (const name of names) symlinkSync(busybox, join(tools, name));
-    // Debian builds BusyBox without it, Alpine with it: `test/io/storage/data-directory.test.ts` knows its options.
+    // Debian builds BusyBox without `flock`, while Alpine includes it. `test/io/storage/data-directory.test.ts` covers
+    // the options of the BusyBox version.
     if (!names.includes('flock')) symlinkSync(programPath('flock') as string, join(tools, 'flock'));
     symlinkSync(process.execPath, join(tools, 'node'));
     symlinkSync(programPath('npx') as string, join(tools, 'npx'));
@@ -147,7 +149,7 @@ describe('installing the package', () => {
   });
 });
 
-/** Without the console and the bundles, which need the whole project. */
+/** Copies the build scripts, but stubs out the console and the bundles, which need the whole project. */
 function copyBuild(checkout: string): void {
   const tools = join(checkout, 'scripts');
   cpSync(join(ROOT, 'scripts/build.mjs'), join(tools, 'build.mjs'));
@@ -156,7 +158,7 @@ function copyBuild(checkout: string): void {
 }
 
 describe('building a checkout', () => {
-  it('waits for a build that is under way, and removes what has no source any more', async () => {
+  it('waits for a build in progress, and removes output whose source is gone', async () => {
     const checkout = join(folder, 'checkout');
     copyBuild(checkout);
     for (const path of ['package.json', 'tsconfig.json']) cpSync(join(ROOT, path), join(checkout, path));
@@ -166,7 +168,7 @@ describe('building a checkout', () => {
     writeFileSync(join(checkout, 'dist', 'src', 'gone.js'), '');
 
     const other = spawn('flock', [join(checkout, 'dist', '.lock'), 'cat'], { stdio: ['pipe', 'pipe', 'inherit'] });
-    // It answers: so it has the lock.
+    // Once the process echoes the input, it holds the lock.
     other.stdin.write('building');
     await once(other.stdout, 'data');
     const build = spawn(process.execPath, ['scripts/build.mjs'], { cwd: checkout, stdio: 'inherit' });
@@ -179,7 +181,7 @@ describe('building a checkout', () => {
     assert.deepEqual([built.includes('one.js'), built.includes('gone.js')], [true, false]);
   });
 
-  it('leaves a checkout without development packages as it is, where npm asks for it by itself', () => {
+  it('is skipped when npm triggers it automatically and development dependencies are missing', () => {
     const checkout = join(folder, 'production');
     copyBuild(checkout);
     run(checkout, process.execPath, ['scripts/build.mjs', '--if-possible']);

@@ -1,11 +1,14 @@
-/** A project outside this checkout that has installed the tarball of `npm pack`. */
+/** Creates a project outside this checkout that has the `npm pack` tarball installed. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { npmOnline } from '../tools/network-isolation.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
-/** Creates the project in the directory `project`. `FUNKNODE_TARBALL` names a tarball to install instead of this checkout's. */
+/**
+ * Creates the project in the directory `project`. Set `FUNKNODE_TARBALL` to install that tarball instead of packing
+ * this checkout.
+ */
 export function createPackedProject(project: string, otherPackages: readonly string[] = []): void {
   mkdirSync(project, { recursive: true });
   writeFileSync(join(project, 'package.json'), '{ "name": "shop", "version": "1.0.0", "type": "module" }');

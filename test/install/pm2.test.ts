@@ -1,4 +1,7 @@
-/** The installed package under pm2 in cluster mode, with `{ zeroconf: true }` and no signal handler, and as several programs. Everything runs in a network namespace. */
+/**
+ * Tests the installed package under pm2 in cluster mode, with `{ zeroconf: true }` and no signal handler, and as
+ * several separate programs. Everything runs in a network namespace.
+ */
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,9 +20,12 @@ import { createPackedProject } from './packed-project.ts';
 import { isInRotation } from './rotation.ts';
 
 const PM2 = 'pm2@7.0.4';
-/** No update check at the first start or later, and no agent for pm2's monitoring service. */
+/** Disables all update checks and the agent for pm2's monitoring service. */
 const OFFLINE = { PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true', PM2_NO_INTERACTION: 'true' };
-/** Most of a gap is the CPU time of starting workers, so the limit grows when there are more runnable processes than cores. */
+/**
+ * Most of a gap is CPU time spent starting workers, so the limit is scaled up when there are more runnable processes
+ * than cores.
+ */
 const GAP_MS_MAX = 10_000;
 
 if (isInRotation('pm2'))
@@ -55,7 +61,7 @@ if (isInRotation('pm2'))
     });
 
     it('run each tick once under pm2, through a reload, scaling, a crash and a restart with one worker', async (t) => {
-      // Its disposal kills the processes in it by pid, pm2's daemon included.
+      // Disposing of the namespace kills its processes by PID, including the pm2 daemon.
       using network = new Namespaces(1);
       const application = new TickingWorkers(project);
       const env = { ...process.env, ...application.env, ...OFFLINE, PM2_HOME: join(project, 'pm2') };

@@ -1,4 +1,7 @@
-/** No command that the programs print or the manual shows may install a package named funknode or funkctl from a registry. */
+/**
+ * Checks that no command that the programs print or the manual shows can install a package named funknode or funkctl
+ * from a registry.
+ */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,14 +16,14 @@ import { readTracked, trackedPaths } from '../tools/source-tree.ts';
 
 const root = tempDir('printed');
 
-/** Creates a directory with a `funknode` that prints its arguments. */
+/** Creates a directory with a `funknode` script that prints its arguments. */
 function installIn(directory: string): string {
   mkdirSync(directory, { recursive: true });
   writeFileSync(join(directory, 'funknode'), '#!/bin/sh\necho "$@"\n', { mode: 0o755 });
   return directory;
 }
 
-/** Runs the printed join command in a project, against a registry on loopback that offers a package of that name. */
+/** Runs the printed join command in a project, against a loopback registry that offers a package with that name. */
 async function joinFrom(project: string): Promise<{ isOk: boolean; output: string; requests: readonly string[] }> {
   const requests: string[] = [];
   const registry = createServer((request, response) => {
@@ -61,14 +64,14 @@ describe('a printed command', () => {
     assert.equal(programCommand('funknode', [local, installIn(join(root, 'bin'))].join(delimiter)), 'funknode');
   });
 
-  it('passes all options to the program of the project', async () => {
+  it('passes all options to the project’s local program', async () => {
     installIn(join(root, 'installed/node_modules/.bin'));
     const { output, requests } = await joinFrom(join(root, 'installed'));
     assert.match(output, /^--join 127\.0\.0\.1:7946 --token fnk1-a$/m);
     assert.deepEqual(requests, []);
   });
 
-  it('fails without a download where the program is not installed', async () => {
+  it('fails without downloading anything if the program is not installed', async () => {
     const { isOk, output, requests } = await joinFrom(join(root, 'empty'));
     assert.equal(isOk, false);
     assert.match(output, /canceled/);
@@ -76,7 +79,7 @@ describe('a printed command', () => {
   });
 });
 
-it('no source file or page has a command that installs the programs by name', () => {
+it('no source file or page contains a command that installs the programs by name', () => {
   const runs = /\b(?:npx|bunx|pnpx|dlx|npm (?:exec|x))(?! --no -- )(?: +-\S*)* +(?:funknode|funkctl)\b/g;
   const installs = /\b(?:npm|pnpm|yarn|bun) +(?:install|i|add)(?: +-\S+)* +(?:funknode|funkctl)(?![\w.-])/g;
   const findings = trackedPaths()

@@ -1,12 +1,13 @@
 /**
- * The slow tests of other platforms, runtimes and tools take turns: a run of all tests includes one group, which the commit selects, so a run can be
- * repeated. `npm run test:long` includes all groups, and `FUNKNODE_ROTATION=wine,pm2` names the ones to run.
+ * The slow tests for other platforms, runtimes and tools run in rotation. A full test run includes one group, which the
+ * commit selects so that the run can be reproduced. `npm run test:long` includes all groups, and
+ * `FUNKNODE_ROTATION=wine,pm2` selects specific environments.
  */
 import { execFileSync } from 'node:child_process';
 import { budget } from '../budget.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
-/** Each group takes at most about three minutes. */
+/** Each group takes no more than about three minutes. */
 const GROUPS = [['wine'], ['pm2', 'bun', 'deno'], ['jest', 'vitest', 'nestjs', 'webpack']] as const;
 
 export type Environment = (typeof GROUPS)[number][number];

@@ -1,4 +1,7 @@
-/** `funknode/testing` from the installed tarball, under three test runners and their fake timers. Each runner runs its files in parallel. */
+/**
+ * Tests `funknode/testing` from the installed tarball under three test runners and their fake timers. Each runner runs
+ * its files in parallel.
+ */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
@@ -9,13 +12,13 @@ import { tempDir } from '../support/temp-dir.ts';
 import { createPackedProject } from './packed-project.ts';
 import { isInRotation } from './rotation.ts';
 
-/** When the fake timers are installed. */
+/** The points at which the fake timers are installed. */
 const MOMENTS = ['never', 'beforeImport', 'beforeStart', 'afterStart'] as const;
 
 interface Runner {
   readonly packages: readonly string[];
   readonly extension: string;
-  /** Defines `assert`, `test`, `load(name)`, `fake()` and `tick(ms)`. */
+  /** Source code that defines `assert`, `test`, `load(name)`, `fake()` and `tick(ms)`. */
   readonly head: string;
   readonly args: readonly string[];
   readonly summary: RegExp;
@@ -60,7 +63,7 @@ const load = (name) => import(name);
 const timers = ['Timeout', 'Interval', 'Immediate'].flatMap((name) => ['set' + name, 'clear' + name]);
 const fake = () => vi.useFakeTimers({ toFake: [...timers, 'Date', 'performance', 'hrtime', 'nextTick', 'queueMicrotask'] });
 const tick = (ms) => vi.advanceTimersByTime(ms);`,
-  // Vitest can fake nextTick only in its pool of threads.
+  // Vitest can fake nextTick only in its `threads` pool.
   args: [
     'node_modules/vitest/vitest.mjs',
     'run',
@@ -72,7 +75,7 @@ const tick = (ms) => vi.advanceTimersByTime(ms);`,
   summary: /Tests +4 passed \(4\)/,
 };
 
-/** The fake timers are never removed, and the last cluster call is `stop`: the runner must exit anyway. */
+/** The runner must exit even though the fake timers are never removed and the last call to the cluster is `stop`. */
 const BODY = `
 test('a shop survives faults', async () => {
   if (moment === 'beforeImport') fake();

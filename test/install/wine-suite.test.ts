@@ -1,4 +1,7 @@
-/** The build of the last commit and all of `npm test` with Node.js for Windows, under Wine. It is too slow for CI: run it with `npm run test:long -- wine-suite`. */
+/**
+ * Builds the last commit and runs all of `npm test` with Node.js for Windows under Wine. This is too slow for CI, so
+ * run it with `npm run test:long -- wine-suite`.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -14,7 +17,10 @@ const TIMEOUT_MS = 120 * 60_000;
 const PRELOAD = '--import=./dist/test/install/programs/wine-preload.js';
 const LINKER = 'x86_64-w64-mingw32-ld';
 
-/** TypeScript and esbuild are Go programs, which need `ProcessPrng`. Wine 8 lacks that function, but has an older one with the same parameters. */
+/**
+ * TypeScript and esbuild are Go programs, which need `ProcessPrng`. Wine 8 lacks that function, but has an older one
+ * with the same parameters.
+ */
 function addProcessPrng(wine: Wine): void {
   const definition = join(wine.driveC, 'bcryptprimitives.def');
   writeFileSync(definition, 'LIBRARY bcryptprimitives.dll\nEXPORTS\nProcessPrng = advapi32.SystemFunction036\n');

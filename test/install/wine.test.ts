@@ -1,4 +1,4 @@
-/** The installed package and `npm start` on Windows, as far as Wine implements it. */
+/** Tests the installed package and `npm start` on Windows, to the extent that Wine implements it. */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { userInfo } from 'node:os';
@@ -45,7 +45,7 @@ interface Node {
 }
 
 if (isInRotation('wine'))
-  describe('Windows, under Wine', { skip: skipWithoutWine() }, () => {
+  describe('the package on Windows (Wine)', { skip: skipWithoutWine() }, () => {
     const directory = tempDir('wine');
     let wine: Wine;
     let project: string;
@@ -127,7 +127,7 @@ if (isInRotation('wine'))
       await node.process.kill();
     });
 
-    it('runs event handlers and checks with cmd.exe, and refuses --signal-upgrade', async () => {
+    it('runs event handlers and checks with cmd.exe, and rejects --signal-upgrade', async () => {
       const check = "node -e \"fs.writeFileSync('checked.txt', '%OS%')\"";
       const node = await startNode(flags('scripts', '--event-handler', 'node handler.mjs', '--app-check', check));
       const read = (name: string): string =>
@@ -143,7 +143,7 @@ if (isInRotation('wine'))
       await node.process.kill();
     });
 
-    it('prints commands whose arguments cmd.exe reads back', async () => {
+    it('prints commands whose arguments cmd.exe parses correctly', async () => {
       const words = ['C:\\Program Files (x86)\\R&D', "Ann's node", '[::1]:7946', 'a,b', 'a^b|c'];
       const line = `node -p JSON.stringify(process.argv.slice(1)) ${words.map(shellWord).join(' ')}`;
       writeFiles(project, { 'paste.cmd': `@${line}\r\n` });
@@ -157,7 +157,7 @@ if (isInRotation('wine'))
 
     it('starts a node with `npm start` in a checkout, and stops it gracefully on Ctrl-C', async () => {
       const npm = toWindowsPath(realpathSync(programPath('npm') ?? ''));
-      // `prestart` is skipped: a rebuild would disturb the other tests.
+      // Skip `prestart`, because a rebuild would disrupt the other tests.
       const started = wine.startInConsole(
         ['node', npm, 'start', '--ignore-scripts', '--', '--cluster-name', 'npm'],
         ROOT,

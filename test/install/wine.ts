@@ -1,4 +1,7 @@
-/** Node.js for Windows under Wine, in a prefix of its own and in a network namespace that has only loopback. */
+/**
+ * Runs Node.js for Windows under Wine, in a separate Wine prefix and in a network namespace that has only a loopback
+ * interface.
+ */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -54,7 +57,7 @@ export class WineProcess {
     await this.exits();
   }
 
-  /** For a process that was started in a console. */
+  /** Sends Ctrl-C to a process that was started in a console. */
   pressCtrlC(): void {
     this.#child.stdin?.write('\u0003');
   }
@@ -65,7 +68,7 @@ export class Wine {
   readonly driveC: string;
   readonly #directory: string;
   readonly #env: NodeJS.ProcessEnv;
-  /** Keeps the namespace alive until its stdin closes, and then ends all processes of the prefix. */
+  /** A process that keeps the namespace alive until its stdin closes, and then kills all processes in the prefix. */
   readonly #keeper: ChildProcess;
   #outputs = 0;
 
@@ -91,7 +94,7 @@ export class Wine {
     });
   }
 
-  /** Creates a Windows 10 with `node` on its PATH. */
+  /** Creates a Windows 10 prefix with `node` on its PATH. */
   static async create(directory: string): Promise<Wine> {
     const wine = new Wine(directory);
     try {
@@ -112,14 +115,14 @@ export class Wine {
     }
   }
 
-  /** Output goes to a file, because Node.js under Wine cannot use a Linux pipe. */
+  /** Starts a program. Its output goes to a file, because Node.js under Wine cannot use a Linux pipe. */
   start(command: readonly string[], cwd: string = this.#directory): WineProcess {
     return this.#spawn(['wine', ...command], cwd, 'ignore');
   }
 
   /**
-   * Starts the program in a pseudo-terminal, which Wine presents as a console. Like a user's console, it stays open when the program exits, until `kill()`.
-   * The words must not contain a single quote.
+   * Starts a program in a pseudo-terminal, which Wine presents as a console. Like a user's console, it stays open after
+   * the program exits, until `kill()` is called. The arguments must not contain single quotes.
    */
   startInConsole(command: readonly string[], cwd: string): WineProcess {
     const line = `stty cols 500; trap : INT; wine ${command.map((word) => `'${word}'`).join(' ')}; sleep ${TIMEOUT_MS / 1_000}`;
@@ -149,7 +152,7 @@ export class Wine {
   }
 }
 
-/** Wine's drive Z: is the root of the Linux file system. */
+/** Converts a Linux path to a Windows path. Wine maps drive Z: to the root of the Linux file system. */
 export function toWindowsPath(path: string): string {
   return `Z:${path.replaceAll('/', '\\')}`;
 }

@@ -1,6 +1,7 @@
 /**
- * Every function of the library, called with what no type allows: a clear error for the caller, and a node that goes on. The table names each
- * exported function with its arguments; one that is new and has no row fails here.
+ * Calls every library function with arguments that its types forbid. The caller must get a clear error, and the node
+ * must keep running. The table lists each exported function with its arguments, and the test fails if a function has no
+ * row.
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -13,7 +14,7 @@ import * as routing from '../../src/routing.ts';
 import { ManagementClient } from '../../src/client/client.ts';
 import { NodeHandle } from '../../src/api/node-handle.ts';
 
-/** By name, a value of each sort. */
+/** One named value of each kind. */
 const VALUES: Readonly<Record<string, unknown>> = {
   text: 'x',
   half: 'a\ud800',
@@ -32,7 +33,7 @@ const VALUES: Readonly<Record<string, unknown>> = {
   function: () => undefined,
 };
 
-/** What messages call the argument, something good, and which of {@link VALUES} are good as well. */
+/** An argument's name in error messages, a valid value, and the names of the {@link VALUES} that are also valid. */
 type Argument = readonly [name: string, good: unknown, takes: string];
 
 const options: Argument = ['options', undefined, 'undefined object'];
@@ -63,7 +64,7 @@ const SHARD_FUNCTIONS: Readonly<Record<string, readonly Argument[]>> = {
 const ROWS: Readonly<Record<string, readonly Argument[]>> = {
   ...SHARD_FUNCTIONS,
   formatEndpoint: [['endpoint', { host: 'a', port: 1 }, '']],
-  // What is no address is undefined, whatever it is.
+  // This function returns undefined for any value that is not an address, regardless of its type.
   parseEndpoint: [
     ['text', 'a:1', Object.keys(VALUES).join(' ')],
     ['defaultPort', 1, Object.keys(VALUES).join(' ')],
@@ -209,7 +210,7 @@ const ROWS: Readonly<Record<string, readonly Argument[]>> = {
 const question: Argument = ['question', undefined, 'undefined object'];
 const word = (name: string): Argument => [name, 'x', 'text'];
 
-/** Known by what gives them: they are exported as types. */
+/** The methods of the management client. They have their own table because the class is exported only as a type. */
 const MANAGEMENT_ROWS: Readonly<Record<string, readonly Argument[]>> = {
   status: [options],
   members: [['filter', {}, 'undefined object'], options],
@@ -253,7 +254,10 @@ const MANAGEMENT_ROWS: Readonly<Record<string, readonly Argument[]>> = {
 
 type Callable = (...values: readonly unknown[]) => unknown;
 
-/** The functions of a module and of its classes, by name; errors are made by us. */
+/**
+ * Returns the functions of a module and of its classes by name. Error classes are skipped, because only the library
+ * constructs them.
+ */
 function functionsOf(module: Readonly<Record<string, unknown>>): Map<string, Callable> {
   const found = new Map<string, Callable>();
   for (const [name, value] of Object.entries(module)) {
@@ -274,7 +278,7 @@ function methodsOf(prototype: object): [string, Callable][] {
   );
 }
 
-/** What came of a call, its first step when it is something to iterate over. */
+/** Returns the outcome of a call, or of its first step if the call returns an iterator. */
 async function outcomeOf(call: Callable, self: unknown, values: readonly unknown[]): Promise<unknown> {
   try {
     const answer = await Reflect.apply(call, self, values);
@@ -301,14 +305,14 @@ async function checkRow(name: string, call: Callable, self: unknown, row: readon
 
 const MODULES = { index: library, client, routing, offline };
 
-describe('the arguments of the library', { timeout: 240_000 }, () => {
-  it('are checked by every exported function, with an error that names them', async () => {
+describe('library arguments', { timeout: 240_000 }, () => {
+  it('are validated by every exported function, with an error that names the argument', async () => {
     const functions = new Map(Object.values(MODULES).flatMap((module) => [...functionsOf(module)]));
     assert.deepEqual([...functions.keys()].sort(), Object.keys(ROWS).sort(), 'each function has its row here');
     const management = new Map(methodsOf(ManagementClient.prototype));
     assert.deepEqual([...management.keys()].sort(), Object.keys(MANAGEMENT_ROWS).sort());
     const findings: string[] = [];
-    // Nothing is reached behind the checks: most need no object.
+    // No call gets past validation, so most methods need no instance.
     const idle = new library.FunkNode({ interface: '127.0.0.1' });
     for (const [name, call] of functions)
       findings.push(...(await checkRow(name, call, name.startsWith('FunkNode.') ? idle : undefined, ROWS[name] ?? [])));
@@ -318,7 +322,7 @@ describe('the arguments of the library', { timeout: 240_000 }, () => {
   });
 
   for (const thread of ['own', 'caller'] as const) {
-    it(`never end a node, and what is good does what it says (thread: ${thread})`, async () => {
+    it(`never crash a node, and have the documented effect when they are valid (thread: ${thread})`, async () => {
       await using node = new library.FunkNode({
         clusterName: `arguments-${process.pid}-${thread}`,
         interface: '127.0.0.1',
@@ -351,9 +355,9 @@ describe('the arguments of the library', { timeout: 240_000 }, () => {
   }
 });
 
-/** Not for applications: what the node's own parts call. */
+/** Methods that only the node's own components call, not applications. */
 const OF_THE_NODE: readonly string[] = ['deliver', 'settle', 'end', 'leave', 'acquired', 'takeState', 'released'];
-/** Right in their outline, wrong within. */
+/** Requests with a valid overall shape but invalid contents. */
 const ODD_REQUESTS: readonly unknown[] = [
   { kind: 'mutate', mutation: { kind: 'put', key: 'n', value: 'v', prevKv: false } },
   { kind: 'mutate', mutation: { kind: 'txn', compares: [], success: [{ kind: 'delete', key: 'n' }], failure: [] } },
@@ -364,7 +368,7 @@ const ODD_REQUESTS: readonly unknown[] = [
   new Map([['x', 5]]),
 ];
 
-/** The wrong values that were stored, or ended a node, and the right ones in all their forms. */
+/** Checks invalid values that could be stored or crash a node, and valid values in all of their forms. */
 async function checkKeys({ kv }: library.FunkNode): Promise<void> {
   const odd = kv as unknown as Readonly<
     Record<'txn' | 'delete' | 'put', (...values: readonly unknown[]) => Promise<unknown>>

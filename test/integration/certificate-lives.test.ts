@@ -1,4 +1,7 @@
-/** Certificates of nodes end after seconds, and are renewed before: clients of every port, and the nodes among themselves, notice nothing. */
+/**
+ * Tests node certificates that expire after seconds and are renewed in time. Neither the clients on any port nor the
+ * other nodes may notice.
+ */
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { Agent, request } from 'node:https';
@@ -16,25 +19,28 @@ import { TestAuthority } from '../io/tls/test-authority.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
 const LIFE_MS = 3_000;
-/** At the third one the certificate of the first has ended. */
+/** By the third renewal, the certificate from the first one has expired. */
 const RENEWALS = 3;
 const PAUSE_MS = 50;
-/** If this process does not run for so long, a certificate may expire before its renewal. */
+/** If this process stalls for this long, a certificate may expire before it is renewed. */
 const STALL_MS = 500;
-/** What a machine that is too busy answers with whatever certificates, or a cluster that plans its shards anew. */
+/**
+ * Matches transient errors that are unrelated to certificates, which come from an overloaded machine or from a cluster
+ * that is replanning its shards.
+ */
 const PASSING = /leader|in time|timed out|no node would be left/;
 const PATIENT = { connectTimeoutMs: 60_000, timeoutMs: 60_000 };
 const ours = new TestAuthority();
 const folder = tempDir('lives');
-// The first node leaves a credential of the user `root` there.
+// The first node saves a credential for the user `root` in this directory.
 process.env['XDG_CONFIG_HOME'] = folder;
 const nodes: LocalNode[] = [];
 const clients: Disposable[] = [];
 let isOver = false;
-/** Called at each renewal of any node. */
+/** Called whenever a node renews its certificate. */
 let onRenewed = (_id: string): void => undefined;
 after(async () => {
-  // Also when time was up: what goes on would keep the process.
+  // Clean up even after a timeout, because anything still running would keep the process alive.
   isOver = true;
   for (const client of clients) client[Symbol.dispose]();
   await Promise.all(nodes.map((node) => node.stop()));
@@ -44,7 +50,7 @@ function endpointOf(node: LocalNode, tag: string): Endpoint {
   return node.handle?.view().endpoints.get(tag) ?? assert.fail(tag);
 }
 
-/** Resolves with what comes true at an event. */
+/** Returns a promise and a function that resolves it. */
 function event(): { readonly happened: Promise<void>; readonly tell: () => void } {
   let tell = (): void => undefined;
   const happened = new Promise<void>((resolve) => {
@@ -92,7 +98,7 @@ async function renewals(count: number): Promise<void> {
   await all.happened;
 }
 
-/** On a machine that is too busy a certificate ends before it is renewed. */
+/** Returns whether a certificate has expired before being renewed, which can happen on an overloaded machine. */
 function isLate(): boolean {
   return nodes.some(
     ({ material }) => Date.parse(new X509Certificate(material?.certificate ?? '').validTo) < Date.now(),
@@ -113,7 +119,7 @@ function put(agent: Agent, { host, port }: Endpoint): Promise<void> {
   });
 }
 
-it('certificates with lives of seconds are renewed under load, and no request fails', {
+it('certificates that are valid for only seconds are renewed under load without any failed request', {
   timeout: 300_000,
 }, async () => {
   await start('n1', []);
@@ -125,7 +131,7 @@ it('certificates with lives of seconds are renewed under load, and no request fa
   const credentials = ours.user('root').material;
   const done = new Map<string, number>();
   const failures: string[] = [];
-  // A peer link that a late renewal broke keeps failing requests until it has reconnected.
+  // A peer link that was broken by a late renewal keeps failing requests until it reconnects.
   let lateAt = Number.NEGATIVE_INFINITY;
   let checkedAt = performance.now();
   const wasLateRecently = (): boolean => {
@@ -143,7 +149,8 @@ it('certificates with lives of seconds are renewed under load, and no request fa
         await act();
         done.set(name, (done.get(name) ?? 0) + 1);
       } catch (error) {
-        // A connection lasts as long as the certificate with which it began, of which half was left.
+        // A connection is valid only as long as the certificate that it was opened with, which had at least half of its
+        // lifetime left.
         const isSlow = performance.now() - from > LIFE_MS / 2;
         if (!isSlow && !wasLateRecently() && !PASSING.test(String(error))) failures.push(`${name}: ${error}`);
       }
@@ -158,7 +165,7 @@ it('certificates with lives of seconds are renewed under load, and no request fa
       clients.push(client, { [Symbol.dispose]: () => void kv.close() }, { [Symbol.dispose]: () => agent.destroy() });
       return [
         repeat(`management ${i}`, () => client.status()),
-        // The leader answers.
+        // This call is forwarded to the leader.
         repeat(`forwarded ${i}`, () => client.planShards()),
         repeat(`kv ${i}`, () => kv.put(`key-${i}`, 'x')),
         repeat(`etcd ${i}`, () => put(agent, endpointOf(node, 'ep.client'))),

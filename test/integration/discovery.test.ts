@@ -1,4 +1,4 @@
-/** Discovery on real sockets, on loopback: nothing leaves the machine. */
+/** Tests discovery with real sockets on the loopback interface, so no packets leave the machine. */
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -12,7 +12,7 @@ import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 const LOOPBACK = { address: '127.0.0.1', name: 'lo' };
 const GROUP = '224.0.0.251';
 const PAUSE_MS = 20;
-/** Tests of other checkouts may run on this machine at the same time. */
+/** The name is unique because tests from other checkouts may run on this machine at the same time. */
 const CLUSTER = `t${process.pid}`;
 
 class Watched {
@@ -60,7 +60,7 @@ function at(port: number): { serf: { host: string; port: number }; mgmt: { host:
   return { serf: { host: '127.0.0.1', port }, mgmt: { host: '127.0.0.1', port: port + 100 } };
 }
 
-/** A busy machine drops packets: asks each second until there is an answer. */
+/** Repeats the query every second until it is answered, because a busy machine drops packets. */
 async function askUntil(isAnswered: () => boolean, ask: () => void): Promise<void> {
   for (let tries = 0; !isAnswered(); tries++) {
     assert.ok(tries < 60_000 / PAUSE_MS, 'no answer');
@@ -69,13 +69,13 @@ async function askUntil(isAnswered: () => boolean, ask: () => void): Promise<voi
   }
 }
 
-/** As DNS writes labels and lines. */
+/** Encodes length-prefixed strings, as DNS does for labels and TXT entries. */
 function lengthAndText(...texts: readonly string[]): Buffer {
   return Buffer.concat(texts.flatMap((text) => [Buffer.of(Buffer.byteLength(text)), Buffer.from(text)]));
 }
 
 describe('discovery on loopback', { timeout: 300_000 }, () => {
-  it('shows nodes that start together to each other before any of them believes to be alone', async () => {
+  it('lets nodes that start together find each other before any of them concludes that it is alone', async () => {
     const nodes = ['a', 'b.c', 'd_e'].map((id) => new Watched(id));
     try {
       for (const [index, { discovery }] of nodes.entries()) discovery.announce(at(4001 + index));
@@ -105,7 +105,7 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
     }
   });
 
-  it('follows a change of ports at once and a goodbye within a second, and keeps clusters apart', async () => {
+  it('detects a port change immediately and a goodbye within a second, and keeps clusters separate', async () => {
     const [one, two, other] = [new Watched('one'), new Watched('two'), new Watched('one', `${CLUSTER}_serf`)];
     const all = [one, two, other];
     try {
@@ -129,7 +129,7 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
     }
   });
 
-  it('moves to another address of the machine, is found there, and searches anew', {
+  it('moves to another local address, is found there, and searches again', {
     skip: skipWithoutLoopback('127.0.0.2'),
   }, async () => {
     const [stays, moves] = [new Watched('stays'), new Watched('moves')];
@@ -152,7 +152,7 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
     }
   });
 
-  it('takes a record with its own node id at another address for another process', async () => {
+  it('treats a record with its own node ID at another address as another process', async () => {
     const [first, second] = [new Watched('same'), new Watched('same')];
     const all = [first, second];
     try {
@@ -163,7 +163,7 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
       }
       assert.deepEqual(second.pictures.find(({ searched }) => searched)?.gossip, [at(4301).serf], 'known in time');
       await first.until('the second one', () => first.ports.join() === '4302');
-      // Where it has moved to, and where it was, it is itself.
+      // The node recognizes both its new address and its previous one as its own.
       second.discovery.announce(at(4303));
       await first.until('the new port', () => first.ports.join() === '4303');
       assert.deepEqual(second.ports, [4301]);
@@ -172,7 +172,7 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
     }
   });
 
-  it('is known again after another process of its node id has said goodbye', async () => {
+  it('makes a node known again after another process with the same node ID has sent a goodbye', async () => {
     const [node, same, watcher] = [new Watched('twice'), new Watched('twice'), new Watched('other')];
     const all = [node, same, watcher];
     try {
@@ -188,7 +188,7 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
     }
   });
 
-  it('shows the control tool what is there, and ends early when that is enough', async () => {
+  it('lists the available nodes for funkctl, and finishes early when it has found enough', async () => {
     const node = new Watched('n1');
     try {
       node.discovery.announce(at(4201));
@@ -219,7 +219,7 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
     }
   });
 
-  it('writes a name with dots as one label, in every packet of a start', async () => {
+  it('encodes a name with dots as one label in every startup packet', async () => {
     const listener = createSocket({ type: 'udp4', reuseAddr: true });
     const node = new Watched('x.y.z');
     const packets: Buffer[] = [];
@@ -243,14 +243,15 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
     }
   });
 
-  it('does not answer who goes on to say that it knows, and does answer who does not', async () => {
+  it('suppresses an answer that a follow-up packet lists as known, and answers otherwise', async () => {
     const node = new Watched('n1');
     const asker = createSocket({ type: 'udp4', reuseAddr: true });
     let answers = 0;
     try {
       node.discovery.announce(at(4551));
       await node.discovery.start();
-      // Announcements are over; what nobody else asks for is answered to us alone.
+      // Wait for the announcements to finish. No other node queries this name, so any later answer is a response to
+      // this test.
       await new Promise((resolve) => setTimeout(resolve, 1_300));
       asker.bind(5353, '0.0.0.0');
       await once(asker, 'listening');
@@ -258,7 +259,7 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
       asker.setMulticastInterface('127.0.0.1');
       const name = lengthAndText(`${CLUSTER}_serf_n1`, '_clusterfunk', '_udp', 'local', '');
       asker.on('message', (bytes) => {
-        // One answer, and it is for our name.
+        // Match a response with exactly one answer, for this node's name.
         const isAnswer = (bytes.readUInt16BE(2) & 0x8000) !== 0 && bytes.readUInt16BE(6) === 1;
         if (isAnswer && bytes.indexOf(name) === 12) answers += 1;
       });
@@ -280,7 +281,7 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
     }
   });
 
-  it('drops and counts hostile packets, answers plain resolvers, and goes on', async () => {
+  it('drops and counts hostile packets, answers ordinary resolvers, and keeps running', async () => {
     const node = new Watched('n1');
     const stranger = createSocket('udp4');
     try {
@@ -294,13 +295,13 @@ describe('discovery on loopback', { timeout: 300_000 }, () => {
       const garbage = [[], [0], new Array(12).fill(255), new Array(600).fill(0xc0)];
       for (const bytes of garbage) await send(Uint8Array.from(bytes as number[]));
       await send(Buffer.from(`000084000000ffff00000000${'c00c'.repeat(30)}`, 'hex'));
-      // A response from another port than 5353 was not sent by a responder.
+      // A response from a port other than 5353 was not sent by an mDNS responder.
       await send(Buffer.from('000084000000000000000000', 'hex'));
       const query = Buffer.from(
         '1234000000010000000000000c5f636c757374657266756e6b045f756470056c6f63616c00000c0001',
         'hex',
       );
-      // Nodes of other tests on this machine may answer too.
+      // Nodes from other tests on this machine may also answer.
       let answer: Buffer | undefined;
       stranger.on('message', (bytes) => {
         if (bytes.includes(`${CLUSTER}_serf_n1`)) answer ??= bytes;

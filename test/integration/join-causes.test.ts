@@ -1,4 +1,7 @@
-/** A node that is told a wrong address says what is wrong with it: whoever creates a cluster because of a typing error has two. */
+/**
+ * Tests that a node that is given a wrong join address explains what is wrong with it. An operator who creates a
+ * cluster because of a typo would end up with two.
+ */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { type AddressInfo, createServer } from 'node:net';
@@ -10,7 +13,7 @@ const ALPHA = `alpha-${process.pid}`;
 const SEALED = `sealed-${process.pid}`;
 const key = (): string => randomBytes(32).toString('base64');
 
-describe('a node that joins in vain', { concurrency: true }, () => {
+describe('a node that fails to join', { concurrency: true }, () => {
   const nodes: FunkNode[] = [];
   let alpha: FunkNode;
   let sealed: FunkNode;
@@ -29,7 +32,10 @@ describe('a node that joins in vain', { concurrency: true }, () => {
     return node;
   }
 
-  /** What a node says it waits for when it has been told to join there, and whoever is there has had the time to answer. */
+  /**
+   * Starts a node with the given join options, waits until the targets have had time to respond, and returns what the
+   * node reports that it is waiting for.
+   */
   async function adviceOf(options: NodeOptions): Promise<string> {
     const node = await start(options);
     const until = performance.now() + 60_000;
@@ -57,7 +63,7 @@ describe('a node that joins in vain', { concurrency: true }, () => {
     await Promise.all(nodes.map((node) => node.stop()));
   });
 
-  it('says that nobody listens there', async () => {
+  it('reports that nothing is listening at the address', async () => {
     const server = createServer().listen(0, '127.0.0.1');
     await new Promise((resolve) => server.once('listening', resolve));
     const nowhere = `127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -66,7 +72,7 @@ describe('a node that joins in vain', { concurrency: true }, () => {
     assert.equal(advice, `no cluster was found through --join; ${nowhere}: connection refused`);
   });
 
-  it('says of which port it was told instead of that of gossip', async () => {
+  it('reports which port it was given instead of the gossip port', async () => {
     const ports = [at(alpha, 'ep.raft'), at(alpha, 'ep.clusterfunk.management'), at(alpha, 'ep.http')];
     const advice = await adviceOf({ clusterName: ALPHA, join: ports });
     for (const [index, name] of ['Raft', 'management', 'HTTP'].entries())
@@ -77,7 +83,7 @@ describe('a node that joins in vain', { concurrency: true }, () => {
     assert.doesNotMatch(advice, /bootstrap/);
   });
 
-  it('says that another cluster is there', async () => {
+  it('reports that the address belongs to another cluster', async () => {
     const address = at(alpha, 'ep.serf');
     const advice = await adviceOf({ clusterName: 'beta', join: address });
     assert.equal(
@@ -86,7 +92,7 @@ describe('a node that joins in vain', { concurrency: true }, () => {
     );
   });
 
-  it('says that the gossip keys differ, or that it has none', async () => {
+  it('reports that the gossip keys differ, or that it has no key', async () => {
     const address = at(sealed, 'ep.serf');
     const join = { clusterName: SEALED, join: address };
     const [other, none] = await Promise.all([adviceOf({ ...join, encrypt: key() }), adviceOf(join)]);
@@ -94,12 +100,12 @@ describe('a node that joins in vain', { concurrency: true }, () => {
     assert.match(none, /: it encrypts gossip, but this node has no key: use --token to join a secured cluster$/);
   });
 
-  it('says that a name is none', async () => {
+  it('reports a host name that does not resolve', async () => {
     const advice = await adviceOf({ clusterName: ALPHA, join: 'nowhere.invalid' });
     assert.match(advice, /^no cluster was found through --join; nowhere\.invalid: .*\((?:ENOTFOUND|EAI_AGAIN)\)$/);
   });
 
-  it('advises to found a cluster when everybody who was named has answered, and has none', async () => {
+  it('suggests creating a cluster when every listed node has responded and none belongs to one', async () => {
     const { clusterName } = undecided.view();
     const advice = await adviceOf({ clusterName, join: at(undecided, 'ep.serf') });
     assert.match(

@@ -1,4 +1,7 @@
-/** A node in a thread of its own does for its application what one in the application's thread does; and outlives what that would not. */
+/**
+ * Tests that a node in its own thread behaves like one in the application's thread, and survives situations that the
+ * latter would not.
+ */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -45,15 +48,15 @@ async function operational(more: NodeOptions = {}, hooks: FunkNodeHooks = {}): P
   return node;
 }
 
-/** A busy application: nothing else happens in this thread. */
+/** Blocks this thread to simulate a busy application. */
 function blockFor(ms: number): void {
   const end = performance.now() + ms;
   while (performance.now() < end);
 }
 
 for (const thread of ['own', 'caller'] as const) {
-  describe(`a node of which thread is '${thread}'`, { timeout: 4 * PATIENCE_MS }, () => {
-    it('shows itself, takes calls, tells what happens, and closes', async () => {
+  describe(`a node with thread: '${thread}'`, { timeout: 4 * PATIENCE_MS }, () => {
+    it('exposes its state, accepts calls, emits events, and closes', async () => {
       const node = await operational({ thread });
       const events: NodeEvent[] = [];
       const end = node.subscribe((event) => events.push(event));
@@ -85,14 +88,14 @@ for (const thread of ['own', 'caller'] as const) {
       await node.stop();
     });
 
-    it('refuses with the same errors', async () => {
+    it('rejects invalid calls with the same errors in either thread', async () => {
       await using node = await operational({ thread });
       await assert.rejects(node.setTags({ big: 'x'.repeat(200_000) }), TagsTooLargeError);
       await assert.rejects(node.handle.addNode('nobody' as never), (error: UnknownNodeError) => {
         assert.ok(error instanceof UnknownNodeError);
         return error.code === 'FUNK_UNKNOWN_NODE' && error.node === 'nobody';
       });
-      // Port 9 (discard) is nobody's on a machine without inetd.
+      // Nothing listens on port 9 (discard) on a machine without inetd.
       await assert.rejects(node.handle.join([{ host: '127.0.0.1', port: 9 }]), JoinFailedError);
       await assert.rejects(node.gossip.userEvent('big', 'x'.repeat(600)), RefusedError);
       const aborted = AbortSignal.abort(new Error('changed my mind'));
@@ -104,7 +107,7 @@ for (const thread of ['own', 'caller'] as const) {
       await assert.rejects(asked, /too slow/);
     });
 
-    it('says what could not be had, and leaves nothing open', async () => {
+    it('reports why it failed to start, and leaves nothing open', async () => {
       await assert.rejects(new FunkNode(options({ thread, bootstrap: false })).start(), (error: ConfigError) => {
         assert.ok(error instanceof ConfigError);
         assert.match(error.problems[0] ?? '', /no option names a cluster/);
@@ -125,7 +128,7 @@ for (const thread of ['own', 'caller'] as const) {
       taken.close();
     });
 
-    it('stops while it still starts, and does not start again', async () => {
+    it('can be stopped while it is starting, and cannot be started after a stop', async () => {
       const node = new FunkNode(options({ thread }));
       const started = node.start();
       await node.stop();
@@ -135,7 +138,7 @@ for (const thread of ['own', 'caller'] as const) {
       await assert.rejects(late.start(), NotRunningError);
     });
 
-    it('keeps its data on disk, and its directory to itself', async () => {
+    it('keeps its data on disk, and locks its directory', async () => {
       const dataDir = tempDir('thread');
       const node = await operational({ thread, inMemory: false, dataDir });
       assert.equal(node.dataDir, dataDir);
@@ -149,7 +152,7 @@ for (const thread of ['own', 'caller'] as const) {
       await again.stop();
     });
 
-    it('hands user events and queries on, and the answers back', async () => {
+    it('delivers user events and queries, and returns the responses', async () => {
       await using node = await operational({ thread });
       const heard = firstValueFrom(node.streams.userEvents);
       const read = node.gossip.userEvents().next();
@@ -171,7 +174,7 @@ for (const thread of ['own', 'caller'] as const) {
       end();
     });
 
-    it('asks the application before it lets shards go, and waits for it', async () => {
+    it('calls the application before it releases shards, and waits for it', async () => {
       const asked: { readonly shards: number; readonly leftMs: number; readonly owned: boolean }[] = [];
       const lines: string[] = [];
       let release: () => void = () => undefined;
@@ -209,7 +212,7 @@ for (const thread of ['own', 'caller'] as const) {
       await Promise.all([a.stop(), b.stop()]);
     });
 
-    it('hands what one application gives to the next, and serves what that one has taken over', async () => {
+    it('passes hand-over data to the next application, and serves the shards that it has acquired', async () => {
       const given: string[] = [];
       const a = await operational(
         { thread, ackTimeout: '30s' },
@@ -253,7 +256,7 @@ for (const thread of ['own', 'caller'] as const) {
       await Promise.all([a.stop(), b.stop()]);
     });
 
-    it('asks again when an application fails to take a shard over', async () => {
+    it('retries when an application fails to acquire a shard', async () => {
       let asked = 0;
       const node = await operational(
         { thread },
@@ -279,22 +282,22 @@ function roomLogger(lines: string[], room: string): NonNullable<FunkNodeHooks['l
   };
 }
 
-describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
-  it('is the default of the library', () => {
+describe('a node in its own thread', { timeout: 4 * PATIENCE_MS }, () => {
+  it('is the library’s default', () => {
     assert.equal(resolveNodeConfig({}).thread, undefined);
     assert.throws(() => resolveNodeConfig({ thread: 'mine' as never }), /"mine" is not own or caller/);
   });
 
-  it('holds its lease while the application is busy, and shows at once what has happened meanwhile', async () => {
+  it('keeps its lease while the application is busy, and reports up-to-date state during the block', async () => {
     await using a = await operational({ lease: '900ms' });
     const epoch = a.owns(17)?.epoch;
-    // A machine that is busy itself may take the lease of a node that is not; it seldom does so again and again.
+    // On a busy machine, a healthy node can lose its lease, but rarely several times in a row.
     for (let attempt = 1; ; attempt++) {
       const before = a.handle.stats().loop.turns;
       const answers = new Set<number | undefined>();
       const end = performance.now() + 2_500;
       while (performance.now() < end) answers.add(a.owns(17)?.epoch);
-      // Nothing was awaited: these are readings of this very moment.
+      // Nothing was awaited, so these values are read synchronously.
       assert.ok(a.handle.stats().loop.turns > before);
       if ((answers.has(undefined) || !a.view().holdsLease) && attempt < 5) continue;
       assert.deepEqual([a.state, a.view().holdsLease], ['Operational', true]);
@@ -303,11 +306,12 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     }
   });
 
-  it('shows no state in a stream that its view has left behind', async () => {
+  it('never emits a state on a stream that is older than its view', async () => {
     const node = new FunkNode(options());
     const states: string[] = [];
     await node.start();
-    // The events of the creation wait in this thread until the block ends; the streams begin with the view of after it.
+    // The events from the cluster's creation are queued in this thread until the block ends. The streams start from the
+    // view after the block.
     const events: string[] = [];
     blockFor(1_000);
     const first = firstValueFrom(node.streams.states.pipe(take(1), toArray()));
@@ -320,12 +324,12 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     await node.stop();
   });
 
-  it('does not release what a busy application may still work on', async () => {
+  it('does not release shards that a busy application may still be working on', async () => {
     const a = await operational({ nodeId: 'a' });
     const gossip = a.view().endpoints.get('ep.serf');
     assert.ok(gossip !== undefined);
     const { clusterName } = a;
-    // Another application, which is not busy.
+    // Start a second application that is not busy.
     const join = formatEndpoint(gossip);
     const code = `
       import { FunkNode } from ${JSON.stringify(new URL('../../src/index.js', import.meta.url).href)};
@@ -344,7 +348,8 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     b.stdout.on('data', (bytes: Buffer) => {
       out += bytes.toString();
     });
-    // From the first sign of b on this thread does nothing but ask. Were it to release, b would serve at once.
+    // From the moment that b appears, this thread does nothing but check ownership. If its node released the shards, b
+    // would serve them immediately.
     await until(() => a.members.length === 2);
     let servedLast = 0;
     const shards = Array.from({ length: 10_000 }, (_, shard) => shard);
@@ -357,7 +362,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     }
     await until(() => out.includes('\n'));
     const { at, shard } = JSON.parse(out) as { at: number; shard: number };
-    // Both read CLOCK_MONOTONIC of one machine.
+    // Both processes read CLOCK_MONOTONIC on the same machine.
     if (servedLast > 0) assert.ok(at > servedLast, `b served shard ${shard} at ${at}, a until ${servedLast}`);
     await until(() => shards.filter((each) => a.owns(each) !== undefined).length === 5_000);
     b.stdin.write('stop\n');
@@ -365,7 +370,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     await a.stop();
   });
 
-  it('lets the process end: after its stop, and when the application calls process.exit', async () => {
+  it('lets the process exit after it stops, and when the application calls process.exit', async () => {
     const index = new URL('../../src/index.js', import.meta.url).href;
     const program = (ending: string): string => `
       import { FunkNode } from ${JSON.stringify(index)};
@@ -379,7 +384,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     }
   });
 
-  it('says that it is gone when its thread breaks, and serves nothing any more', async () => {
+  it('reports that it has stopped when its thread crashes, and serves no more shards', async () => {
     const told: NodeEvent[] = [];
     const config = resolveNodeConfig(options());
     const body = new URL('./programs/breaking-node-worker.js', import.meta.url);
@@ -393,7 +398,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
       query: 1,
       parameters: { name: 'q', payload: new Uint8Array(), timeoutMs: 60_000 },
     });
-    // The body breaks at the sight of this tag.
+    // The worker crashes when it sees this tag.
     handle.setTags(new Map([['break', 'now']])).catch((error: unknown) => assert.ok(error instanceof StoppedError));
     await assert.rejects(query, StoppedError);
     const last = told.at(-1);
@@ -403,11 +408,11 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     await node.stop();
   });
 
-  it('says that it broke when a turn fails, in either thread, and closes', async (t) => {
+  it('reports a failed turn and closes, in either thread', async (t) => {
     const ended = async (node: ThreadNode | FunkNode, told: readonly NodeEvent[]): Promise<void> => {
       const { handle } = node;
       assert.ok(handle !== undefined);
-      // No argument makes the core stumble: the mistake is planted.
+      // No argument can crash the core, so this call triggers a planted bug.
       handle.discovered({ gossip: [], searched: false });
       await until(() => told.at(-1)?.kind === 'stopped');
       const last = told.at(-1);
@@ -443,7 +448,7 @@ describe('a node in a thread of its own', { timeout: 4 * PATIENCE_MS }, () => {
     assert.ok(fileURLToPath(body).endsWith('node-worker.js'));
   });
 
-  it('names the setting that cannot go to a thread', async () => {
+  it('names the setting that cannot be passed to a thread', async () => {
     const config = { ...resolveNodeConfig(options()), tags: new Map([['odd', (() => 'x') as unknown as string]]) };
     const node = new FunkNode(config);
     await assert.rejects(node.start(), (error: ConfigError) => {

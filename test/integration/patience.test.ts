@@ -1,4 +1,4 @@
-/** How long the library waits, for what, and what it says when its time is over. */
+/** Tests what the library waits for, for how long, and what it reports on a timeout. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import dns from 'node:dns';
@@ -27,7 +27,7 @@ async function took(call: Promise<unknown>): Promise<{ readonly code: string; re
 }
 
 describe('waiting for a node', { timeout: 120_000 }, () => {
-  it('ends when it is of use, its shards taken over', async () => {
+  it('resolves when the node is ready and has acquired its shards', async () => {
     let isTaken = false;
     const onAcquire = async (): Promise<void> => {
       await new Promise((resolve) => setTimeout(resolve, 300));
@@ -55,7 +55,7 @@ describe('waiting for a node', { timeout: 120_000 }, () => {
     await assert.rejects(waiting, { name: 'AbortError' });
   });
 
-  it('says what is lacking when its time is over, and ends by the signal and by the stop', async () => {
+  it('reports what is missing on a timeout, and is canceled by the signal or by stopping the node', async () => {
     await using node = new FunkNode(options({ bootstrapExpect: 3 }));
     await node.start();
     await assert.rejects(node.ready({ timeoutMs: 4_000 }), (error: Error) => {
@@ -73,8 +73,8 @@ describe('waiting for a node', { timeout: 120_000 }, () => {
   });
 });
 
-describe('a client of the coordination state', { timeout: 120_000 }, () => {
-  it('keeps its limits, whoever does not answer', async () => {
+describe('a key-value client', { timeout: 120_000 }, () => {
+  it('honors its timeouts even if nothing responds', async () => {
     const silent = new KvClient(() => new Promise(() => undefined));
     const calls = [silent.put('a', '1', { timeoutMs: 300 }), silent.delete('a', { timeoutMs: 600 })];
     for (const { code, ms } of await Promise.all(calls.map(took))) {
@@ -87,7 +87,7 @@ describe('a client of the coordination state', { timeout: 120_000 }, () => {
     await assert.rejects(aborted, /enough/);
   });
 
-  it('leaves nothing behind at a signal that outlives its calls', async () => {
+  it('leaves no listeners on a signal that outlives its calls', async () => {
     await using node = new FunkNode(options({ bootstrap: true }));
     await node.start();
     await node.ready();
@@ -113,7 +113,7 @@ describe('a client of the coordination state', { timeout: 120_000 }, () => {
   });
 });
 
-it('takes a host called dns, unix, ipv4 or cluster for a host', async (t) => {
+it('treats dns, unix, ipv4 and cluster as ordinary host names', async (t) => {
   t.mock.method(dns.promises, 'lookup', async () => [{ address: '127.0.0.1', family: 4 }]);
   await using node = new FunkNode(options({ bootstrap: true }));
   await node.start();

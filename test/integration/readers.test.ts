@@ -1,4 +1,7 @@
-/** Readers of real nodes: from outside, from a member, and from a service node, which keeps no map itself. */
+/**
+ * Tests cluster readers against real nodes, from outside the cluster, from a member, and from a service node that keeps
+ * no shard map itself.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { openClusterReader } from '../../src/client.ts';
@@ -7,7 +10,7 @@ import { FunkNode, formatEndpoint, type NodeOptions } from '../../src/index.ts';
 const patience = (): AbortSignal => AbortSignal.timeout(60_000);
 
 describe('readers of one cluster', { timeout: 240_000 }, () => {
-  it('see the same, whoever they ask, and a service node is seen as what it is', async () => {
+  it('see the same state through any node, and recognize a service node as such', async () => {
     const common: NodeOptions = {
       clusterName: `readers-${process.pid}`,
       interface: '127.0.0.1',
@@ -44,7 +47,7 @@ describe('readers of one cluster', { timeout: 240_000 }, () => {
     assert.equal(ofService.watched, at('ep.clusterfunk.management'));
     assert.equal(service.view().shardMap, undefined, 'the map is the member’s word');
 
-    // A node that stops ends its own reader; those who watch see its endpoints go.
+    // Stopping a node closes its own reader, and other readers see its endpoints disappear.
     const ended = ofService.endpointChanges({ name: 'shop' });
     await ended.next();
     const last = ended.next();

@@ -1,4 +1,6 @@
-/** Routing on real nodes, in threads of their own and in this one: shards move under load, and no call fails. */
+/**
+ * Tests routing on real nodes, both in their own threads and in this one. Shards move under load, and no call may fail.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { filter, firstValueFrom, timeout } from 'rxjs';
@@ -42,7 +44,7 @@ class RoutedWordNode {
   }
 }
 
-/** Calls for all shards in turn through one node, until it is aborted. */
+/** Sends calls for each shard in turn through one node, until it is stopped. */
 function load(through: WordServer): { stop(): Promise<{ calls: number; errors: string[]; nodes: Set<string> }> } {
   const client = new WordClient(through);
   const errors: string[] = [];
@@ -70,9 +72,9 @@ function load(through: WordServer): { stop(): Promise<{ calls: number; errors: s
 
 describe('routing on real nodes', { timeout: 120_000 }, () => {
   for (const thread of ['own', 'caller'] as const) {
-    // Three nodes, their servers and the load in one thread want a machine of their own.
+    // Running three nodes, their servers and the load in one thread needs an otherwise idle machine.
     const skip = thread === 'caller' && budget({ full: true, long: false });
-    it(`loses no call while nodes come and leave in order (thread: ${thread})`, { skip }, async (context) => {
+    it(`loses no calls while nodes join and leave gracefully (thread: ${thread})`, { skip }, async (context) => {
       const started: RoutedWordNode[] = [];
       context.after(() => Promise.all(started.map((node) => node.stop())));
       const a = new RoutedWordNode({ nodeId: 'a', bootstrap: true, thread });
@@ -88,7 +90,7 @@ describe('routing on real nodes', { timeout: 120_000 }, () => {
       started.push(c);
       await c.start(3);
       await a.settled(3);
-      // Calls for the shards that have moved come by in their turn.
+      // Wait until the load reaches the shards that have moved.
       await until(() => through.routing.connections >= 2);
       await b.stop();
       await a.settled(2);
@@ -99,7 +101,7 @@ describe('routing on real nodes', { timeout: 120_000 }, () => {
       assert.ok(made > 100, `${made} calls`);
       assert.deepEqual([...nodes].sort(), ['a', 'b', 'c']);
       assert.equal(through.routing.connections, 0);
-      // What the router reported has reached the node, in whichever thread it is.
+      // The router's statistics reach the node, regardless of which thread it runs in.
       through.router.close();
       const { requests } = a.node.handle.stats().routing;
       assert.ok(requests.some(({ destination, method }) => destination === 'b' && method === '/test.Words/Say'));

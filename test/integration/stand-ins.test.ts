@@ -1,4 +1,4 @@
-/** Stand-ins: nodes with default data directories in this process, where `halt` takes the place of a crash. */
+/** Tests stand-ins using in-process nodes with default data directories. `halt` simulates a crash. */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { existsSync, readdirSync, rmSync } from 'node:fs';
@@ -43,7 +43,7 @@ class Machine implements AsyncDisposable {
     return node;
   }
 
-  /** Three voters: `first`, and two that start with `options`. */
+  /** Starts two more nodes with `options`, and waits until they and `first` are all voters. */
   async addTwo(first: LocalNode, options: NodeOptions = {}): Promise<[LocalNode, LocalNode]> {
     await hasVoters(first, 1);
     const others: [LocalNode, LocalNode] = [await this.start(options), await this.start(options)];
@@ -87,7 +87,7 @@ function hasVoters(node: LocalNode, count: number): Promise<void> {
 }
 
 describe('stand-ins', () => {
-  it('bring back a write that the surviving voter never received', async () => {
+  it('recover a write that the surviving voter never received', async () => {
     await using machine = new Machine();
     const stale = await machine.start({ nodeId: 'stale' });
     const [second, third] = await machine.addTwo(stale);
@@ -121,7 +121,7 @@ describe('stand-ins', () => {
       for (const node of [host, back]) await hasVoters(node, 3);
     });
 
-  it('report a directory that cannot be opened, leave it as it is, and use the other one', async () => {
+  it('report a directory that cannot be opened, leave it untouched, and use the other one', async () => {
     await using machine = new Machine();
     const host = await machine.start();
     const [damaged, intact] = await machine.addTwo(host);
@@ -150,7 +150,7 @@ describe('stand-ins', () => {
     await hasVoters(third, 1);
   });
 
-  it('are not run for a named directory, in memory, or in a cluster that may not shrink', () => {
+  it('do not run for an explicit data directory, an in-memory node, or a cluster that must not shrink', () => {
     const mayRun = (options: NodeOptions): boolean => mayRunStandIns(resolveNodeConfig(options));
     assert.ok(mayRun({ zeroconf: true }));
     const others: NodeOptions[] = [

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { assertSupportedRuntime } from '../../src/io/runtime.ts';
 
-it('accepts supported runtimes, and names an unsupported one in its error', () => {
+it('the runtime check accepts supported runtimes, and names an unsupported one in its error', () => {
   const node = '24.3.0';
   for (const versions of [
     { node: '20.9.0' },

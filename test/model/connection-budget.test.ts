@@ -31,7 +31,7 @@ class Rig {
     return socket;
   }
 
-  /** Opens connections that have sent something, until one is refused. */
+  /** Opens connections that have already sent data, until one is refused. */
   fill(listener: ListenerName): FakeSocket[] {
     const sockets: FakeSocket[] = [];
     for (let next = this.connect(listener, 1); !next.destroyed; next = this.connect(listener, 1)) sockets.push(next);
@@ -46,7 +46,7 @@ class Rig {
 const LISTENERS: readonly ListenerName[] = ['etcd', 'management', 'http', 'serf_rpc', 'gossip', 'peer'];
 
 describe('the connection budget', () => {
-  it('keeps the reserve, and a part for every listener, whichever is filled first', () => {
+  it('keeps the reserve and a share for every listener, whichever listener is filled first', () => {
     for (const limit of [160, 256, 1_024, 4_096, 65_536])
       for (const first of LISTENERS) {
         const rig = new Rig(limit);
@@ -70,7 +70,7 @@ describe('the connection budget', () => {
     );
   });
 
-  it('evicts the oldest connection that has sent nothing, never a quiet client, and admits again after a close', () => {
+  it('evicts the oldest connection that has sent nothing but never an idle client, and admits new ones after a close', () => {
     const rig = new Rig(256);
     const [oldest, newer] = [rig.connect('etcd', 0), rig.connect('etcd', 0)];
     while (rig.usage('etcd')?.evicted === 0) rig.connect('etcd', 1);
@@ -87,7 +87,7 @@ describe('the connection budget', () => {
     );
   });
 
-  it('evicts a quiet connection to the peer port, but not a link that is in use', () => {
+  it('evicts an idle connection to the peer port, but not a link that is in use', () => {
     const rig = new Rig(256);
     const [link, quiet] = rig.fill('peer') as [FakeSocket, FakeSocket];
     rig.now = 2_000;

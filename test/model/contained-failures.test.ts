@@ -14,7 +14,7 @@ function setUp(): { failures: ContainedFailures; lines: Record<string, unknown>[
   return { failures: new ContainedFailures(logger, () => clock.now), lines, clock };
 }
 
-describe('contained failures', () => {
+describe('failure containment', () => {
   it('logs the operation and the stack, and counts by entry point', () => {
     const { failures, lines } = setUp();
     const error = new TypeError('x is undefined');
@@ -29,7 +29,7 @@ describe('contained failures', () => {
     );
   });
 
-  it('logs five failures a minute per entry point, and then says how many it suppressed', () => {
+  it('logs five failures per minute per entry point, and then reports how many it suppressed', () => {
     const { failures, lines, clock } = setUp();
     for (let at = 0; at < 100; at++) failures.reporter('peer')(new Error('bug'), 'frame');
     failures.reporter('gossip')(new Error('bug'), 'packet');
@@ -48,7 +48,7 @@ describe('contained failures', () => {
     assert.ok(JSON.stringify(lines).length < 10_000);
   });
 
-  it('contains errors of a callback and of its cleanup', () => {
+  it('catches errors from a callback and from its cleanup', () => {
     const { report, reported } = recordFailures();
     const fail = (message: string): never => {
       throw new Error(message);

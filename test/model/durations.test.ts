@@ -35,7 +35,7 @@ describe('parseDuration', () => {
     for (const text of invalid) assert.equal(parseDuration(text), undefined, text);
   });
 
-  it('reads back what each formatter prints, to within its last unit', () => {
+  it('parses the output of each formatter to within its smallest unit', () => {
     const lastUnitMs = (text: string): number => parseDuration(`1${/[a-z]+$/.exec(text)?.[0]}`) ?? 0;
     const times = fc.oneof(fc.nat(70_000), fc.nat(2 * DAY_MS), fc.integer({ min: 0, max: 4_000 * DAY_MS }));
     fc.assert(
@@ -50,7 +50,7 @@ describe('parseDuration', () => {
 });
 
 describe('the duration formatters', () => {
-  it('use the units that suit the length, and never print a negative time', () => {
+  it('choose units that suit the duration, and never print a negative time', () => {
     const times = [-5, 400, 12_000, 185_000, 2 * HOUR_MS, DAY_MS + 184_000];
     assert.deepEqual(times.map(formatDuration), ['0.0s', '0.4s', '12s', '3m05s', '2h00m', '1d 0h']);
     assert.deepEqual(times.map(formatLongDuration), ['0s', '0s', '12s', '3m 5s', '2h 0m 0s', '1d 0h 3m 4s']);
@@ -64,12 +64,12 @@ describe('durations in the programs', () => {
       assert.deepEqual(readOption('reconnectTimeout', text), { value: parseTimeout(text) }, text);
   });
 
-  it('are limited to what a timer can hold in the request timeout of funkctl', () => {
+  it('are limited to the maximum timer delay in funkctl’s request timeout', () => {
     assert.equal(parseRequestTimeout('24d'), 24 * 86_400_000);
     assert.throws(() => parseRequestTimeout('25d'), /24d or less/);
   });
 
-  it('take a bare number as seconds in funkctl, as milliseconds in the library, and reject it in funknode', () => {
+  it('treat a bare number as seconds in funkctl and as milliseconds in the library, and reject it in funknode', () => {
     assert.equal(parseTimeout('900'), 900_000);
     assert.deepEqual(readOption('lease', 900), { value: 900 });
     assert.match(JSON.stringify(readOption('lease', '900')), /add a unit: 900ms or 900s/);

@@ -1,4 +1,4 @@
-/** Identities as URIs of certificates. */
+/** Tests how identities are represented as URIs in certificates. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
@@ -6,7 +6,7 @@ import { type Identity, identityUri, parseIdentityUri } from '../../src/model/id
 
 const domain = '0123456789abcdef';
 
-it('an identity is its URI and back, whatever the name of a user', () => {
+it('an identity round-trips through its URI for any user name', () => {
   const users = fc.string({ minLength: 1, unit: 'grapheme' });
   fc.assert(
     fc.property(users, fc.option(fc.nat(), { nil: undefined }), (user, since) => {
@@ -28,7 +28,7 @@ it('an identity is its URI and back, whatever the name of a user', () => {
   }
 });
 
-it('other URIs name nobody', () => {
+it('other URIs do not parse as identities', () => {
   const others = [
     '',
     'https://example.org',

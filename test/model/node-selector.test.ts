@@ -1,4 +1,4 @@
-/** Nodes that a rule for shards names by a tag. */
+/** Tests shard rules that select nodes by tag. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Boot, NodeId } from '../../src/model/ids.ts';
@@ -6,7 +6,7 @@ import { isMeant, selectorId, selectorText } from '../../src/model/node-selector
 import { DEFAULT_SHARD_SETTINGS } from '../../src/model/shard-settings.ts';
 import { planShards } from '../../src/core/sharding/planner.ts';
 
-it('a selector has the form of a node id, and comes back as it was', () => {
+it('a selector has the form of a node ID, and round-trips', () => {
   for (const text of ['disk=ssd', 'disk!=', 'standby:zone!=rack 7/ö', `t=${'x'.repeat(42)}`]) {
     const id = selectorId(text);
     assert.ok(id !== undefined, text);
@@ -26,7 +26,7 @@ it('a selector has the form of a node id, and comes back as it was', () => {
   ]);
 });
 
-it('shards and standbys are where the tags of the nodes allow', () => {
+it('shards and standbys are placed only where the nodes’ tags allow', () => {
   const racks = { a: 'x', b: 'x', c: 'y', d: 'y' } as const;
   const names = Object.keys(racks) as (keyof typeof racks)[];
   const rule = (from: number, to: number, text: string): { from: number; to: number; node: NodeId } => ({

@@ -15,7 +15,7 @@ import {
   shardOfString,
 } from '../../src/model/shard-functions.ts';
 
-/** Bit by bit from the polynomial, as the definition says. */
+/** Computes the checksum bit by bit from the polynomial, following the definition. */
 function crc64Slowly(bytes: Uint8Array): bigint {
   let sum = 0xffff_ffff_ffff_ffffn;
   for (const byte of bytes) {
@@ -25,7 +25,10 @@ function crc64Slowly(bytes: Uint8Array): bigint {
   return sum ^ 0xffff_ffff_ffff_ffffn;
 }
 
-/** Text, and its shard among 50, 10,000 and 65,535. The shards of another implementation of the definition. */
+/**
+ * Each vector is a string and its shard for 50, 10,000 and 65,535 shards. The values come from an independent
+ * implementation of the definition.
+ */
 const VECTORS: readonly (readonly [string, number, number, number])[] = [
   ['', 0, 0, 0],
   ['a', 14, 3_664, 13_344],
@@ -35,7 +38,7 @@ const VECTORS: readonly (readonly [string, number, number, number])[] = [
   ['device/17fh0a0b2c', 13, 5_763, 54_108],
 ];
 
-/** Published with the reference implementation and its many translations. */
+/** Test vectors that are published with the reference implementation and its many ports. */
 const MURMUR: readonly (readonly [string, number])[] = [
   ['', 0],
   ['hello', 0x248bfa47],
@@ -48,13 +51,13 @@ function whole({ high, low }: Crc64): bigint {
 }
 
 const counts = fc.integer({ min: 1, max: 65_535 });
-/** Any units, halves of surrogate pairs among them. */
+/** Strings of arbitrary UTF-16 code units, including lone surrogates. */
 const texts = fc.uint16Array({ maxLength: 24 }).map((units) => String.fromCharCode(...units));
 const refused = (act: () => unknown): void =>
   assert.throws(act, (error) => error instanceof ShardKeyError && error.code === 'FUNK_SHARD_KEY');
 
 describe('shard functions', () => {
-  it('sum by CRC-64/ISO: the catalogue’s check value, and the definition bit by bit', () => {
+  it('compute CRC-64/ISO, matching the catalog’s check value and the bitwise definition', () => {
     assert.equal(whole(crc64IsoOfText('123456789')), 0xb909_56c7_75a4_1001n);
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) =>
@@ -64,7 +67,7 @@ describe('shard functions', () => {
     fc.assert(fc.property(texts, (text) => assert.equal(whole(crc64IsoOfText(text)), crc64Slowly(utf8(text)))));
   });
 
-  it('give clusterfunk’s shards: the unsigned 64-bit sum, modulo the count', () => {
+  it('match clusterfunk’s shards, which are the unsigned 64-bit checksum modulo the shard count', () => {
     for (const [text, of50, of10000, of65535] of VECTORS) {
       assert.deepEqual(
         [50, 10_000, 65_535].map((count) => shardOfString(text, count)),
@@ -79,7 +82,7 @@ describe('shard functions', () => {
     );
   });
 
-  it('take integers by remainder, as number or bigint', () => {
+  it('map an integer to its remainder, whether it is a number or a bigint', () => {
     assert.equal(shardOfInteger(10_000, 10_000), 0);
     assert.equal(shardOfInteger(Number.MAX_SAFE_INTEGER, 10_000), 991);
     assert.equal(shardOfInteger(2n ** 64n - 1n, 10_000), 1_615);
@@ -91,7 +94,7 @@ describe('shard functions', () => {
     );
   });
 
-  it('hash quickly by MurmurHash3, the same for a text and its bytes, a number and a bigint', () => {
+  it('use MurmurHash3 in the fast variants, with equal results for a string and its bytes, and for a number and a bigint', () => {
     for (const [text, hash] of MURMUR) assert.equal(murmur32OfText(text), hash, text);
     fc.assert(
       fc.property(texts, fc.maxSafeNat(), counts, (text, key, count) => {
@@ -106,16 +109,16 @@ describe('shard functions', () => {
     );
   });
 
-  it('spread keys that come in strides of the shard count when hashed, and only then', () => {
+  it('spread keys that are multiples of the shard count only when they are hashed', () => {
     const keys = Array.from({ length: 20_000 }, (_, at) => at * 100);
     const loads = new Uint32Array(100);
     for (const key of keys) (loads[fastShardOfInteger(key, 100)] as number) += 1;
-    // 200 each; five standard deviations of a fair draw are 70.
+    // Each shard should get 200 keys. Five standard deviations of a uniform distribution are 70.
     assert.ok(Math.min(...loads) > 130 && Math.max(...loads) < 270, `${loads}`);
     assert.equal(new Set(keys.map((key) => shardOfInteger(key, 100))).size, 1);
   });
 
-  it('refuse what is no key and no count, with a code', () => {
+  it('reject invalid keys and counts with an error code', () => {
     for (const key of [
       -1,
       1.5,
@@ -145,7 +148,7 @@ describe('shard functions', () => {
       refused(() => shardOfString('a', count));
       refused(() => fastShardOfBytes(utf8('a'), count));
     }
-    // The count itself is no shard (clusterfunk let it pass).
+    // The count itself is not a valid shard, although clusterfunk accepted it.
     assert.ok(isShardOf(9, 10) && !isShardOf(10, 10) && !isShardOf(-1, 10) && !isShardOf(0.5, 10));
   });
 });

@@ -1,4 +1,4 @@
-/** The sentence that says whether a cluster is well. */
+/** Tests the sentence that summarizes a cluster's health. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type ClusterFacts, type FactsOfMember, findingsOf } from '../../src/model/verdict.ts';
@@ -28,20 +28,20 @@ const worst = (given: Partial<ClusterFacts>): string => {
   return `${severity}: ${text}`;
 };
 
-describe('the verdict on a cluster', () => {
-  it('says how many voters may be lost while all is well', () => {
+describe('the cluster health verdict', () => {
+  it('reports how many voters can fail when the cluster is healthy', () => {
     assert.equal(worst({}), 'well: Operational: every shard is served. The cluster can tolerate 2 voter failures.');
     assert.match(worst({ members: [member('n1')] }), /^well: .*The loss of the only voter would stop the cluster/);
     assert.equal(worst({ members: [member('n1', { isVoter: false })] }), 'well: Operational: every shard is served.');
   });
 
-  it('says that all is well, and who has paused moves', () => {
+  it('reports a healthy cluster, and who has paused moves', () => {
     const [first, second] = findingsOf(facts({ pauses: [{ holder: 'ann', reason: 'new switch' }] }));
     assert.equal(first.severity, 'well');
     assert.equal(second?.text, 'ann has paused voluntary moves of shards and votes: new switch.');
   });
 
-  it('puts what is not served first, and then what soon may not be', () => {
+  it('lists outages first, followed by risks', () => {
     const members = [member('n1'), member('n2', { status: 'failed' }), member('n3', { room: 'low' })];
     const waiting = { reason: 'quorum', nodes: ['n2', 'n4'], forMs: 3_000, advice: 'start one of them' };
     const found = findingsOf(facts({ members, waiting, leader: '' }));
@@ -53,7 +53,7 @@ describe('the verdict on a cluster', () => {
     assert.deepEqual([found[0].advice, found[0].forMs], ['Start one of them.', 3_000]);
   });
 
-  it('quotes the name of a member in the command that it suggests', () => {
+  it('quotes a member’s name in the suggested command', () => {
     const advice = (name: string): string | undefined =>
       findingsOf(facts({ members: [member('n1'), member(name, { status: 'failed', isVoter: false })] }))
         .map((finding) => finding.advice.split(': funkctl ')[1])
@@ -69,7 +69,7 @@ describe('the verdict on a cluster', () => {
     assert.match(first.advice, /: funkctl node rm n2$/);
   });
 
-  it('tells of shards without an owner, a missing leader, moves and a drain', () => {
+  it('reports unowned shards, a missing leader, moves and a drain', () => {
     assert.match(worst({ unserved: 2_500 }), /^fault: 2,500 of 10,000 shards are not served/);
     assert.match(worst({ leader: '' }), /^fault: No leader/);
     assert.match(worst({ leader: '', state: 'Joining' }), /^notice: n1 is joining/);
@@ -77,7 +77,7 @@ describe('the verdict on a cluster', () => {
     assert.match(worst({ state: 'Draining' }), /^notice: n1 is drained/);
   });
 
-  it('tells of full disks, late loops and certificates that are not renewed', () => {
+  it('reports full disks, event loop delays and certificates that have not been renewed', () => {
     assert.match(worst({ members: [member('n1', { room: 'full' })] }), /^fault: The disk of n1 is full/);
     assert.match(
       worst({ members: [member('n1', { ailment: 'loop' })] }),

@@ -1,4 +1,7 @@
-/** The check of the application beside a node: what it publishes, and what its probes find. */
+/**
+ * Tests the health check for an application that runs next to a node, including what it publishes and what its probes
+ * detect.
+ */
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -7,8 +10,8 @@ import { resolveNodeConfig } from '../../src/config/node-config.ts';
 import { ApplicationCheck, probeOf } from '../../src/node/application-check.ts';
 import { LineLogger } from '../servers/metrics/sample-node.ts';
 
-describe('the check of an application', () => {
-  it('is patient in both directions, but for the first success', async () => {
+describe('the application check', () => {
+  it('requires consecutive results to change state in either direction, except for the first success', async () => {
     const told: (string | undefined)[] = [];
     const handle = {
       setTags: async (tags: ReadonlyMap<string, string | undefined>) => void told.push(tags.get('fn.app')),
@@ -30,7 +33,7 @@ describe('the check of an application', () => {
     assert.equal(await take('+'), 'well');
   });
 
-  it('begins a check in every interval, also when each takes all of it', async (t) => {
+  it('starts a check in every interval, even if each check takes the whole interval', async (t) => {
     t.mock.timers.enable({ apis: ['setTimeout'] });
     const told: (string | undefined)[] = [];
     const handle = {
@@ -49,7 +52,7 @@ describe('the check of an application', () => {
     assert.deepEqual(told, ['down']);
   });
 
-  it('finds out whether a page, a command and a heartbeat are well', async () => {
+  it('probes health with an HTTP request, a command or a heartbeat', async () => {
     const server = createServer((request, response) => {
       if (request.url === '/hangs') return;
       response.statusCode = request.url === '/well' ? 204 : 503;
@@ -74,7 +77,7 @@ describe('the check of an application', () => {
   });
 });
 
-it('an address without http:// is no command', () => {
+it('an address without http:// is not accepted as a command', () => {
   const given = (appCheck: string) => () => resolveNodeConfig({ interface: '127.0.0.1', appCheck });
   for (const wrong of ['127.0.0.1:8080/health', 'localhost:80', '']) assert.throws(given(wrong), /appCheck/, wrong);
   for (const right of ['http://127.0.0.1:8080/health', 'curl localhost:80', '/bin/check', 'heartbeat'])

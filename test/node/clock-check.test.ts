@@ -8,7 +8,7 @@ import { checkClock } from '../../src/node/clock-check.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { TestAuthority } from '../io/tls/test-authority.ts';
 
-it('a node whose clock is an hour wrong says so', { timeout: 120_000 }, async () => {
+it('a node reports that its clock is off by an hour', { timeout: 120_000 }, async () => {
   const { certificate: cert, key } = new TestAuthority().node('n2').material;
   const server = createServer({ cert, key }, (_asked, answer) => answer.end()).listen(0, '127.0.0.1');
   await once(server, 'listening');

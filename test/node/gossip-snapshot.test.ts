@@ -1,4 +1,7 @@
-/** Serf's snapshot file: read as real agents write it, written as they read it, whole after any crash. serf-wire.md 19.1. */
+/**
+ * Tests that Serf's snapshot file is read as real agents write it, is written as they read it, and stays usable after
+ * any crash. See serf-wire.md 19.1.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -31,7 +34,7 @@ function member(name: string, port = 7946): Member {
 }
 
 describe('a snapshot file', () => {
-  it('of a real agent is read: who was there, which times were seen, and that it left', (t) => {
+  it('from a real agent yields its members, its Lamport times and its leave', (t) => {
     tellVectors(t, 'snapshot', `1 file of ${captured.split('\n').length - 1} lines read`);
     assert.deepEqual(readSnapshot(captured, keep), {
       members: new Map([['n1', { host: '127.0.0.1', port: 7946 }]]),
@@ -42,13 +45,13 @@ describe('a snapshot file', () => {
     assert.deepEqual([gone.members.size, gone.times], [0, { member: 7, event: 0, query: 0 }]);
   });
 
-  it('does without a torn last line, and without lines that it does not understand', () => {
+  it('is read without its torn last line and any unrecognized lines', () => {
     const text = 'alive: a 10.0.0.1:1\nalive: b c [::1]:2\nwhat is this\nclock: x\n# no matter\nalive: d 10.0.0.3:';
     assert.deepEqual(names(text), ['a', 'b c']);
     assert.equal(readSnapshot(text, keep).skipped, 2);
   });
 
-  it('cut anywhere, or with any bytes in it, is read without a fault and remembers nobody who was never there', () => {
+  it('is read without errors or phantom members when it is truncated or contains arbitrary bytes', () => {
     for (let at = 0; at <= captured.length; at++)
       for (const name of names(captured.slice(0, at))) assert.match(name, /^n[123]$/);
     fc.assert(
@@ -59,7 +62,7 @@ describe('a snapshot file', () => {
     );
   });
 
-  it('rewritten says the same in fewer lines', () => {
+  it('has the same content in fewer lines after it is rewritten', () => {
     const { members, times } = readSnapshot(captured, keep);
     const text = wholeSnapshot(members, times);
     assert.deepEqual(readSnapshot(text, keep), { members, times, skipped: 0 });
@@ -75,7 +78,7 @@ describe('the snapshot of a running node', () => {
     return await GossipSnapshot.open({ path: join(folder, name), rejoinsAfterLeave, onWarning });
   }
 
-  it('follows members and times, and is taken up where it ended', async () => {
+  it('tracks members and Lamport times, and resumes where it left off', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const snapshot = await opened('plain');
     snapshot.follow(handle);
@@ -109,7 +112,7 @@ describe('the snapshot of a running node', () => {
     assert.deepEqual(names(readFileSync(join(folder, 'failed'), 'utf8')), ['n1', 'n2']);
   });
 
-  it('forgets everybody at an orderly leave, unless it is told to rejoin', async () => {
+  it('forgets all members on a graceful leave, unless it is configured to rejoin', async () => {
     for (const rejoins of [false, true]) {
       const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
       const snapshot = await opened(`leave-${rejoins}`, rejoins);
@@ -124,7 +127,7 @@ describe('the snapshot of a running node', () => {
     }
   });
 
-  it('goes on behind a torn line, and is rewritten when it has grown', async () => {
+  it('continues after a torn line, and is rewritten when it has grown too large', async () => {
     const path = join(folder, 'torn');
     writeFileSync(path, `${'alive: n2 127.0.0.1:1\nnot-alive: n2\n'.repeat(4_000)}alive: n9 127.0.`);
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));

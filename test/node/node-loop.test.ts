@@ -1,4 +1,4 @@
-/** The loop around the core: what a turn does when something in it throws, and what is left after a stop. */
+/** Tests the node loop, including how a turn handles an exception and what happens after a stop. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Cluster } from '../../src/core/cluster/cluster.ts';
@@ -23,7 +23,7 @@ interface Rig {
   readonly performed: string[];
 }
 
-/** `failing`: the kind of effect that throws. */
+/** Creates a test rig in which effects of the kind `failing` throw. */
 function rig(failing?: string): Rig {
   const clock = new SystemClock();
   const identity = openMemoryStorage({ nodeId: 'a' as NodeId });
@@ -60,12 +60,12 @@ async function turns(count = 3): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Nobody asked the disk for it: the core asserts that this cannot come. */
+/** An input that the core never requested from the disk, so it triggers an assertion. */
 const IMPOSSIBLE: ClusterInput = { kind: 'identified', clusterId: 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId };
 const START: ClusterInput = { kind: 'start', tags: new Map(), endpoints: new Map() };
 
-describe('the loop around the core', () => {
-  it('stops with 70 when a turn breaks an invariant, and answers who waits', async () => {
+describe('the node loop', () => {
+  it('stops with 70 when a turn violates an invariant, and responds to pending requests', async () => {
     const { loop, stops } = rig();
     const answers: ClusterOutcome[] = [];
     const events: NodeEvent[] = [];
@@ -86,7 +86,7 @@ describe('the loop around the core', () => {
     assert.equal(events.at(-1)?.kind, 'stopped');
   });
 
-  it('keeps running when the callback of a request, or a send, throws', async () => {
+  it('keeps running when a request’s callback or a send throws', async () => {
     const { loop, stops, logged } = rig('openStream');
     loop.post(START);
     await turns();
@@ -114,7 +114,7 @@ describe('the loop around the core', () => {
     );
   });
 
-  it('performs nothing of a turn after its stop', async () => {
+  it('performs none of a turn’s remaining effects after it has stopped', async () => {
     const { loop, stops, performed } = rig();
     loop.post(START);
     await turns();
@@ -130,7 +130,7 @@ describe('the loop around the core', () => {
     assert.deepEqual(performed, []);
   });
 
-  it('goes on when a subscriber throws, tells the others, and reports it as uncaught', async () => {
+  it('continues when a subscriber throws, notifies the other subscribers, and reports the error as uncaught', async () => {
     const { loop, stops } = rig();
     const heard: NodeEvent[] = [];
     const unsubscribe = loop.subscribe(() => {

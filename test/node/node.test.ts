@@ -1,10 +1,10 @@
-/** The life of a node in its process: what may be called when. */
+/** Tests the lifecycle of a node in its process, and which calls are allowed in each phase. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { FunkNode, type NodeEvent, NotRunningError } from '../../src/index.ts';
 
 describe('a node', () => {
-  it('that was stopped does not start any more, for nothing would ever close it', async () => {
+  it('cannot be started after it was stopped, because nothing would ever close it', async () => {
     const node = new FunkNode({ bootstrap: true, inMemory: true, interface: '127.0.0.1' });
     await node.stop();
     await assert.rejects(node.start(), NotRunningError);
@@ -13,7 +13,7 @@ describe('a node', () => {
   });
 
   for (const thread of ['own', 'caller'] as const) {
-    it(`that has stopped keeps nobody waiting (thread: ${thread})`, { timeout: 30_000 }, async () => {
+    it(`leaves no consumer waiting after it has stopped (thread: ${thread})`, { timeout: 30_000 }, async () => {
       const node = new FunkNode({ bootstrap: true, inMemory: true, interface: '127.0.0.1', thread });
       await node.start();
       const told: NodeEvent['kind'][] = [];

@@ -1,4 +1,4 @@
-/** A reload: what a running node takes of changed settings, what it does not, and what it refuses. */
+/** Tests which changed settings a running node applies on reload, which need a restart, and which it rejects. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ class Running {
   handlers = 0;
   refusesTags = false;
 
-  /** The node was started with `options`. */
+  /** Reloads a node that was started with `options`. */
   async reload(next: NodeConfig): ReturnType<typeof reloadNode> {
     const { keyring } = this;
     const loop = {
@@ -48,7 +48,7 @@ class Running {
 }
 
 describe('a reload', () => {
-  it('takes tags, weight, log level, scripts and keys, and names what needs a restart', async () => {
+  it('applies tags, weight, log level, scripts and keys, and lists the settings that need a restart', async () => {
     writeFileSync(keyringFile, JSON.stringify([first]));
     const node = new Running();
     const changes = {
@@ -79,12 +79,12 @@ describe('a reload', () => {
       [...node.keyring.keys].map((key) => key[0]),
       [2, 1],
     );
-    // Until the restart the node runs with the old number, and says so at every reload.
+    // Until it restarts, the node uses the old value and reports it on every reload.
     assert.equal(given.voters, 5);
     assert.equal(given.logLevel, 'debug');
   });
 
-  it('keeps the old value of what it refuses, and does the rest', async () => {
+  it('keeps the old value of a rejected setting, and applies the rest', async () => {
     writeFileSync(keyringFile, JSON.stringify([first]));
     const node = new Running();
     node.refusesTags = true;
@@ -96,13 +96,13 @@ describe('a reload', () => {
     assert.equal(given.tags.get('zone'), 'a');
   });
 
-  it('says that nothing has changed by empty lists', async () => {
+  it('returns empty lists when nothing has changed', async () => {
     writeFileSync(keyringFile, JSON.stringify([first]));
     const { report } = await new Running().reload(resolveNodeConfig(options));
     assert.deepEqual(report, { changed: [], needsRestart: [], refused: [] });
   });
 
-  it('says once why a file is refused that both the settings and the node have read, and that no setting is taken', () => {
+  it('reports an invalid file once even if both the settings and the node read it, and notes that no setting was applied', () => {
     const report = {
       changed: [],
       needsRestart: [],

@@ -13,8 +13,8 @@ const NOTHING: RoutingReport = {
   waits: { sum: 0, count: 0, counts: [] },
 };
 
-describe('what routers report', () => {
-  it('adds up, over reports and over routers', () => {
+describe('the routing tally', () => {
+  it('sums values across reports and routers', () => {
     const tally = new RoutingTally();
     const requests = [{ destination: 'n2', method: 'GET', count: 2 }];
     tally.add({ ...NOTHING, requests, waiting: 3, connections: 1, waits: { sum: 0.5, count: 1, counts: [0, 0, 1] } });
@@ -38,7 +38,7 @@ describe('what routers report', () => {
     );
   });
 
-  it('keeps a bounded number of rows, and sums that are true', () => {
+  it('bounds the number of rows while keeping the totals correct', () => {
     const tally = new RoutingTally();
     const requests = Array.from({ length: 5_000 }, (_, at) => ({ destination: `n${at}`, method: 'GET', count: 1 }));
     const refusals = Array.from({ length: 5_000 }, (_, at) => ({ reason: `r${at}`, count: 1 }));

@@ -1,4 +1,6 @@
-/** When an application is asked about shards, in which order, and what becomes of answers that are late or bad. */
+/**
+ * Tests when and in which order an application's shard hooks are called, and how late or failed results are handled.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, NodeId, ShardId, Boot } from '../../src/model/ids.ts';
@@ -40,7 +42,7 @@ function started(epoch: number, shards: number[], isResumed = false): NodeEvent 
   };
 }
 
-/** Everything that is under way comes to its end. */
+/** Waits for all pending work to finish. */
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 function rig(hooks: ShardHooks) {
@@ -61,7 +63,7 @@ function rig(hooks: ShardHooks) {
   return { calls, told, states };
 }
 
-/** Promises that a test settles. */
+/** Returns a promise that the test resolves manually. */
 function gate(): { readonly open: () => void; readonly opened: Promise<void> } {
   let open = (): void => undefined;
   const opened = new Promise<void>((resolve) => {
@@ -71,7 +73,7 @@ function gate(): { readonly open: () => void; readonly opened: Promise<void> } {
 }
 
 describe('the release hook', () => {
-  it('O-5: hears what goes, under which token, to whom, until when; and the node hears that it is done', async () => {
+  it('O-5: receives the shards, their tokens, their next owners and the deadline, and notifies the node when it is done', async () => {
     const seen: ShardRelease[] = [];
     const { calls, told } = rig({
       onRelease: async (shards, deadlineMs, release) => {
@@ -85,7 +87,7 @@ describe('the release hook', () => {
     assert.deepEqual(told, ['released 7']);
   });
 
-  it('a hook that rejects or throws acknowledges nothing', async () => {
+  it('acknowledges nothing if it rejects or throws', async () => {
     const { calls, told } = rig({
       onRelease: async () => {
         throw new Error('no');
@@ -96,7 +98,7 @@ describe('the release hook', () => {
     assert.deepEqual(told, ['error in release']);
   });
 
-  it('hands over what it was given last, and refuses what is too large or not asked for', async () => {
+  it('hands over the latest state, and rejects state that is too large or for a shard that is not being released', async () => {
     const { calls, states } = rig({
       onRelease: async (_shards, _deadline, release) => {
         const [one, two] = ids(1, 2) as [ShardId, ShardId];
@@ -114,7 +116,7 @@ describe('the release hook', () => {
     );
   });
 
-  it('O-6: is told by its signal why it need not go on', async () => {
+  it('O-6: receives the reason for a cancellation through its signal', async () => {
     const reasons: unknown[] = [];
     const { calls } = rig({
       onRelease: async (_shards, _deadline, { signal }) =>
@@ -134,8 +136,8 @@ describe('the release hook', () => {
   });
 });
 
-describe('the hook for new shards', () => {
-  it('O-7: hears the token and what was handed over; the node hears that they may be served', async () => {
+describe('the acquire hook', () => {
+  it('O-7: receives the token and the handed-over state, and notifies the node that the shards can be served', async () => {
     const seen: ShardAcquisition[] = [];
     const { calls, told } = rig({ onAcquire: async (acquisition) => void seen.push(acquisition) });
     calls.onEvent(started(9, [1, 2]));
@@ -146,7 +148,7 @@ describe('the hook for new shards', () => {
     assert.deepEqual(told, ['acquired 1,2 in 9']);
   });
 
-  it('comes after a release of the same shard has settled, and beside one of another', async () => {
+  it('runs after a release of the same shard has settled, but concurrently with a release of another', async () => {
     const { open, opened } = gate();
     const order: string[] = [];
     const { calls } = rig({
@@ -167,7 +169,7 @@ describe('the hook for new shards', () => {
     assert.deepEqual(order, ['takes 2', 'released', 'takes 1']);
   });
 
-  it('what is taken away meanwhile is not served when the hook ends; when all is, its signal says so', async () => {
+  it('does not serve shards that are lost while it runs, and its signal is aborted if all of them are lost', async () => {
     const { open, opened } = gate();
     const signals: AbortSignal[] = [];
     const { calls, told } = rig({
@@ -188,7 +190,7 @@ describe('the hook for new shards', () => {
     assert.deepEqual(told, ['acquired 2 in 9']);
   });
 
-  it('is asked again when it fails, after 1 s, 2 s and so on, for what is still there', async (t) => {
+  it('is retried after 1 s, 2 s and so on when it fails, for the shards that are still assigned', async (t) => {
     t.mock.timers.enable({ apis: ['setTimeout'] });
     const asked: string[] = [];
     const { calls, told } = rig({
@@ -211,7 +213,7 @@ describe('the hook for new shards', () => {
     assert.deepEqual(told, ['error in acquire', 'error in acquire', 'acquired 2 in 9']);
   });
 
-  it('is not asked any more when the node has stopped', async (t) => {
+  it('is not retried after the node has stopped', async (t) => {
     t.mock.timers.enable({ apis: ['setTimeout'] });
     let asked = 0;
     const { calls } = rig({

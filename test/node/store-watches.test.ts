@@ -1,4 +1,7 @@
-/** Watches of callers in the node's thread: each has its outcomes in order, knows how far it is, and hears of the end. The core is played. */
+/**
+ * Tests watches that are opened in the node's thread, against a fake core. Each watch receives its outcomes in order,
+ * tracks its progress, and is notified when it ends.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterInput, WatchChange } from '../../src/core/cluster/messages.ts';
@@ -20,8 +23,8 @@ class PlayedCore implements WatchHost {
 
 const EVENTS = (revision: number): WatchOutcome => ({ kind: 'events', revision, events: [] });
 
-describe('watches in the thread of the node', () => {
-  it('go to the core with a turn’s other wishes, and begin behind what the caller can have read', () => {
+describe('watches in the node’s thread', () => {
+  it('reach the core with the turn’s other requests, and start after any revision that the caller could have read', () => {
     const core = new PlayedCore();
     const watches = new StoreWatches(core);
     const first = watches.watch(REQUEST, () => undefined);
@@ -40,7 +43,7 @@ describe('watches in the thread of the node', () => {
     assert.deepEqual(begins, [8, 3, undefined]);
   });
 
-  it('say in a turn no more than they were given, whatever the core has done already', () => {
+  it('report progress only up to the events delivered in the turn, even if the core is further ahead', () => {
     const core = new PlayedCore();
     const watches = new StoreWatches(core);
     const seen: number[] = [];
@@ -57,7 +60,7 @@ describe('watches in the thread of the node', () => {
     assert.deepEqual([early.progress, late.progress], [9, 9]);
   });
 
-  it('are told of the end once, and nothing once they are closed', async () => {
+  it('are notified once when they end, and receive nothing after they are closed', async () => {
     const core = new PlayedCore();
     const watches = new StoreWatches(core);
     const heard: string[] = [];
@@ -75,7 +78,7 @@ describe('watches in the thread of the node', () => {
     assert.deepEqual(heard, ['compacted compacted', 'left ended', 'late ended']);
   });
 
-  it('end at once on a node that may read no keys', async () => {
+  it('end immediately on a node that is not allowed to read keys', async () => {
     const core = new PlayedCore();
     const watches = new StoreWatches(core);
     const heard: WatchOutcome[] = [];

@@ -1,4 +1,4 @@
-/** What a turn tells of maps and configurations that came and went within it. */
+/** Tests what a turn reports about maps and configurations that were replaced within the same turn. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterEffect } from '../../src/core/cluster/messages.ts';
@@ -13,12 +13,12 @@ const GAINED: ClusterEffect = { kind: 'notify', event: { kind: 'leaseGained' } }
 const LOST: ClusterEffect = { kind: 'notify', event: { kind: 'leaseLost' } };
 
 describe('the events of one turn', () => {
-  it('hold the last configuration only, in its place among the others', () => {
+  it('include only the last configuration, in its original position', () => {
     const last = voters('b');
     assert.deepEqual(withoutReplaced([voters('a'), GAINED, voters('a', 'b'), last, LOST]), [GAINED, last, LOST]);
   });
 
-  it('hold every other event, also when it comes twice', () => {
+  it('include every other event, even if it occurs twice', () => {
     const effects = [GAINED, LOST, GAINED, LOST];
     assert.deepEqual(withoutReplaced(effects), effects);
   });

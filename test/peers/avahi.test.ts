@@ -1,4 +1,7 @@
-/** Avahi resolves our mDNS records, and removes them after our goodbye packet. In a network namespace of its own. clusterfunk.md C5. */
+/**
+ * Tests that Avahi resolves funknode's mDNS records, and removes them after the goodbye packet. It runs in its own
+ * network namespace. See clusterfunk.md C5.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -14,7 +17,7 @@ const isRoot = process.getuid?.() === 0;
 const skip = needed.find((reason) => reason !== false) ?? (isRoot ? false : 'only root makes network namespaces');
 
 describe('Avahi', { skip }, () => {
-  it('resolves our records, also with dots in names, and removes them after our goodbye', async () => {
+  it('resolves funknode’s records, including names with dots, and removes them after the goodbye packet', async () => {
     const folder = tempDir('avahi');
     const words = ['--net', '--mount', NAMESPACE, folder, process.execPath, PROGRAM];
     const { present, browsed, left } = JSON.parse(await runProgram('unshare', words, 40_000));

@@ -1,4 +1,4 @@
-/** Round trips and reachability between real Serf agents and funknodes, asked of both sides. */
+/** Tests round-trip times and reachability between real Serf agents and funknodes, as reported by both sides. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
@@ -8,7 +8,10 @@ import { runProgram, skipWithout } from './peer.ts';
 import { freePort } from '../support/ports.ts';
 import { SerfAgent } from './serf-agent.ts';
 
-/** On one machine; a coordinate that has seen nothing estimates 0.02 ms, an unsettled one some milliseconds, and a busy machine adds its own delays. */
+/**
+ * The upper bound for estimates on one machine. A new coordinate estimates 0.02 ms and one that has not converged
+ * estimates a few milliseconds, but a busy machine adds its own delays.
+ */
 const LOOPBACK_MS_MAX = 1_000;
 const PATIENCE_MS = 60_000;
 
@@ -18,7 +21,7 @@ function estimate(line: string): number {
   return Number(found[3]);
 }
 
-describe('coordinates beside a real Serf agent', { skip: skipWithout('serf'), timeout: 120_000 }, () => {
+describe('a cluster with a real Serf agent', { skip: skipWithout('serf'), timeout: 120_000 }, () => {
   let s1: SerfAgent;
   let f1: FunknodeProgram;
   let f2: FunknodeProgram;
@@ -43,7 +46,7 @@ describe('coordinates beside a real Serf agent', { skip: skipWithout('serf'), ti
     await Promise.all([s1, f1, f2].map((peer) => peer?.kill()));
   });
 
-  it('serf rtt on an agent and funkctl rtt on a node estimate round trips', async () => {
+  it('estimates round-trip times with serf rtt on an agent and funkctl rtt on a node', async () => {
     const asked = async (ask: () => Promise<string>): Promise<number> => {
       let last = '';
       const answered = async (): Promise<string | true> => {
@@ -66,11 +69,11 @@ describe('coordinates beside a real Serf agent', { skip: skipWithout('serf'), ti
     assert.deepEqual([json.from, json.to], ['s1', 'f1']);
   });
 
-  it('a member without a coordinate is refused with a reason', async () => {
+  it('reports that the coordinate of an unknown member is not known', async () => {
     await assert.rejects(f1.ctl('rtt', 'nobody'), /the coordinate of "nobody" is not known/);
   });
 
-  it('reachability contacts all members, asked of an agent and of a node', async () => {
+  it('reaches all members in a reachability check from an agent and from a node', async () => {
     const asked = [s1.cli('reachability'), f1.ctl('reachability', '--verbose'), f2.ctl('reachability', '--json')];
     const [theirs, shown, json] = (await Promise.all(asked)) as [string, string, string];
     assert.match(theirs, /Successfully contacted all live nodes/);
@@ -81,7 +84,7 @@ describe('coordinates beside a real Serf agent', { skip: skipWithout('serf'), ti
     assert.deepEqual([acked.sort(), missing, unexpected], [['f1', 'f2', 's1'], [], []]);
   });
 
-  it('members are filtered by name, status and tag, whole values only', async () => {
+  it('filters members by name, status and tag, matching whole values only', async () => {
     const names = async (...args: readonly string[]): Promise<string[]> => {
       const { members } = JSON.parse(await f1.ctl('members', '--json', ...args)) as { members: { name: string }[] };
       return members.map(({ name }) => name);
@@ -95,7 +98,7 @@ describe('coordinates beside a real Serf agent', { skip: skipWithout('serf'), ti
     await assert.rejects(f1.ctl('members', '--name', '('), /must be an RE2 regular expression/);
   });
 
-  it('reachability names a frozen member, and fails', async () => {
+  it('fails the reachability check and names a frozen member', async () => {
     s1.signal('SIGSTOP');
     try {
       await assert.rejects(f1.ctl('reachability'), (error: { stdout: string; code: number }) => {
@@ -108,8 +111,8 @@ describe('coordinates beside a real Serf agent', { skip: skipWithout('serf'), ti
     }
   });
 
-  it('serf rtt and funkctl rtt estimate the same time from the same coordinates', async () => {
-    // Each answered ping changes the coordinate of who sent it: now nobody answers.
+  it('gives the same estimate in serf rtt and funkctl rtt for the same coordinates', async () => {
+    // Each acked ping changes its sender's coordinate, so kill the other members to freeze it.
     await Promise.all([s1.kill(), f2.kill()]);
     const isSame = async (): Promise<string | true> => {
       const theirs = estimate(await runProgram('serf', ['rtt', `-rpc-addr=${f1Rpc}`, 's1', 'f1']));

@@ -1,4 +1,4 @@
-/** Encrypted clusters of real Serf agents and funknodes, and their keys managed from either side. */
+/** Tests encrypted clusters of real Serf agents and funknodes, with keys managed from either side. */
 import assert from 'node:assert/strict';
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ async function see(peers: readonly Peer[], wanted: string, timeoutMs = 60_000): 
   }
 }
 
-/** The output of a failing command, both streams. */
+/** Returns the stdout and stderr of a command that is expected to fail. */
 async function failure(run: Promise<string>): Promise<string> {
   try {
     return assert.fail(`it succeeded: ${await run}`);
@@ -65,7 +65,7 @@ describe('an encrypted cluster of Serf agents and funknodes', {
     await Promise.all(running.map((peer) => peer.kill()));
   });
 
-  it('forms, and changes its key by either program without a false failure', async () => {
+  it('forms, and rotates its key with either program without a false failure', async () => {
     const s1 = started(await SerfAgent.start('s1', [`-keyring-file=${await keyring('s1', [K1])}`]));
     const at = (peer: Peer): string => formatEndpoint(peer instanceof SerfAgent ? peer.address : peer.gossip);
     const f1 = started(
@@ -102,14 +102,14 @@ describe('an encrypted cluster of Serf agents and funknodes', {
     await see(all, alive);
     for (const agent of [s1, s2]) assert.doesNotMatch(agent.log, /EventMemberFailed|Suspect/);
 
-    // A node that restarts finds the new key in its own file.
+    // A restarted node finds the new key in its own keyring file.
     running.splice(running.indexOf(f2), 1);
     await f2.kill();
     const back = started(await FunknodeProgram.start('f2', follower, f2.gossip));
     await see([s1, s2, f1, back], alive, 60_000);
   });
 
-  it('refuses a member without the key, and says why', async () => {
+  it('rejects a member without the key, and reports why', async () => {
     const s3 = started(await SerfAgent.start('s3', [`-encrypt=${K2}`]));
     const at = formatEndpoint(s3.address);
     const f3 = started(await FunknodeProgram.start('f3', ['--role', 'non-voter', '--encrypt', K2, '--join', at]));
@@ -123,7 +123,7 @@ describe('an encrypted cluster of Serf agents and funknodes', {
     assert.match(s3.log, /encryption is configured but remote state is not encrypted/i);
   });
 
-  it('cuts off a long list of keys where an agent does, with the same message', async () => {
+  it('truncates a long key list at the same point as an agent, with the same message', async () => {
     const keys = Array.from({ length: 40 }, (_, i) => Buffer.alloc(32, i + 1).toString('base64'));
     const s5 = started(await SerfAgent.start('s5', [`-keyring-file=${await keyring('s5', keys)}`]));
     const join5 = ['--join', formatEndpoint(s5.address), '--keyring-file', await keyring('f5', keys)];
@@ -139,7 +139,7 @@ describe('an encrypted cluster of Serf agents and funknodes', {
     assert.ok(listed.every(({ members }) => members === 2));
   });
 
-  it('is made of a plain one by restarts with --gossip-verify-*, and then accepts an agent', async () => {
+  it('can be converted from a plain cluster by restarts with --gossip-verify-*, and then accepts an agent', async () => {
     const steps: readonly NodeOptions[] = [
       {},
       { encrypt: K1, gossipVerifyIncoming: false, gossipVerifyOutgoing: false },

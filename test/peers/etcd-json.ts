@@ -1,4 +1,7 @@
-/** Requests to the store, and what it answers, in the JSON of etcd's HTTP gateway, which leaves out what has its default value. */
+/**
+ * Converts store requests and responses to the JSON format of etcd's HTTP gateway, which omits fields that have their
+ * default value.
+ */
 import type { WatchRequest } from '../../src/model/store-request.ts';
 import {
   type KeyValue,
@@ -33,7 +36,7 @@ const OPERANDS = {
 };
 const PATHS = { put: 'kv/put', delete: 'kv/deleterange', range: 'kv/range', txn: 'kv/txn' };
 
-/** Path below `/v3/`, and body. */
+/** Returns the request's path under `/v3/` and its body. */
 export function requestOf(step: Exclude<StoreStep, { kind: 'watch' }>): readonly [string, Json] {
   switch (step.kind) {
     case 'read':
@@ -54,7 +57,7 @@ export function watchOf({ key, rangeEnd, startRevision, prevKv, without = [] }: 
   return { create_request: { ...rangeOf(key, rangeEnd), start_revision: startRevision, prev_kv: prevKv, filters } };
 }
 
-/** `before`: the revision at which the store was. */
+/** Converts a reply to JSON. `before` is the store's revision before the request. */
 export function answerOf(reply: KvReply, before: Revision): Json {
   if (reply.kind === 'refused') return { error: reply.reason };
   const header = { header: { revision: `${reply.revision}` } };
@@ -113,7 +116,10 @@ function compareOf({ key, rangeEnd = new Uint8Array(), relation, target, operand
   return { ...rangeOf(key, rangeEnd), result: RELATIONS[relation], target: TARGETS[target], [OPERANDS[target]]: value };
 }
 
-/** In transactions each operation has the revision that its answer belongs to: that of the transaction, once something has changed. */
+/**
+ * Converts a result to JSON. In a transaction, each operation reports the revision that its result belongs to, which is
+ * the transaction's revision once anything has changed.
+ */
 function resultOf(result: KvResult, at: { readonly begin: Revision; hasChanged: boolean }): Json {
   switch (result.kind) {
     case 'put':

@@ -1,4 +1,7 @@
-/** Members of a real etcd on loopback, each a process that can be stopped, hung and started again. */
+/**
+ * Runs the members of a real etcd cluster on the loopback interface, each as a process that can be stopped, suspended
+ * and restarted.
+ */
 import { join } from 'node:path';
 import { until } from '../support/until.ts';
 import { PeerProcess, runProgram } from './peer.ts';
@@ -12,7 +15,7 @@ interface Member {
   process: PeerProcess;
 }
 
-/** Files in PEM. Members know each other by them, too, and whoever asks must have the certificate. */
+/** The PEM files. Members also use them to authenticate each other, and clients must present the certificate. */
 export interface TlsFiles {
   readonly ca: string;
   readonly cert: string;
@@ -26,7 +29,7 @@ interface StatusAnswer {
 
 export class EtcdMembers implements AsyncDisposable {
   readonly #members: readonly Member[];
-  /** What `etcdctl` is told each time. */
+  /** The flags that are passed to every `etcdctl` call. */
   readonly #flags: readonly string[];
 
   private constructor(members: readonly Member[], flags: readonly string[]) {
@@ -64,7 +67,7 @@ export class EtcdMembers implements AsyncDisposable {
     return this.#members.map(({ url }) => url);
   }
 
-  /** The place among {@link urls} of the member that leads etcd. */
+  /** Returns the index of the etcd leader in {@link urls}. */
   async leader(): Promise<number> {
     const text = await this.ask('endpoint', 'status', '--write-out=json');
     const statuses = JSON.parse(text) as StatusAnswer[];
@@ -80,7 +83,7 @@ export class EtcdMembers implements AsyncDisposable {
     await this.#members[member]?.process.stop('SIGTERM');
   }
 
-  /** Starts a member that was stopped, and waits until it answers. */
+  /** Restarts a stopped member, and waits until it responds. */
   async restart(number: number, flags: readonly string[] = []): Promise<void> {
     const member = this.#members[number] as Member;
     member.process = new PeerProcess('etcd', member.args);

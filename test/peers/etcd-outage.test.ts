@@ -1,4 +1,7 @@
-/** Three nodes with an etcd of three members, and steady requests to the owners of shards, while one member of etcd is stopped or hangs. */
+/**
+ * Sends a steady load to the shard owners of three nodes that use a three-member etcd cluster, while one etcd member is
+ * stopped or hung.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,15 +11,15 @@ import { EtcdMembers } from './etcd-members.ts';
 import { peerOrSkip } from './peer.ts';
 import { RoutedLoad } from './routed-load.ts';
 
-/** Longer than the lease of the leader, the patience of a node with a silent etcd, and that of a request. */
+/** The outage is longer than the leader lease, a node's timeout for an unresponsive etcd, and the request timeout. */
 const OUTAGE_MS = 9_000;
 const RETURN_MS = 2_000;
-/** A request waits for an owner while a shard has none: far more than that of a lease that was lost would be. */
+/** The latency limit. A request waits while its shard has no owner, so a lost lease would cause a far longer delay. */
 const SLOWEST_MS = 1_500;
 const ROUNDS = budget({ full: 1, long: 10 });
 
-describe('a standalone etcd of three members', () => {
-  it('loses no lease of a node when one member is stopped or hangs, be it the one that leads etcd', async (t) => {
+describe('a three-member standalone etcd', () => {
+  it('costs no node its lease when one member stops or hangs, even if that member is the etcd leader', async (t) => {
     if (peerOrSkip(t, 'etcd') === undefined || peerOrSkip(t, 'etcdctl') === undefined) return;
     await using scratch = new Scratch();
     await using etcd = await EtcdMembers.start(scratch.folder, 3);
@@ -24,9 +27,9 @@ describe('a standalone etcd of three members', () => {
       clusterName: freshClusterName(),
       zeroconf: true,
       etcdEndpoints: etcd.urls,
-      // An election of etcd takes from one second to nearly three.
+      // An etcd election takes between one and almost three seconds.
       etcdLease: '5s',
-      // Leases that are lost for want of processor time, with other tests beside this one, do not count.
+      // Use a longer lease, so that none is lost because other tests compete for CPU time.
       lease: '3s',
     });
     await load.begin();
@@ -40,7 +43,7 @@ describe('a standalone etcd of three members', () => {
       assert.ok(slowestMs < SLOWEST_MS, `${what}: a request took ${slowestMs} ms`);
     };
     for (let round = 0; round < ROUNDS; round++) {
-      // Each member in turn: nodes ask different ones first.
+      // Disrupt each member in turn, because different nodes try different members first.
       const leading = await etcd.leader();
       const { leader } = load;
       await during('a member stopped', () => etcd.stop((leading + 1) % 3), OUTAGE_MS);
@@ -49,8 +52,9 @@ describe('a standalone etcd of three members', () => {
       await during('it woke', () => etcd.signal((leading + 2) % 3, 'SIGCONT'), RETURN_MS);
       await during('the leader of etcd hung', () => etcd.signal(leading, 'SIGSTOP'), OUTAGE_MS);
       assert.equal(load.leader, leader, 'the same node leads all along');
-      // When etcd's old leader resumes, 3.4.23 sometimes revokes valid leases (https://github.com/etcd-io/etcd/issues/15247).
-      // The nodes must then elect a leader again, but requests only wait.
+      // When the old etcd leader resumes, etcd 3.4.23 sometimes revokes valid leases
+      // (https://github.com/etcd-io/etcd/issues/15247). The nodes must then elect a leader again, but requests are only
+      // delayed.
       const resumedAt = performance.now();
       etcd.signal(leading, 'SIGCONT');
       await sleep(RETURN_MS);

@@ -1,4 +1,4 @@
-/** A standalone etcd that is restored from older data, as docs/recovery.md has it (R-9). */
+/** Tests a standalone etcd that is restored from older data, as described in docs/recovery.md (R-9). */
 import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -45,6 +45,6 @@ it('R-9: --force-new-cluster keeps the keys of a restored etcd, and raises the t
   const forced = await forceAndCheck('n1', lost);
   const tokens = await issueTokens(forced);
   await kill(forced);
-  // This time the log in etcd starts with an image.
+  // This time, the log in etcd starts with a state image.
   await forceAndCheck('n2', tokens);
 });

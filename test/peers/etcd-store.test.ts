@@ -1,4 +1,6 @@
-/** One random history, sent to a real etcd and to the store in this process: every answer and every event must be the same. */
+/**
+ * Sends the same random history to a real etcd and to the in-process store. Every response and every event must match.
+ */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { inspect } from 'node:util';
@@ -24,10 +26,10 @@ const DELETE_ALL: StoreOperation = {
   prevKv: false,
 };
 const PATIENCE_MS = 10_000;
-/** etcd gives past events to a new watch within 100 ms; a compaction before that would end the watch. */
+/** etcd delivers past events to a new watch within 100 ms. A compaction before that would cancel the watch. */
 const CATCH_UP_MS = 250;
 
-/** A watch at etcd, read as it comes. */
+/** A watch on etcd that collects events as they arrive. */
 class EtcdWatch {
   readonly request: string;
   readonly events: Json[] = [];
@@ -61,7 +63,7 @@ class EtcdWatch {
         this.events.push(...((result['events'] ?? []) as Json[]));
       }
     } catch {
-      // Aborted: the history is at its end.
+      // The watch was aborted because the history has finished.
     }
   }
 }
@@ -76,12 +78,12 @@ async function* linesOf(body: ReadableStream<Uint8Array>): AsyncGenerator<Json> 
   }
 }
 
-/** An event on one line, so that a difference can be read. */
+/** Formats an event on one line, so that diffs are readable. */
 function lineOf(event: Json): string {
   return inspect(event, { breakLength: Number.POSITIVE_INFINITY, sorted: true });
 }
 
-/** An answer without what only etcd can know. */
+/** Removes the fields that only etcd can know from a response. */
 function comparable(answer: Json, isGrant: boolean): Json {
   if (answer['error'] !== undefined) return { error: answer['error'] };
   const { ID, TTL, header, ...rest } = answer;
@@ -90,8 +92,8 @@ function comparable(answer: Json, isGrant: boolean): Json {
 }
 
 /**
- * Two things end etcd 3.4 for good, so they are not asked for: in a transaction, a lease that it does not have, and keeping the value or lease of a key that the
- * transaction has deleted.
+ * Removes two cases that permanently crash etcd 3.4 from a transaction. One is using a lease that does not exist, and
+ * the other is keeping the value or lease of a key that the transaction has deleted.
  */
 function harmless(operation: StoreOperation, store: DrivenStore, isInside = false): StoreOperation {
   if (operation.kind === 'txn') {
@@ -110,7 +112,7 @@ function harmless(operation: StoreOperation, store: DrivenStore, isInside = fals
   };
 }
 
-/** etcd 3.4 loses a deletion at the compacted revision when a watch begins there: not asked for. */
+/** Avoids starting a watch at the compacted revision, because etcd 3.4 loses a deletion at that revision. */
 function comparableStep(step: StoreStep, store: DrivenStore): StoreStep {
   const { compacted } = store.kv;
   if (step.kind === 'store') return { ...step, operation: harmless(step.operation, store) };
@@ -118,7 +120,7 @@ function comparableStep(step: StoreStep, store: DrivenStore): StoreStep {
   return { ...step, request: { ...step.request, startRevision: compacted + 1 } };
 }
 
-/** The store and etcd, asked the same. */
+/** Sends the same requests to the store and to etcd. */
 class Sides {
   readonly store: DrivenStore = new DrivenStore();
   readonly #url: string;
@@ -147,7 +149,7 @@ class Sides {
     this.#watches.set(this.store.watch(request), watch);
   }
 
-  /** Waits until all watches have what they are to be given. */
+  /** Waits until all watches have received their expected events. */
   async settle(): Promise<void> {
     this.store.catchUp(10);
     for (const [id, watch] of this.#watches) {
@@ -158,7 +160,7 @@ class Sides {
     await pause(CATCH_UP_MS);
   }
 
-  /** Compares what watches were given, and ends them. */
+  /** Compares the events that the watches received, and closes the watches. */
   async endWatches(where: string): Promise<void> {
     await this.settle();
     for (const [id, watch] of this.#watches) {
@@ -197,12 +199,12 @@ function textOf(request: StoreStep | WatchRequest): string {
   );
 }
 
-it('the store answers every request as etcd does, and gives watches the same events', async (t) => {
+it('the store responds to every request as etcd does, and delivers the same watch events', async (t) => {
   if (peerOrSkip(t, 'etcd') === undefined || peerOrSkip(t, 'etcdctl') === undefined) return;
   await using scratch = new Scratch();
   await using etcd = await EtcdMembers.start(scratch.folder, 1);
   const sides = new Sides(etcd.urls[0] as string);
-  // A new etcd can be compacted to its first revision once.
+  // A new etcd allows one compaction to its first revision.
   await sides.etcd('kv/compaction', { revision: 1 });
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) await compareHistory(sides, seed);
 });

@@ -1,4 +1,7 @@
-/** An etcd that authenticates by certificates: a node names the permission that it lacks, and reads changed certificates. */
+/**
+ * Tests an etcd that authenticates clients by certificate. A node must report the permission that it lacks, and reload
+ * changed certificates.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -9,7 +12,7 @@ import { pause, peerOrSkip, runProgram } from './peer.ts';
 const USER = 'funk';
 const ADMIN: readonly string[] = ['--user', 'root:secret'];
 
-/** A certificate authority, and one certificate for the user and the server. */
+/** Creates a CA, and one certificate that serves both the user and the server. */
 async function issue({ ca, cert, key }: TlsFiles): Promise<void> {
   const fresh = ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '2'];
   await runProgram('openssl', [...fresh, '-subj', '/CN=authority', '-keyout', `${ca}.key`, '-out', ca]);
@@ -20,7 +23,7 @@ async function issue({ ca, cert, key }: TlsFiles): Promise<void> {
 }
 
 describe('a standalone etcd with certificates and users', () => {
-  it('refuses a node without permission, which logs the reason once and joins when it has it; new certificates are used', async (t) => {
+  it('rejects a node without permission, which logs the reason once, joins when it is granted, and picks up new certificates', async (t) => {
     for (const program of ['etcd', 'etcdctl', 'openssl']) if (peerOrSkip(t, program) === undefined) return;
     await using scratch = new Scratch();
     const file = (name: string): string => join(scratch.folder, name);
@@ -65,7 +68,7 @@ describe('a standalone etcd with certificates and users', () => {
     await node.waitFor('the new files', ({ fields }) => /reloaded the certificates/.test(String(fields['text'])));
     await etcd.stop(0);
     await etcd.restart(0);
-    // The lease of a leader that etcd does not hear is over long before.
+    // If the leader could not reach etcd, its lease would expire well within this time.
     await pause(8_000);
     await settled([node], { voters: 0 });
   });

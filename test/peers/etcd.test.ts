@@ -1,4 +1,7 @@
-/** Three nodes with a standalone etcd in place of Raft: first start, a killed leader, a paused etcd, and garbage among its keys. */
+/**
+ * Tests three nodes that use a standalone etcd instead of Raft. It covers the first start, a killed leader, a paused
+ * etcd, and garbage among the etcd keys.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { freshClusterName, type LogLine, type NodeProcess, Scratch, settled } from '../e2e/node-process.ts';
@@ -18,8 +21,8 @@ async function mapVersion(node: NodeProcess): Promise<number> {
   return Number(map?.version);
 }
 
-describe('a standalone etcd in the place of Raft', () => {
-  it('creates a cluster, replaces a dead leader within its lease, stops serving without etcd, and refuses garbage in the log', async (t) => {
+describe('a standalone etcd in place of Raft', () => {
+  it('creates a cluster, replaces a dead leader within its lease, stops serving without etcd, and rejects garbage in the log', async (t) => {
     if (peerOrSkip(t, 'etcd') === undefined || peerOrSkip(t, 'etcdctl') === undefined) return;
     await using scratch = new Scratch();
     await using etcd = await EtcdMembers.start(scratch.folder, 1);
@@ -58,7 +61,8 @@ describe('a standalone etcd in the place of Raft', () => {
     await Promise.all(
       all.map((node, at) => node.waitFor('a lost lease', ({ event }) => event === 'leaseLost', 60_000, from[at])),
     );
-    // The first cause may be that there is no leader; when etcd has been silent for some seconds, it is that.
+    // The node may first report that there is no leader. After etcd has been unresponsive for a few seconds, it reports
+    // that instead.
     const isNamed = ({ event, fields }: LogLine): boolean =>
       event === 'waiting' && /etcd at http.* is not responding/.test(JSON.stringify(fields));
     await (all[0] as NodeProcess).waitFor('the silence of etcd', isNamed, 60_000, from[0]);

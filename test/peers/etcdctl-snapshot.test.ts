@@ -1,4 +1,7 @@
-/** A cluster that is saved by the real `etcdctl`, lost, and begun anew from the file, as docs/recovery.md has it (R-5). */
+/**
+ * Tests a cluster that is saved with the real `etcdctl`, lost, and restored from the file, as described in
+ * docs/recovery.md (R-5).
+ */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -13,7 +16,7 @@ async function etcdctl(node: NodeProcess, ...words: readonly string[]): Promise<
   return runProgram('env', ['ETCDCTL_API=3', 'etcdctl', `--endpoints=${endpoint}`, ...patience, ...words]);
 }
 
-it('R-5: a snapshot of etcdctl brings back keys, leases, users and roles', async (test) => {
+it('R-5: an etcdctl snapshot restores keys, leases, users and roles', async (test) => {
   if (peerOrSkip(test, 'etcdctl') === undefined) return;
   await using scratch = new Scratch();
   const cluster = freshClusterName();

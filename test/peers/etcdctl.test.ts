@@ -1,10 +1,13 @@
-/** The real `etcdctl` against a cluster of three nodes: what one node is told, the others answer, and whom one lets in, the others do. */
+/**
+ * Runs the real `etcdctl` against a three-node cluster. A write to one node is visible on the others, and a user that
+ * one node admits is admitted by all.
+ */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { freshClusterName, Scratch, settled } from '../e2e/node-process.ts';
 import { peerOrSkip, runProgram } from './peer.ts';
 
-it('etcdctl writes at one node, reads at another, and locks at all', async (test) => {
+it('etcdctl writes to one node, reads from another, and locks through all of them', async (test) => {
   if (peerOrSkip(test, 'etcdctl') === undefined) return;
   await using scratch = new Scratch();
   const cluster = freshClusterName();
@@ -19,7 +22,7 @@ it('etcdctl writes at one node, reads at another, and locks at all', async (test
     assert.equal(await etcdctl(next, 'get', 'shop/', '--prefix'), `shop/door\nopen ${place}\n`);
   }
   assert.equal(await etcdctl(at.join(), 'lock', 'till', 'echo', 'inside'), 'inside\n');
-  // The service Lock stands in the same queue: who comes later waits at another node.
+  // The Lock service shares the same queue, so a later client waits even on another node.
   const lock = async (path: string, request: object): Promise<{ readonly key?: string }> => {
     const answer = await fetch(`http://${at[2]}/v3/lock/${path}`, { method: 'POST', body: JSON.stringify(request) });
     const text = await answer.text();

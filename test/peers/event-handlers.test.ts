@@ -1,4 +1,7 @@
-/** A Serf agent and a funknode run the same script with the same input and environment. serf-wire.md 19.3. */
+/**
+ * Tests that a Serf agent and a funknode run the same script with the same input and environment. See
+ * serf-wire.md 19.3.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +18,7 @@ import { SerfAgent } from './serf-agent.ts';
 const OURS = /^SERF_TAG_(?:EP|FN|CLUSTERFUNK|SERVICE)|^SERF_SELF_NAME|^SERF_TAG_[A-Z_]*SERVICE/;
 
 describe('event handlers', { skip: skipWithout('serf') }, () => {
-  it('get the same input from a node as from an agent, and can answer queries', async () => {
+  it('receive the same input from a node as from an agent, and can respond to queries', async () => {
     const folder = tempDir('handlers');
     const script = (who: string): string =>
       `member-join,user,query:load={ echo "== $SERF_EVENT"; env | grep ^SERF_ | sort; cat; } >> ${join(folder, who)}; echo from ${who}`;

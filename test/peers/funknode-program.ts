@@ -1,4 +1,4 @@
-/** The real `funknode` program on loopback, asked by the real `funkctl`. */
+/** Runs the real `funknode` program on the loopback interface, and queries it with the real `funkctl`. */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -18,7 +18,7 @@ interface ShownMember {
   readonly tags: Readonly<Record<string, string>>;
 }
 
-/** A start takes a second of processor time, which a busy machine may give in a minute. */
+/** Starting takes a second of CPU time, which can take a minute on a busy machine. */
 const START_MS = 60_000;
 
 export class FunknodeProgram {
@@ -49,7 +49,10 @@ export class FunknodeProgram {
     return program;
   }
 
-  /** What a command of `funkctl` against this node prints; rejects, with `stderr`, when it fails. */
+  /**
+   * Runs a `funkctl` command against this node and returns its output. If the command fails, it rejects with an error
+   * that includes `stderr`.
+   */
   async ctl(...args: readonly string[]): Promise<string> {
     const all = [FUNKCTL, '--endpoint', formatEndpoint(this.#management), ...args];
     const { stdout } = await execFileAsync(process.execPath, all, { timeout: 60_000 });
@@ -61,7 +64,7 @@ export class FunknodeProgram {
     return (await this.#client.members()).members;
   }
 
-  /** `name:status` of all, sorted, for comparing. */
+  /** Returns the sorted `name:status` of all members, for comparison. */
   async statuses(): Promise<string> {
     const members = await this.members();
     return members
@@ -74,7 +77,7 @@ export class FunknodeProgram {
     return this.#process.lines.join('\n');
   }
 
-  /** Warnings and errors that are about gossip. */
+  /** Returns the logged warnings and errors about gossip. */
   trouble(): readonly string[] {
     return this.#process.lines.filter((line) => /"level":"(?:warn|error)"/.test(line) && line.includes('gossip'));
   }

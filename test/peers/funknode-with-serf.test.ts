@@ -46,7 +46,7 @@ describe('the funknode program among real Serf agents', {
     await Promise.all([...running.values()].map((peer) => peer.kill()));
   });
 
-  it('joins and is joined, leaves and returns, and is reported as failed when it is killed', async () => {
+  it('joins and accepts joins, leaves and returns, and is reported as failed when it is killed', async () => {
     const s1 = await agent('s1', ['-tag', 'role=db']);
     const f1 = await node('f1', ['--bootstrap', '--join', formatEndpoint(s1.address)]);
     const s2 = await agent('s2', [`-join=${formatEndpoint(f1.gossip)}`]);
@@ -65,7 +65,7 @@ describe('the funknode program among real Serf agents', {
     await see('f1:alive f2:left s1:alive s2:alive');
     assert.deepEqual([...s1.trouble(), ...s2.trouble(), ...f1.trouble()], []);
 
-    // A member that left may come back at another address; agents allow it too.
+    // A member that has left can return at another address, which agents also allow.
     const back = await node('f2', ['--role', 'non-voter', '--join', formatEndpoint(s1.address)]);
     await see('f1:alive f2:alive s1:alive s2:alive');
     assert.notEqual(back.gossip.port, f2.gossip.port);

@@ -1,4 +1,6 @@
-/** User events and queries through the library and through `funkctl`, with a real Serf agent on the other side. */
+/**
+ * Tests user events and queries through the library and through `funkctl`, with a real Serf agent on the other side.
+ */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { FunkNode, type IncomingQuery, type QueryOptions, RefusedError } from '../../src/index.ts';
@@ -11,7 +13,7 @@ import { SerfAgent } from './serf-agent.ts';
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
-describe('user events and queries beside a real Serf agent', { skip: skipWithout('serf') }, () => {
+describe('a node with a real Serf agent as its peer', { skip: skipWithout('serf') }, () => {
   let agent: SerfAgent;
   let node: FunkNode;
 
@@ -37,7 +39,7 @@ describe('user events and queries beside a real Serf agent', { skip: skipWithout
     await agent.kill();
   });
 
-  it('the library asks, and gathers acks and answers until the time is up', async () => {
+  it('sends a query and collects acks and responses until the timeout', async () => {
     const heard: string[] = [];
     const answers = node.gossip.query('load', '', { wantsAck: true, timeoutMs: 1_500 });
     for (;;) {
@@ -52,7 +54,7 @@ describe('user events and queries beside a real Serf agent', { skip: skipWithout
     await assert.rejects(node.gossip.query('').next(), RefusedError);
   });
 
-  it('leaving the loop ends the query', async () => {
+  it('cancels a query when the caller breaks out of the loop', async () => {
     for await (const answer of node.gossip.query('load', '', { wantsAck: true, timeoutMs: 60_000 })) {
       assert.ok(['ack', 'response'].includes(answer.kind));
       break;
@@ -61,7 +63,7 @@ describe('user events and queries beside a real Serf agent', { skip: skipWithout
     assert.equal(acks, 0);
   });
 
-  it('the library answers what the agent asks, once', async () => {
+  it('responds to the agent’s query exactly once', async () => {
     let second: Promise<void> | undefined;
     const end = node.gossip.onQuery((query) => {
       assert.deepEqual([query.name, text(query.payload), query.source], ['uptime', 'please', 'web1']);
@@ -75,7 +77,7 @@ describe('user events and queries beside a real Serf agent', { skip: skipWithout
     end();
   });
 
-  it('user events go both ways, through the library and funkctl', async () => {
+  it('sends and receives user events through the library and funkctl', async () => {
     const seen: string[] = [];
     const end = node.gossip.onEvent(({ name, payload }) => seen.push(`${name} ${text(payload)}`));
     await node.gossip.userEvent('deploy', 'v1');
@@ -100,7 +102,7 @@ describe('user events and queries beside a real Serf agent', { skip: skipWithout
   });
 });
 
-describe('queries among three, two of them real Serf agents', { skip: skipWithout('serf') }, () => {
+describe('queries between a node and two real Serf agents', { skip: skipWithout('serf') }, () => {
   let agent: SerfAgent;
   let other: SerfAgent;
   let node: FunkNode;
@@ -133,7 +135,7 @@ describe('queries among three, two of them real Serf agents', { skip: skipWithou
     await Promise.all([agent.kill(), other.kill()]);
   });
 
-  it('filters choose who answers, in both directions', async () => {
+  it('use filters to select the responders, in both directions', async () => {
     const end = node.gossip.onQuery((query) => void query.respond('from f1'));
     assert.equal(await answersOf(agent, '-tag=role=^w', 'load'), 'web1 web2');
     assert.equal(await answersOf(agent, '-node=f1', '-node=web2', 'load'), 'f1 web2');
@@ -147,7 +149,7 @@ describe('queries among three, two of them real Serf agents', { skip: skipWithou
     end();
   });
 
-  it('answers that come a second time by relays count once, in both directions', async () => {
+  it('count duplicate relayed responses once, in both directions', async () => {
     const end = node.gossip.onQuery((query) => void query.respond('from f1'));
     for (const relayFactor of [1, 2]) {
       assert.equal(await answersOf(agent, `-relay-factor=${relayFactor}`, 'load'), 'f1 web1 web2');
@@ -157,8 +159,9 @@ describe('queries among three, two of them real Serf agents', { skip: skipWithou
     end();
   });
 
-  it('the largest query of either passes, and is the same size; one byte more is refused by both', async () => {
-    // As encoded, ours and the agent's differ in the name of the asker alone: the filter, the width of the timeout and the flags are the same.
+  it('have the same size limit on both sides, and are rejected one byte above it', async () => {
+    // The encoded queries differ only in the sender's name. The filter, the width of the timeout and the flags are the
+    // same.
     const options: QueryOptions = { nodes: ['f1'], wantsAck: true, timeoutMs: 1_000 };
     const ask = (size: number): ReturnType<typeof node.gossip.query> =>
       node.gossip.query('size', 'y'.repeat(size), options);
@@ -181,7 +184,7 @@ describe('queries among three, two of them real Serf agents', { skip: skipWithou
     end();
   });
 
-  it('the largest answer of either passes, and is the same size; one byte more is refused by both', async () => {
+  it('have the same response size limit on both sides, and reject a response one byte above it', async () => {
     let ours = 0;
     const refused: string[] = [];
     const answer = async (query: IncomingQuery): Promise<void> => {
@@ -202,7 +205,7 @@ describe('queries among three, two of them real Serf agents', { skip: skipWithou
     assert.match(refused.at(-1) ?? '', /response exceeds limit of 1024 bytes/);
     end();
 
-    // The agent's script prints as much as it is asked for.
+    // The agent's script prints as many bytes as the query requests.
     const theirs = ours - ('web1'.length - 'f1'.length);
     const lengthOf = async (size: number, timeoutMs: number): Promise<number | undefined> => {
       for await (const answer of node.gossip.query('fill', String(size), { nodes: ['web1'], timeoutMs }))
@@ -215,7 +218,7 @@ describe('queries among three, two of them real Serf agents', { skip: skipWithou
   });
 });
 
-/** The largest size that is not refused; it is sent. */
+/** Returns the largest size that is not rejected. A message of that size is actually sent. */
 async function largest(
   send: (size: number) => Promise<unknown>,
   onRefused: (reason: string) => void = () => undefined,
@@ -231,7 +234,10 @@ async function largest(
   return assert.fail('nothing fits');
 }
 
-/** The members that answer a query of the agent, sorted. One query at a time: an agent distinguishes them by Lamport time alone. */
+/**
+ * Returns the sorted names of the members that respond to a query from the agent. Run only one query at a time, because
+ * an agent distinguishes queries only by Lamport time.
+ */
 async function answersOf(agent: SerfAgent, ...args: readonly string[]): Promise<string> {
   const told = await agent.cli('query', '-format=json', '-timeout=1500ms', ...args);
   const { Responses } = JSON.parse(told) as { readonly Responses: Readonly<Record<string, string>> | null };
@@ -240,7 +246,7 @@ async function answersOf(agent: SerfAgent, ...args: readonly string[]): Promise<
     .join(' ');
 }
 
-/** The members that acknowledge a query of the node, sorted. */
+/** Returns the sorted names of the members that acknowledge a query from the node. */
 async function chosenBy(node: FunkNode, options: QueryOptions): Promise<string> {
   const heard = new Set<string>();
   const answers = node.gossip.query('load', '', { ...options, wantsAck: true, timeoutMs: 1_500 });

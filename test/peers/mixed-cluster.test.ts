@@ -1,6 +1,7 @@
 /**
- * Ten members, half of them real Serf agents and half ours, all asked by the stock `serf` command line: all ten report every change
- * alike. Once in plain text, once encrypted and compressed with the key changed under way.
+ * Tests five real Serf agents and five funknodes, all queried with the stock `serf` CLI. All ten must report every
+ * change identically. The test runs once in plain text, and once encrypted and compressed with a key rotation partway
+ * through.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
@@ -15,11 +16,14 @@ import { freePort } from '../support/ports.ts';
 import { FUNKNODE } from './funknode-program.ts';
 
 const KEYS = ['HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8=', 'vbitCcJNwNP4aEWHgofjMg=='] as const;
-/** How long they stay together, watched for a false failure. */
+/** How long the members run together while the test watches for false failures. */
 const QUIET_MS = budget({ full: 75_000, long: 3_600_000 });
-/** For an event, a query or a change of tags to reach all members: by gossip, or by push/pull every 30 s. */
+/**
+ * The time allowed for an event, a query or a tag change to reach all members, either by gossip or by the push/pull
+ * that runs every 30 s.
+ */
 const SEEN_MS = 60_000;
-/** Suspicion and verdict, for ten members on a busy machine. */
+/** The time allowed for a member to be suspected and declared dead, with ten members on a busy machine. */
 const FAILED_MS = 90_000;
 
 interface Shown {
@@ -44,7 +48,7 @@ class Peer {
     this.#process = process;
   }
 
-  /** The user events that its handler was run for. */
+  /** Returns the user events that this peer's handler has run for. */
   heard(): string {
     return existsSync(this.#heard) ? readFileSync(this.#heard, 'utf8') : '';
   }
@@ -53,7 +57,7 @@ class Peer {
     return await runProgram('serf', [command, `-rpc-addr=${this.#rpc}`, ...args], 60_000);
   }
 
-  /** `name:status:role` of all, sorted. */
+  /** Returns the sorted `name:status:role` of all members. */
   async picture(): Promise<string> {
     const { members } = JSON.parse(await this.cli('members', '-format=json')) as { readonly members: readonly Shown[] };
     return members
@@ -90,7 +94,7 @@ class Mixed implements AsyncDisposable {
   #ours(name: string, gossip: Endpoint, rpc: string, seeds: readonly string[]): PeerProcess {
     const words = ['--in-memory', '--role', 'non-member', '--interface', '127.0.0.1', '--node-id', name];
     words.push('--serf-endpoint', formatEndpoint(gossip), '--serf-rpc-addr', rpc, '--tag', `role=${roleOf(name)}`);
-    // The first node joins itself: there is no other one yet.
+    // The first node joins itself, because there is no other node yet.
     words.push('--join', seeds.join(',') || formatEndpoint(gossip));
     words.push('--event-handler', this.#handler(name));
     if (this.#isEncrypted) words.push('--encrypt', KEYS[0]);
@@ -131,7 +135,7 @@ class Mixed implements AsyncDisposable {
     withinMs: number,
     isNews = true,
   ): Promise<void> {
-    // New members are not told of members that left long ago, by agents neither.
+    // New members do not learn about members that left long ago, even from Serf agents.
     const counts = (entry: string): boolean => isNews || !entry.includes(':left:');
     const wanted = Object.entries(expected)
       .map(([name, status]) => `${name}:${status}`)
@@ -204,7 +208,8 @@ async function live(t: TestContext, isEncrypted: boolean): Promise<void> {
       assert.match(await mixed.peer(from).cli('reachability'), /Successfully contacted all live nodes/),
     );
   }
-  // A coordinate comes with the first probe of its member: within a round of all, which a busy machine draws out.
+  // A member's coordinate arrives with the first probe of that member. This takes up to one probe round, which is
+  // slower on a busy machine.
   for (const asked of ['f4', 's4'])
     await until(
       `${asked} estimates a round trip`,
@@ -240,7 +245,7 @@ async function live(t: TestContext, isEncrypted: boolean): Promise<void> {
   const places = await Promise.all([mixed.drop('f5', 'SIGKILL'), mixed.drop('s5', 'SIGKILL')]);
   await mixed.agree('two were killed', everyone({ ...gone, f5: 'failed:web', s5: 'failed:web' }), FAILED_MS);
   if (!isEncrypted) {
-    // Their settings have the old key, which was removed.
+    // With encryption they cannot return, because their settings contain the old key, which was removed.
     for (const [at, name] of ['f5', 's5'].entries()) await mixed.start(name, places[at]);
     await mixed.agree('the killed ones are back', everyone(gone), SEEN_MS, false);
   }
@@ -250,5 +255,5 @@ async function live(t: TestContext, isEncrypted: boolean): Promise<void> {
 describe('five Serf agents and five funknodes', { skip: skipWithout('serf'), concurrency: 2 }, () => {
   it('report the same members, tags, events, queries, round trips, leaves, failures and returns', (t) =>
     live(t, false));
-  it('do so encrypted and compressed, while the key changes', (t) => live(t, true));
+  it('report the same with encryption and compression, during a key rotation', (t) => live(t, true));
 });

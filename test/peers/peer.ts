@@ -1,6 +1,6 @@
 /**
- * Real programs of other makers, as peers in tests. Policy: where a program is missing, its tests are skipped and say so; with
- * FUNKNODE_PEERS=required they fail instead.
+ * Helpers for running real third-party programs as peers in tests. If a program is missing, its tests are skipped with
+ * a message. With FUNKNODE_PEERS=required, they fail instead.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
@@ -11,8 +11,9 @@ import { promisify } from 'node:util';
 const execFileAsync = promisify(execFile);
 
 /**
- * The path of a program on `PATH`. Missing, it skips the test and answers undefined; with `FUNKNODE_PEERS=required` a missing
- * peer fails it instead, so that a machine that is meant to have all of them cannot pass by having none.
+ * Returns the path of a program on `PATH`. If the program is missing, it skips the test and returns undefined. With
+ * `FUNKNODE_PEERS=required` it fails the test instead, so that a machine that should have every peer cannot pass by
+ * having none.
  */
 export function peerOrSkip(test: TestContext, program: string): string | undefined {
   const reason = skipWithout(program);
@@ -21,26 +22,29 @@ export function peerOrSkip(test: TestContext, program: string): string | undefin
   return undefined;
 }
 
-/** The same for the `skip` option of a whole suite: false when the program is there, else why its tests are skipped. */
+/**
+ * Returns a value for a suite's `skip` option, which is false if the program is installed and the reason for skipping
+ * otherwise.
+ */
 export function skipWithout(program: string): string | false {
   if (programPath(program) !== undefined) return false;
   if (process.env['FUNKNODE_PEERS'] === 'required') throw new Error(`the peer ${program} is not installed`);
   return `${program} is not installed`;
 }
 
-/** Where a program is found along PATH. */
+/** Looks up a program on PATH. */
 export function programPath(name: string): string | undefined {
   const folders = [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin', '/sbin'];
   return folders.map((folder) => join(folder, name)).find(isExecutable);
 }
 
-/** Runs a program to its end; rejects when it fails or takes too long. */
+/** Runs a program to completion, and rejects if it fails or times out. */
 export async function runProgram(name: string, args: readonly string[], timeoutMs = 60_000): Promise<string> {
   const { stdout } = await execFileAsync(programPath(name) ?? name, [...args], { timeout: timeoutMs });
   return stdout;
 }
 
-/** A program that runs beside the test; its output is kept by lines. */
+/** A program that runs alongside the test. Its output is collected line by line. */
 export class PeerProcess {
   readonly lines: string[] = [];
   readonly #child: ChildProcess;
@@ -71,12 +75,14 @@ export class PeerProcess {
     }
   }
 
-  /** Once true, `lines` has all that it said. */
+  /** Whether the program has exited. Once this is true, `lines` contains all of its output. */
   get hasEnded(): boolean {
     return this.#hasEnded;
   }
 
-  /** Sends the signal and waits for the end; a program that does not obey within five seconds is killed. */
+  /**
+   * Sends the signal and waits for the program to exit. The program is killed if it has not exited within five seconds.
+   */
   async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     if (this.hasEnded) return;
     this.#child.kill(signal);
@@ -85,7 +91,7 @@ export class PeerProcess {
     clearTimeout(killer);
   }
 
-  /** Stops and continues the whole process, as an operator would with SIGSTOP and SIGCONT. */
+  /** Suspends or resumes the whole process with SIGSTOP or SIGCONT. */
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
     this.#child.kill(signal);
   }
@@ -100,7 +106,7 @@ function isExecutable(path: string): boolean {
     accessSync(path, constants.X_OK);
     return true;
   } catch {
-    // Not there, or not ours to run: both mean that it cannot be a peer.
+    // The file is missing or not executable. Either way, it cannot be used as a peer.
     return false;
   }
 }

@@ -1,4 +1,7 @@
-/** Real Prometheus finds three nodes by asking one of them, scrapes them, and answers queries of our dashboard. */
+/**
+ * Tests that a real Prometheus discovers three nodes through one of them, scrapes them, and answers the dashboard's
+ * queries.
+ */
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,7 +19,7 @@ import { peerOrSkip } from './peer.ts';
 import { failTest } from '../fake-failures.ts';
 
 const NAMES: readonly string[] = ['n1', 'n2', 'n3'];
-/** For the start of Prometheus and three scrapes, one a second. */
+/** The timeout allows for starting Prometheus and for three scrapes at one per second. */
 const PATIENCE_MS = 60_000;
 
 interface Target {
@@ -39,12 +42,12 @@ interface Vector {
 
 interface Trio {
   readonly servers: readonly HttpServer[];
-  /** That one is dead, and gossip tells the others. */
+  /** Simulates the death of one node, which the others learn of by gossip. */
   fail(at: number): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Three nodes that know each other's HTTP endpoints, as gossip would have told them. */
+/** Starts three nodes that know each other's HTTP endpoints, as if through gossip. */
 async function threeNodes(): Promise<Trio> {
   const handles = NAMES.map((id) => new FakeNodeHandle(fakeView({ id, leader: 'n1' })));
   const metrics: NodeMetrics[] = [];
@@ -78,7 +81,7 @@ async function ask<Data>(base: string, path: string): Promise<Data | undefined> 
     if (!answer.ok) return undefined;
     return ((await answer.json()) as Answer<Data>).data;
   } catch (cause) {
-    // It is still starting.
+    // Prometheus is still starting.
     assert.ok(cause instanceof Error);
     return undefined;
   }
@@ -107,8 +110,8 @@ async function stop(child: ChildProcess): Promise<void> {
   clearTimeout(timer);
 }
 
-describe('peers: Prometheus', () => {
-  it('finds three nodes through /sd of one and scrapes them all without an error', {
+describe('a real Prometheus', () => {
+  it('discovers three nodes through one node’s /sd, and scrapes them all without errors', {
     timeout: 90_000,
   }, async (test) => {
     const prometheus = peerOrSkip(test, 'prometheus');
@@ -127,7 +130,7 @@ describe('peers: Prometheus', () => {
         },
       ],
     };
-    // JSON is YAML.
+    // JSON is valid YAML.
     writeFileSync(join(folder, 'prometheus.yml'), JSON.stringify(config));
     const child = spawn(
       prometheus,

@@ -1,4 +1,4 @@
-/** Three nodes with a counter behind their shards, and a client that sends requests all the time. */
+/** Runs three nodes that serve a sharded counter, and a client that sends requests continuously. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
@@ -9,11 +9,11 @@ import { until } from '../support/until.ts';
 
 const PROGRAM = fileURLToPath(new URL('./programs/routed-counter.js', import.meta.url));
 const ASK_EVERY_MS = 20;
-/** A request waits for the owner of its shard; one that takes as long as this has found none. */
+/** The request timeout. A request waits for its shard's owner, so one that takes this long has found no owner. */
 const ANSWER_MS = 15_000;
 const KEYS = 1_000;
 
-/** Output of a node's program. */
+/** An event that a node's program printed. */
 export interface Told {
   readonly at: number;
   readonly event: string;
@@ -28,7 +28,7 @@ export interface Span {
   readonly failed: readonly string[];
   readonly slowestMs: number;
   readonly lostLeases: readonly string[];
-  /** Nodes that were without a leader, or without etcd, for long enough to say so. */
+  /** The nodes that were without a leader or without etcd for long enough to report it. */
   readonly leaderless: readonly string[];
 }
 
@@ -58,7 +58,7 @@ export class RoutedLoad implements AsyncDisposable {
     return this.told.findLast(({ event, leader }) => event === 'leaderChanged' && leader !== undefined)?.leader;
   }
 
-  /** All serve, and requests go to all of them from now on. */
+  /** Waits until all nodes are serving, and then starts sending requests to all of them. */
   async begin(): Promise<void> {
     const ports = (): number[] => this.told.flatMap(({ event, port }) => (event === 'serving' ? [port ?? 0] : []));
     await until('all serve', () => ports().length === this.#children.length || 'not all have started', 60_000);
@@ -72,7 +72,7 @@ export class RoutedLoad implements AsyncDisposable {
     this.#asking = this.#ask(ports());
   }
 
-  /** The results of all requests from `since` on, when they have ended. */
+  /** Waits for the requests sent since `since` to finish, and returns their results. */
   async until(since: number): Promise<Span> {
     const until = performance.now();
     await Promise.all(this.#under);

@@ -1,4 +1,4 @@
-/** A real `serf agent` on loopback, controlled by the real command line. */
+/** A real `serf agent` on the loopback interface, controlled through the real CLI. */
 import { formatEndpoint, type Endpoint } from '../../src/model/endpoint.ts';
 import { until } from '../support/until.ts';
 import { PeerProcess, runProgram } from './peer.ts';
@@ -14,7 +14,7 @@ export interface AgentMember {
 export class SerfAgent {
   readonly name: string;
   readonly address: Endpoint;
-  /** Where the command line finds it. */
+  /** The RPC address that the CLI connects to. */
   readonly rpc: string;
   readonly #rpcAuth: readonly string[];
   readonly #process: PeerProcess;
@@ -45,7 +45,7 @@ export class SerfAgent {
     return agent;
   }
 
-  /** A command of the real CLI against this agent. */
+  /** Runs a command of the real CLI against this agent. */
   async cli(command: string, ...args: readonly string[]): Promise<string> {
     return runProgram('serf', [command, `-rpc-addr=${this.rpc}`, ...this.#rpcAuth, ...args]);
   }
@@ -57,7 +57,7 @@ export class SerfAgent {
     return answer.members;
   }
 
-  /** `name:status` of all, sorted, for comparing. */
+  /** Returns the sorted `name:status` of all members, for comparison. */
   async statuses(): Promise<string> {
     const members = await this.members();
     return members
@@ -66,12 +66,15 @@ export class SerfAgent {
       .join(' ');
   }
 
-  /** From here on the log should have no warnings. */
+  /** Marks the point after which the log should contain no warnings. */
   beginQuiet(): void {
     this.#quietFrom = this.#process.lines.length;
   }
 
-  /** Warnings and errors since {@link beginQuiet}; not that a `serf` of ours had ended before the agent told it all. */
+  /**
+   * Returns the warnings and errors since {@link beginQuiet}, except those caused by the test's `serf` commands exiting
+   * before the agent finished responding.
+   */
   trouble(): readonly string[] {
     return this.#process.lines
       .slice(this.#quietFrom)
@@ -86,7 +89,7 @@ export class SerfAgent {
     return this.#process.lines.join('\n');
   }
 
-  /** Stops and continues the whole process. */
+  /** Suspends or resumes the whole process. */
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
     this.#process.signal(signal);
   }
@@ -99,7 +102,7 @@ export class SerfAgent {
     await this.#process.stop('SIGKILL');
   }
 
-  /** SIGINT makes an agent leave. */
+  /** Makes the agent leave gracefully by sending SIGINT. */
   async leave(): Promise<void> {
     await this.#process.stop('SIGINT');
   }

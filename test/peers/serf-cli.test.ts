@@ -1,6 +1,6 @@
 /**
- * The stock `serf` command line drives a funknode: every command is given to a real agent and to a funknode of the same cluster, and
- * what it prints, and how it exits, is compared.
+ * Tests that the stock `serf` CLI can control a funknode. Every command is run against both a real agent and a funknode
+ * in the same cluster, and the outputs and exit codes are compared.
  */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
@@ -32,7 +32,7 @@ const MEET_MS = 60_000;
 const KEY = 'MDEyMzQ1Njc4OWFiY2RlZg==';
 const NEXT_KEY = 'AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=';
 
-/** The funknode that the `serf` commands are sent to. */
+/** Starts a funknode to send `serf` commands to. */
 async function node(name: string, args: readonly string[]): Promise<{ node: FunknodeProgram; rpc: string }> {
   const rpc = `127.0.0.1:${await freePort()}`;
   const flags = ['--role', 'non-member', '--serf-rpc-addr', rpc, ...args];
@@ -49,7 +49,7 @@ async function seeEachOther(peers: readonly (SerfAgent | FunknodeProgram)[], wan
   }
 }
 
-/** Gives a command to both, and compares. The row goes into the test's output. */
+/** Runs a command against both and compares the results. It adds a row to the test's output. */
 async function compare(
   t: TestContext,
   rpcs: readonly [agent: string, node: string],
@@ -64,7 +64,7 @@ async function compare(
   return [agent, funknode];
 }
 
-describe('the serf command line on a funknode', { skip: skipWithout('serf'), timeout: 240_000 }, () => {
+describe('the serf CLI against a funknode', { skip: skipWithout('serf'), timeout: 240_000 }, () => {
   const folder = tempDir('serf-cli');
   const running: (SerfAgent | FunknodeProgram)[] = [];
   const rpcs: [string, string] = ['', ''];
@@ -91,7 +91,7 @@ describe('the serf command line on a funknode', { skip: skipWithout('serf'), tim
     await Promise.all(running.map((peer) => peer.kill()));
   });
 
-  it('members and info', async (t) => {
+  it('matches an agent for members and info', async (t) => {
     const table: readonly (readonly [readonly string[], Normalise])[] = [
       [['members'], memberRows],
       [['members', '-detailed'], memberRows],
@@ -107,7 +107,7 @@ describe('the serf command line on a funknode', { skip: skipWithout('serf'), tim
     for (const [args, normalise] of table) await compare(t, rpcs, args, normalise);
   });
 
-  it('event and query', async (t) => {
+  it('matches an agent for event and query', async (t) => {
     const table: readonly (readonly [readonly string[], Normalise])[] = [
       [['event', 'deploy', 'payload-1'], exactly],
       [['event', '-coalesce=false', 'single'], exactly],
@@ -127,7 +127,7 @@ describe('the serf command line on a funknode', { skip: skipWithout('serf'), tim
     for (const [args, normalise] of table) await compare(t, rpcs, args, normalise);
   });
 
-  it('tags, join and rtt', async (t) => {
+  it('matches an agent for tags, join and rtt', async (t) => {
     const table: readonly (readonly [readonly string[], Normalise])[] = [
       [['tags', '-set', 'zone=a', '-set', 'shelf=b'], exactly],
       [['tags', '-delete', 'shelf', '-set', 'zone=c'], exactly],
@@ -149,11 +149,11 @@ describe('the serf command line on a funknode', { skip: skipWithout('serf'), tim
     );
   });
 
-  it('monitor', async (t) => {
+  it('matches an agent for monitor', async (t) => {
     const watching = [serfCli(rpcs[0], ['monitor', '-log-level=debug'], 5_000)];
     watching.push(serfCli(rpcs[1], ['monitor', '-log-level=debug'], 5_000));
     await pause(1_500);
-    // Both programs report two events of one name as one when they come together.
+    // Both programs coalesce two events with the same name that arrive together.
     await Promise.all([s2.cli('event', 'first', 'data'), s2.cli('event', 'first', 'data')]);
     await s2.cli('event', '-coalesce=false', 'second');
     await s2.cli('query', '-timeout=1s', 'third', 'question');
@@ -170,7 +170,7 @@ describe('the serf command line on a funknode', { skip: skipWithout('serf'), tim
       assert.match(text, /^\d{4}\/\d\d\/\d\d \d\d:\d\d:\d\d \[INFO\] serf: EventMemberJoin: s2 127\.0\.0\.1$/m);
       assert.match(text, /\[INFO\] agent: Received event: user-event: first$/m);
       assert.match(text, /\[INFO\] agent: Received event: query: third$/m);
-      // A member with all fields and tags, which Go prints in the order of a hash.
+      // The output includes a member with all fields and tags, which Go prints in hash order.
       assert.match(text, /Event: "member-update"/);
       assert.match(text, updated);
     }
@@ -178,7 +178,7 @@ describe('the serf command line on a funknode', { skip: skipWithout('serf'), tim
     await compare(t, rpcs, ['monitor', '-log-level=nonsense'], exactly);
   });
 
-  it('force-leave', async (t) => {
+  it('matches an agent for force-leave', async (t) => {
     const joined = [];
     for (const name of ['d1', 'd2', 'd3', 'd4'])
       joined.push(await SerfAgent.start(name, [`-join=${formatEndpoint(s1.address)}`]));
@@ -198,7 +198,8 @@ describe('the serf command line on a funknode', { skip: skipWithout('serf'), tim
     ]);
     assert.deepEqual([funknode, funknodePruned], [agent, agentPruned]);
     t.diagnostic('same: serf force-leave, serf force-leave -prune');
-    // Word of it is gossiped so many times and no more, to the dead as well: an operator says it again to whom it has not reached.
+    // The message is gossiped a limited number of times, including to dead members, so an operator has to repeat the
+    // command if it misses a member.
     const again = (): Promise<unknown> => Promise.all(['d3', 'd4'].map((name) => forced(name, s2.rpc, '-prune')));
     for (const peer of stay) {
       const seen = async (): Promise<string | true> => {
@@ -211,7 +212,7 @@ describe('the serf command line on a funknode', { skip: skipWithout('serf'), tim
     await compare(t, rpcs, ['force-leave', 'nobody'], exactly);
   });
 
-  it('keys, and the authentication key of the RPC', async (t) => {
+  it('matches an agent for keys and RPC authentication', async (t) => {
     await compare(t, rpcs, ['keys', '-list'], noKeyring);
     const settings = join(folder, 'agent.json');
     writeFileSync(settings, JSON.stringify({ rpc_auth: 'sekret' }));
@@ -239,8 +240,9 @@ describe('the serf command line on a funknode', { skip: skipWithout('serf'), tim
     for (const args of table) await compare(t, both, args, inAnyOrder);
   });
 
-  it('leave', async (t) => {
-    // All members are alive here: a leave is also gossiped to members that have just died, and may then miss a living one.
+  it('matches an agent for leave', async (t) => {
+    // Use a cluster in which all members are alive. A leave is also gossiped to members that have just died, and could
+    // then miss a live one.
     const [l1, l2] = [await SerfAgent.start('l1'), await SerfAgent.start('l2')];
     const started = await node('l3', ['--join', formatEndpoint(l1.address), '--join', formatEndpoint(l2.address)]);
     running.push(l1, l2, started.node);

@@ -1,14 +1,17 @@
-/** The stock `serf` command line against an agent or a funknode, and what of its output may differ between the two. */
+/**
+ * Runs the stock `serf` CLI against an agent or a funknode, and normalizes the parts of its output that may differ
+ * between the two.
+ */
 import { execFile } from 'node:child_process';
 import { programPath } from './peer.ts';
 
 export interface CliResult {
   readonly exitCode: number;
-  /** Both streams, as a terminal shows them. */
+  /** The combined stdout and stderr, as a terminal shows them. */
   readonly text: string;
 }
 
-/** Ends by itself, or after `timeoutMs` by an interrupt, as an operator ends a monitor. */
+/** Runs a command until it exits. After `timeoutMs`, it interrupts the command, as an operator would stop a monitor. */
 export function serfCli(rpc: string, args: readonly string[], timeoutMs = 60_000): Promise<CliResult> {
   const [command = '', ...rest] = args;
   return new Promise((resolve) => {
@@ -25,15 +28,15 @@ export function serfCli(rpc: string, args: readonly string[], timeoutMs = 60_000
   });
 }
 
-/** Removes from an output what may differ between the two programs. */
+/** A function that removes the parts of an output that may differ between the two programs. */
 export type Normalise = (text: string) => unknown;
 
 export const exactly: Normalise = (text) => text;
 
-/** Answers come in the order of the network. */
+/** Sorts the lines, because responses arrive in any order. */
 export const inAnyOrder: Normalise = (text) => text.split('\n').sort();
 
-/** Rows in any order, and tags, which Go prints in the order of a hash. */
+/** Sorts the rows and their tags, which Go prints in hash order. */
 export const memberRows: Normalise = (text) =>
   text
     .split('\n')
@@ -46,14 +49,17 @@ export const memberRows: Normalise = (text) =>
     )
     .sort();
 
-/** The same value, whatever the order of its lists. */
+/** Parses JSON and ignores the order of its lists. */
 export const jsonInAnyOrder: Normalise = (text) => sorted(JSON.parse(text));
 
-/** Figures of one process: they are there in both, with values of their own. */
+/** Matches per-process statistics, which both programs print but with different values. */
 const OWN_FIGURES =
   /^\t(arch|cpu_count|goroutines|max_procs|os|version|name|\w+_time|\w+_queue|health_score|coordinate_resets) = .*$/;
 
-/** Groups and names must be those of an agent; the tags are the node's own. */
+/**
+ * Keeps the sections and field names, which must match an agent's, and removes the tags, which are specific to the
+ * node.
+ */
 export const infoShape: Normalise = (text) =>
   text
     .replace(/^tags:\n(?:\t.*\n)*/m, 'tags:\n')
@@ -63,12 +69,12 @@ export const infoShape: Normalise = (text) =>
 /** Removes durations. */
 export const withoutFigures: Normalise = (text) => text.replace(/\d+\.\d+/g, '*');
 
-/** The first line: what follows is in the words of whoever could not do it. */
+/** Keeps only the first line, because the rest is an error message whose wording depends on the program. */
 export const firstLine: Normalise = (text) => text.split('\n')[0];
 
 /**
- * Of a monitor: user events and queries, each a block whose lines Go prints in the order of a hash. An agent holds member events and
- * what may coalesce back for seconds, so the blocks come in an order of their own.
+ * Extracts the user events and queries from monitor output. Each is a block whose lines Go prints in hash order. An
+ * agent delays member events and coalescible events for seconds, so the order of the blocks also varies.
  */
 export function monitoredEvents(text: string): readonly string[] {
   const blocks = [...text.matchAll(/^Event Info:\n((?:\t.*\n)*)/gm)].map(([, block = '']) => block);
@@ -78,7 +84,7 @@ export function monitoredEvents(text: string): readonly string[] {
     .sort();
 }
 
-/** The errors of all members without keys; an agent stops after some of them. */
+/** Normalizes the errors from members that have no keys, because an agent stops after reporting only some of them. */
 export const noKeyring: Normalise = (text) => [
   text.replace(/^failed:.*\n/gm, '').replace(/\d\//, '*/'),
   /^failed: +\w+ +Keyring is empty \(encryption not enabled\)$/m.test(text),

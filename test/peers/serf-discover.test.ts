@@ -1,4 +1,4 @@
-/** Serf's own `-discover`, in both directions, in a network namespace of its own. */
+/** Tests Serf's own `-discover` in both directions, in a separate network namespace. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -12,8 +12,8 @@ const needed = ['serf', 'ip', 'unshare'].map((program) => skipWithout(program));
 const isRoot = process.getuid?.() === 0;
 const skip = needed.find((reason) => reason !== false) ?? (isRoot ? false : 'only root makes network namespaces');
 
-describe('serf agent -discover', { skip, timeout: 180_000 }, () => {
-  it('and --serf-discover find each other', async () => {
+describe('serf agent -discover and funknode --serf-discover', { skip, timeout: 180_000 }, () => {
+  it('find each other', async () => {
     const said = await runProgram('unshare', ['--net', NAMESPACE, process.execPath, PROGRAM], 150_000);
     assert.deepEqual(JSON.parse(said), { foundByAgent: 1 }, 'the agent joined the address that we answered with');
   });

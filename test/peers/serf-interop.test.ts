@@ -10,13 +10,19 @@ import { SerfAgent } from './serf-agent.ts';
 
 const QUIET_MS = budget({ full: 8_000, long: 600_000 });
 
-/** LAN timing: a death is believed some ten seconds later; after 24 s of suspicion at the latest, when nobody confirms it. */
+/**
+ * With LAN timing, a member is declared dead after about ten seconds, or after at most 24 s if no other member confirms
+ * the suspicion.
+ */
 const FAILURE_MS = 60_000;
-/** Gossip can miss a member, which then learns by push/pull: every 30 s, with a random member that may not know either. */
+/**
+ * Gossip can miss a member, which then relies on push/pull. That runs every 30 s with a random member, which may not
+ * have the update either.
+ */
 const HEALED_MS = 150_000;
 const REPEAT_MS = 3_000;
 
-describe('a cluster of real Serf agents and our nodes', {
+describe('a cluster of real Serf agents and funknode’s Serf implementation', {
   skip: skipWithout('serf'),
   timeout: QUIET_MS + 420_000,
 }, () => {
@@ -39,7 +45,7 @@ describe('a cluster of real Serf agents and our nodes', {
     nodes.set(name, await SerfOnSockets.start({ name, address, tags }));
   }
 
-  /** Waits until all these members list exactly these statuses, `name:status` sorted. */
+  /** Waits until all `viewers` list exactly `statuses`, a sorted list of `name:status`. */
   async function everyoneSees(statuses: string, viewers: readonly string[], timeoutMs = HEALED_MS): Promise<void> {
     const wanted = statuses.split(' ').sort().join(' ');
     for (const viewer of viewers) {
@@ -62,7 +68,10 @@ describe('a cluster of real Serf agents and our nodes', {
     }
   }
 
-  /** Repeats the force-leave of f3 and s3 until it is seen: gossip can miss a member, and push/pull does not carry `prune`. */
+  /**
+   * Repeats the force-leave of f3 and s3 until it is visible, because gossip can miss a member and push/pull does not
+   * carry `prune`.
+   */
   async function forceLeaveUntil(prune: boolean, statuses: string, viewers: readonly string[]): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       await agent('s1').cli('force-leave', ...(prune ? ['-prune'] : []), 'f3');
@@ -84,7 +93,7 @@ describe('a cluster of real Serf agents and our nodes', {
     await Promise.all([...nodes.values()].map((shell) => shell.close()));
   });
 
-  it('forms when nodes join an agent and agents join a node, with all tags', async () => {
+  it('forms when nodes join an agent and agents join a node, and propagates all tags', async () => {
     assert.deepEqual(await node('f1').join(agent('s1').address), { kind: 'joined', count: 1, errors: [] });
     const { host, port } = node('f1').address;
     await startAgent('s2', ['-tag', 'dc=west', `-join=${host}:${port}`]);
@@ -101,7 +110,7 @@ describe('a cluster of real Serf agents and our nodes', {
     }
   });
 
-  it('changes tags on either side', async () => {
+  it('propagates tag changes from either side', async () => {
     node('f2').give({ kind: 'setTags', tags: new Map([['color', 'red']]) });
     await agent('s1').cli('tags', '-set', 'role=web');
     const roleOf = (): string => node('f1').serf.member('s1')?.tags.get('role') ?? 'none';
@@ -116,7 +125,7 @@ describe('a cluster of real Serf agents and our nodes', {
     );
   });
 
-  it('acknowledges and relays queries, and answers Serf’s internal ones', async () => {
+  it('acknowledges and relays queries, and responds to Serf’s internal queries', async () => {
     const reachability = await agent('s1').cli('reachability');
     assert.match(reachability, /Successfully contacted all live nodes/);
     const filtered = await agent('s1').cli('query', '-format=json', '-timeout=2s', '-tag', 'color=^re[d]$', 'uptime');
@@ -160,7 +169,7 @@ describe('a cluster of real Serf agents and our nodes', {
     assert.deepEqual(acks.sort(), ['f1', 'f2', 's1', 's2']);
   });
 
-  it('has no false failure and no warning in any log', async () => {
+  it('has no false failures and no warnings in any log', async () => {
     for (const peer of agents.values()) peer.beginQuiet();
     await pause(QUIET_MS);
     await everyoneSees('f1:alive f2:alive s1:alive s2:alive', ['s1', 's2', 'f1', 'f2']);
@@ -179,23 +188,24 @@ describe('a cluster of real Serf agents and our nodes', {
     assert.deepEqual(agent('s1').trouble(), []);
   });
 
-  it('accepts members again that had left', async () => {
+  it('readmits members that had left', async () => {
     await startAgent('s2', [`-join=${node('f1').address.host}:${node('f1').address.port}`], agent('s2').address);
-    // One after the other: news is not gossiped to those who are held for left, so of two who come back in the same instant
-    // one may learn of the other with the next push/pull only, up to half a minute later.
+    // Restart them one at a time. Updates are not gossiped to members that are believed to have left, so if two return
+    // at the same time, one may not learn of the other until the next push/pull, up to half a minute later.
     await everyoneSees('f1:alive f2:left s1:alive s2:alive', ['s1', 'f1']);
     await startNode('f2', node('f2').address);
     await node('f2').join(agent('s1').address);
     await everyoneSees('f1:alive f2:alive s1:alive s2:alive', ['s1', 's2', 'f1', 'f2']);
   });
 
-  it('shows killed members as failed, accepts two of them again, and forgets the others after force-leave', async () => {
+  it('shows killed members as failed, readmits two of them, and forgets the others after force-leave', async () => {
     const joinOurs = `-join=${node('f1').address.host}:${node('f1').address.port}`;
     await Promise.all([startNode('f3'), startAgent('s3', [joinOurs]), startNode('f4'), startNode('f5')]);
     for (const name of ['f3', 'f4', 'f5']) await node(name).join(agent('s1').address);
     await everyoneSees(`${'f1 f2 f3 f4 f5 s1 s2 s3'.split(' ').join(':alive ')}:alive`, ['s1', 'f1', 's2', 'f2']);
 
-    // Half of the members stay: with fewer to confirm a suspicion, Lifeguard waits longer.
+    // Keep half of the members running, because Lifeguard waits longer when there are fewer members to confirm a
+    // suspicion.
     const stayed = 'f1:alive f4:alive f5:alive s1:alive';
     await Promise.all([agent('s2').kill(), agent('s3').kill(), node('f2').close(), node('f3').close()]);
     await everyoneSees(`${stayed} f2:failed f3:failed s2:failed s3:failed`, ['s1', 'f1'], FAILURE_MS);
@@ -204,7 +214,7 @@ describe('a cluster of real Serf agents and our nodes', {
     await everyoneSees(`${stayed} f2:failed f3:failed s2:alive s3:failed`, ['s1', 'f1']);
     await startNode('f2', node('f2').address);
     await node('f2').join(agent('s1').address);
-    // A new member does not know the failed ones.
+    // A new member does not know about the failed members.
     await everyoneSees(`${stayed} f2:alive f3:failed s2:alive s3:failed`, ['s1', 'f1']);
     await everyoneSees(`${stayed} f2:alive s2:alive`, ['s2', 'f2']);
 
@@ -212,7 +222,7 @@ describe('a cluster of real Serf agents and our nodes', {
     await forceLeaveUntil(true, `${stayed} f2:alive s2:alive`, ['s1', 's2', 'f1', 'f2']);
   });
 
-  it('makes a second agent of one name stop, and keeps the first', async () => {
+  it('stops a second agent with the same name, and keeps the first', async () => {
     const [bind, rpc] = [await freePort(), await freePort()];
     const { host, port } = node('f1').address;
     const args = [

@@ -1,4 +1,4 @@
-/** A Serf machine on real sockets: the least that carries out its effects. */
+/** Runs the Serf state machine on real sockets, with the minimum runtime needed to perform its effects. */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
@@ -66,7 +66,7 @@ export class SerfOnSockets {
     return this.ask((requestId) => ({ kind: 'join', requestId, addresses: [to] }));
   }
 
-  /** Leaves in order, then closes the sockets. */
+  /** Leaves gracefully, and then closes the sockets. */
   async leave(): Promise<void> {
     await this.ask((requestId) => ({ kind: 'leave', requestId }));
     await this.close();
@@ -88,7 +88,7 @@ export class SerfOnSockets {
     this.#perform(effects);
   }
 
-  /** Closes its sockets without a leave message. */
+  /** Closes the sockets without sending a leave message. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;

@@ -1,4 +1,7 @@
-/** A node and a real Serf agent rejoin by each other's snapshot files after they were killed. serf-wire.md 19.1. */
+/**
+ * Tests that a node and a real Serf agent can rejoin from each other's snapshot files after being killed. See
+ * serf-wire.md 19.1.
+ */
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,8 +13,8 @@ import { FunknodeProgram } from './funknode-program.ts';
 import { skipWithout } from './peer.ts';
 import { SerfAgent } from './serf-agent.ts';
 
-describe('snapshot files of gossip', { skip: skipWithout('serf') }, () => {
-  it('written by either are read by the other, and bring a killed process back without an operator', async () => {
+describe('gossip snapshot files', { skip: skipWithout('serf') }, () => {
+  it('are interchangeable between a node and an agent, and let a killed process rejoin without operator action', async () => {
     const folder = tempDir('snapshots');
     const file = (name: string): string => join(folder, name);
     const running: { kill(): Promise<void> }[] = [];
@@ -34,7 +37,7 @@ describe('snapshot files of gossip', { skip: skipWithout('serf') }, () => {
       const sees = async (expected: string): Promise<void> =>
         until(expected, async () => ((await s1.statuses()) === expected ? true : await s1.statuses()), 40_000);
       await sees('f1:alive s1:alive s2:alive');
-      // An agent writes what it has gathered when something new happens, half a second later at the earliest.
+      // An agent flushes its snapshot only on a new event, and at most every half second.
       await until(
         'both files know s1',
         async () => {
@@ -44,7 +47,7 @@ describe('snapshot files of gossip', { skip: skipWithout('serf') }, () => {
         60_000,
       );
       await Promise.all([f1.kill(), s2.kill()]);
-      // Each goes on from the other's file; nobody is told where to join.
+      // Start each program from the other's file, without a join address.
       await node('f2', ['--role', 'non-member', '--snapshot', file('theirs')]);
       await agent('s3', [`-snapshot=${file('ours')}`]);
       await until(

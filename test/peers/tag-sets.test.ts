@@ -1,4 +1,7 @@
-/** Nodes with more tags than gossip carries, beside a Serf agent: which tags each member shows, and that the agent logs no warning. */
+/**
+ * Tests nodes with more tags than fit in gossip, next to a Serf agent. It checks which tags each member shows, and that
+ * the agent logs no warnings.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { FunkNode } from '../../src/index.ts';
@@ -12,14 +15,14 @@ import { SerfAgent } from './serf-agent.ts';
 
 const KEY = 'cg8StVXbQJ0gPvMd9o7yrg==';
 const COUNT = 100;
-/** Some 5 kB. */
+/** Generates about 5 kB of tags. */
 const tagsOf = (mark: string): Record<string, string> =>
   Object.fromEntries(Array.from({ length: COUNT }, (_, i) => [`x-${mark}-${i}`, `${mark} ${'v'.repeat(30)} ${i}`]));
 const WELL_KNOWN = ['meta.serviceName', 'ep.raft', 'ep.serf', 'ep.clusterfunk.management', 'fn.role', 'fn.stamp'];
 
 for (const way of ['plain', 'sealed'] as const) {
   describe(`5 kB of tags, ${way}`, { skip: skipWithout('serf'), timeout: 120_000 }, () => {
-    it('are complete on nodes and cut off on a Serf agent, also after changes', async () => {
+    it('are complete on nodes and truncated on a Serf agent, even after changes', async () => {
       const clusterName = freshClusterName();
       const agent = await SerfAgent.start('s1', way === 'sealed' ? [`-encrypt=${KEY}`] : []);
       agent.beginQuiet();
@@ -63,7 +66,7 @@ for (const way of ['plain', 'sealed'] as const) {
           assert.ok(Object.keys(seen.get(name) ?? {}).length < COUNT);
         }
 
-        // Serf's own tool on a node: whole sets; and a change made by it is seen by all.
+        // When run against a node, the Serf CLI sees complete tag sets, and its changes reach all members.
         const shown = await runProgram('serf', ['members', `-rpc-addr=${rpc}`, '-tag', `x-two-${COUNT - 1}=two.*`]);
         assert.match(shown, /^f2 /);
         await runProgram('serf', ['tags', `-rpc-addr=${rpc}`, '-set', 'x-one-99=changed', '-delete', 'x-one-98']);
@@ -75,7 +78,7 @@ for (const way of ['plain', 'sealed'] as const) {
           60_000,
         );
 
-        // A filter by a tag that the asker cannot see is answered by the node that has it.
+        // A node responds to a query that filters on one of its tags, even if the sender cannot see that tag.
         const answers = await agent.cli(
           'query',
           '-format=json',
@@ -104,7 +107,7 @@ function plain({ name, tags }: { readonly name: string; readonly tags: ReadonlyM
   return { name, tags: Object.fromEntries(tags) };
 }
 
-/** True, or the difference from the wanted tags. */
+/** Returns true if the member shows the expected tags, and a description of the difference otherwise. */
 function showsAll(
   members: readonly Shown[],
   name: string,

@@ -1,6 +1,7 @@
 /**
- * Runs one of our programs again and again in this process, which has loaded it once: each run evaluates its main module anew. Argument: the path of that
- * module. Each message is a run, `{ args, env }`; each answer is its end.
+ * Runs one of the project's programs repeatedly in this process, which loads it only once and re-evaluates its main
+ * module for each run. The argument is the path of that module. Each `{ args, env }` message starts a run, and the
+ * response reports its result.
  */
 import { pathToFileURL } from 'node:url';
 import type { Ended, Run } from '../tools/hosted-program.ts';
@@ -24,7 +25,7 @@ function caught(into: 'out' | 'err'): Written {
 
 process.stdout.write = caught('out') as typeof process.stdout.write;
 process.stderr.write = caught('err') as typeof process.stderr.write;
-// Every run listens to them.
+// Every run adds listeners to these streams.
 for (const stream of [process.stdout, process.stderr]) stream.setMaxListeners(0);
 process.exit = ((code?: number) => exit(code ?? Number(process.exitCode ?? 0))) as typeof process.exit;
 

@@ -1,4 +1,7 @@
-/** Cron expressions, against recorded times and against an independent calendar walk with the rules of release 0.2.0. */
+/**
+ * Tests cron expressions against recorded times, and against an independent calendar search that follows the rules of
+ * release 0.2.0.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -51,7 +54,7 @@ function fieldBetween(min: number, max: number, names: readonly string[] = []): 
 
 type Fields = readonly [Field, Field, Field, Field, Field, Field];
 
-/** Tries each day for 50 years. */
+/** Finds the next matching time by trying every day for 50 years. */
 function walkCalendar([seconds, minutes, hours, days, months, weekdays]: Fields, after: number): number | undefined {
   const needsBoth = days.text.startsWith('*') || weekdays.text.startsWith('*');
   for (let day = after - (after % DAY_MS); day < after + 50 * 366 * DAY_MS; day += DAY_MS) {
@@ -71,7 +74,7 @@ function walkCalendar([seconds, minutes, hours, days, months, weekdays]: Fields,
 }
 
 describe('cron expressions', () => {
-  it('give the times that 0.2.0 gave', () => {
+  it('produce the same times as 0.2.0', () => {
     assert.equal(next('* * * * *'), '2030-01-01T00:01:00');
     assert.equal(next('0 3 * * *'), '2030-01-01T03:00:00');
     assert.equal(next('*/20 9-17/4 * * mon-fri', '2030-01-04T17:40:00Z'), '2030-01-07T09:00:00');
@@ -85,7 +88,7 @@ describe('cron expressions', () => {
     assert.equal(next('5/20 1,2 * JAN *', '2030-01-01T01:45:00Z'), '2030-01-01T02:05:00');
   });
 
-  it('agree with a walk through the calendar for the whole grammar of 0.2.0', () => {
+  it('agree with a day-by-day calendar search for the whole 0.2.0 grammar', () => {
     const fields = fc.tuple(
       ...([fieldBetween(0, 59), fieldBetween(0, 59), fieldBetween(0, 23), fieldBetween(1, 31)] as const),
       fieldBetween(1, 12, 'jan FEB mar apr May jun jul aug sep oct nov dec'.split(' ')),
@@ -99,7 +102,7 @@ describe('cron expressions', () => {
       for (let round = 0, after = start; round < 4; round++) {
         const expected = walkCalendar(generated, after) as number;
         assert.equal(cron.nextRun(new Date(after))?.getTime(), expected, text);
-        // The next time, or one on another day.
+        // Continue either from this time or from the following day.
         after = expected + (round % 2) * DAY_MS;
       }
     });
@@ -121,8 +124,8 @@ describe('cron expressions', () => {
     assert.equal(next('0 0 * * FRI#2'), '2030-01-11T00:00:00');
   });
 
-  it('follow a time zone through both changes of daylight saving time', () => {
-    // In 2030, Berlin changes at 01:00 UTC on 31 March and on 27 October.
+  it('follow a time zone through both daylight saving time transitions', () => {
+    // In 2030, Berlin changes its clocks at 01:00 UTC on March 31 and October 27.
     const berlin = (text: string, after: string): string[] =>
       times(text, `2030-${after}:00Z`, 3, 'Europe/Berlin').map((time) => time.slice(5, 16));
     assert.deepEqual(berlin('30 2 * * *', '03-30T00:00'), ['03-30T01:30', '03-31T01:00', '04-01T00:30']);
@@ -133,7 +136,7 @@ describe('cron expressions', () => {
     assert.deepEqual(berlin('*/30 * * * *', '03-31T00:10'), ['03-31T00:30', '03-31T01:00', '03-31T01:30']);
   });
 
-  it('reject what is invalid, impossible or misleading, and name the cause', () => {
+  it('reject invalid, impossible or misleading input, and name the cause', () => {
     for (const [text, message] of [
       ['60 * * * *', /"60" is not a valid minute/],
       ['* * * * mon-blue', /"mon-blue" is not a valid weekday/],

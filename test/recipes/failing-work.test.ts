@@ -1,4 +1,4 @@
-/** Items of a queue that fail, and other callbacks of the application that throw or are interrupted. */
+/** Tests queue items that fail, and other application callbacks that throw or are interrupted. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
@@ -13,7 +13,9 @@ function keysOf({ store }: FakeWorld): string[] {
   return [...store.keys.keys()].filter((key) => key.startsWith('test/.queue/q/')).map((key) => key.split('/')[3] ?? '');
 }
 
-/** Ends when the world does. A loop that throws is started again, as a supervisor would do. */
+/**
+ * Consumes the queue until the fake world shuts down. If the loop throws, it is restarted, as a supervisor would do.
+ */
 async function consume(queue: Queue, handle: (item: QueueItem) => Promise<void> | void): Promise<void> {
   for (let restarts = 0; restarts < 100; restarts++) {
     const loop = async (): Promise<boolean> => {
@@ -25,7 +27,7 @@ async function consume(queue: Queue, handle: (item: QueueItem) => Promise<void> 
 }
 
 describe('an item that always fails', () => {
-  it('backs off, lets the items behind it pass, and is given up at the limit', async () => {
+  it('backs off, lets later items pass, and is abandoned at the attempt limit', async () => {
     await using world = new FakeWorld();
     const reports: string[] = [];
     const options = { maxAttempts: 5, onError: (error: unknown) => void reports.push(String(error)) };
@@ -72,7 +74,7 @@ describe('an item that always fails', () => {
     assert.deepEqual(keysOf(world), []);
   });
 
-  it('is given up when it kills its consumers', async () => {
+  it('is abandoned when it crashes its consumers', async () => {
     await using world = new FakeWorld();
     const options = { maxAttempts: 2, onError: () => undefined };
     const survivor = world.start().shared.queue('q', options);
@@ -91,7 +93,7 @@ describe('an item that always fails', () => {
   });
 });
 
-describe('the loop over a queue', () => {
+describe('a loop over a queue', () => {
   it('survives the loss of its lease, and does not count an interrupted item as done', async () => {
     await using world = new FakeWorld();
     const { shared, connection } = world.start();
@@ -115,7 +117,7 @@ describe('the loop over a queue', () => {
     assert.deepEqual([deliveries, codes, keysOf(world)], [2, ['FUNK_LOST'], []]);
   });
 
-  it('takes items that 0.2.0 has put, and deletes the count of one that 0.2.0 has done', async () => {
+  it('takes items that 0.2.0 enqueued, and deletes the attempt count of an item that 0.2.0 completed', async () => {
     await using world = new FakeWorld();
     const key = 'test/.queue/q/items/17-1';
     world.store.apply([putting(key, utf8('old'))]);
@@ -129,7 +131,7 @@ describe('the loop over a queue', () => {
   });
 });
 
-describe('other callbacks', () => {
+describe('when a callback fails or is interrupted', () => {
   it('a singleton that keeps failing backs off', async () => {
     await using world = new FakeWorld();
     const starts: number[] = [];
@@ -146,7 +148,7 @@ describe('other callbacks', () => {
   it('once does not record a job that returned because its lease was lost', async () => {
     await using world = new FakeWorld();
     const { shared, connection, clock } = world.start();
-    // The lease ends here first, and its revocation does not reach the store.
+    // The lease expires locally first, and its revocation does not reach the store.
     connection.revoke = () => Promise.resolve();
     const interrupted = shared.once('job', async ({ signal }) => void (await once(signal, 'abort')));
     const rejected = assert.rejects(interrupted, { code: 'FUNK_LOST' });
@@ -157,7 +159,7 @@ describe('other callbacks', () => {
     assert.equal((await shared.once('job', () => 'again')).ranHere, true);
   });
 
-  it('an ephemeral key comes back although onLost and onRestored throw', async (t) => {
+  it('an ephemeral key is restored even if onLost and onRestored throw', async (t) => {
     await using world = new FakeWorld();
     const warn = t.mock.method(process, 'emitWarning', () => undefined);
     const fail = (): never => {

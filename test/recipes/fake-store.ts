@@ -1,4 +1,7 @@
-/** A store with etcd's rules in memory, for several processes whose connections can be cut. Its time is that of `Date`. */
+/**
+ * An in-memory store with etcd's semantics, shared by several simulated processes whose connections can be cut. It
+ * reads the time from `Date`.
+ */
 import { binaryText, compareBytes } from '../../src/base/bytes.ts';
 import { UnreachableError } from '../../src/client/client-errors.ts';
 import { OutcomeUnknownError } from '../../src/api/handle-errors.ts';
@@ -39,15 +42,18 @@ export class FakeStore {
   readonly leases: Map<LeaseId, Lease> = new Map();
   readonly watches: Set<Watch> = new Set();
   #events: KvEvent[] = [];
-  /** The keys at the revision `compacted`. */
+  /** The keys as of revision `compacted`. */
   #base: readonly (readonly [string, KeyValue])[] = [];
 
-  /** The connection of one process. */
+  /** Creates a connection for one process. */
   connect(): FakeClient {
     return new FakeClient(this);
   }
 
-  /** Deletes what hangs on leases that are over. Called before each request; tests call it for time that passes without any. */
+  /**
+   * Deletes the keys that are attached to expired leases. It runs before each request, and tests call it when time
+   * passes without any requests.
+   */
   expire(): void {
     for (const [id, { endsAt }] of this.leases) if (endsAt <= Date.now()) this.endLease(id);
   }
@@ -64,7 +70,10 @@ export class FakeStore {
     this.#base = [...this.keys];
   }
 
-  /** Returns the function that restores it as etcd does: with its leases, and back to its revision. Connections break. */
+  /**
+   * Takes a backup, and returns a function that restores it as etcd does, including its leases and its revision.
+   * Restoring breaks all connections.
+   */
   backup(): () => void {
     const { revision, compacted } = this;
     const [keys, leases, events, base] = [[...this.keys], [...this.leases], [...this.#events], this.#base];
@@ -184,15 +193,18 @@ export class FakeStore {
 }
 
 export class FakeClient implements Store {
-  /** No request reaches the store, and no event comes from it. */
+  /** Whether the connection is cut, so that no request reaches the store and no event arrives from it. */
   isCut = false;
-  /** The next writes take effect, but their answers are lost: they are repeated. */
+  /** The number of upcoming writes that take effect but lose their response, so that they are retried. */
   answersLost = 0;
-  /** The next writes take effect, and nothing answers them for as long as they may take, while other requests are answered. */
+  /**
+   * The number of upcoming writes that take effect but get no response before their timeout, while other requests
+   * succeed.
+   */
   writesUnanswered = 0;
-  /** Why writes are refused, if they are. */
+  /** The reason for which writes are rejected, if they are. */
   refusal: string | undefined;
-  /** Before a granted lease is answered. */
+  /** The delay before the response to a lease grant. */
   grantTakesMs = 0;
   #isClosed = false;
   readonly #store: FakeStore;
@@ -271,7 +283,7 @@ export class FakeClient implements Store {
     this.#isClosed = true;
   }
 
-  /** Tries for some time, as the real one does. */
+  /** Retries for a limited time, as the real client does. */
   async #arrive(limitMs = LIMIT_MS): Promise<void> {
     const until = Date.now() + limitMs;
     do {

@@ -1,4 +1,4 @@
-/** Several processes on one store, in driven time: leases of seconds take no time. */
+/** Simulates several processes on one store with mock timers, so leases that last seconds take no real time. */
 import { mock } from 'node:test';
 import { Context } from '../../src/recipes/context.ts';
 import { Coordination } from '../../src/recipes/coordination.ts';
@@ -6,13 +6,13 @@ import { type FakeClient, FakeStore } from './fake-store.ts';
 
 export const TTL_MS = 10_000;
 const STEP_MS = 100;
-/** Not driven: lets everything happen that waits for no time. */
+/** The real `setImmediate`, which lets all work run that is not waiting for a timer. */
 const { setImmediate: soon } = globalThis;
 
 export interface FakeProcess {
   readonly shared: Coordination;
   readonly connection: FakeClient;
-  /** How far the wall clock of this process is ahead. Tests set it. */
+  /** How far this process's wall clock is ahead, which tests can set. */
   readonly clock: { aheadMs: number };
 }
 
@@ -34,7 +34,7 @@ export class FakeWorld implements AsyncDisposable {
     return started;
   }
 
-  /** Time passes, and everybody acts in it. */
+  /** Advances time in steps, and lets all processes run. */
   async pass(ms: number, stepMs: number = STEP_MS): Promise<void> {
     await settled();
     for (let left = ms; left > 0; left -= stepMs) {
@@ -44,7 +44,7 @@ export class FakeWorld implements AsyncDisposable {
     }
   }
 
-  /** Time passes while every event loop stands still. */
+  /** Advances time while all event loops are blocked. */
   block(ms: number): void {
     mock.timers.setTime(Date.now() + ms);
   }

@@ -1,11 +1,14 @@
-/** What one process holds, no other holds: locks, leadership, permits, while connections break, answers are lost and event loops stand still. */
+/**
+ * Tests mutual exclusion for locks, leadership and permits while connections break, responses are lost and event loops
+ * stall.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Hold } from '../../src/recipes/hold.ts';
 import { FakeWorld, settled, TTL_MS } from './fake-world.ts';
 
 describe('locks', () => {
-  it('go from one to the next in the order of arrival, under rising tokens', async () => {
+  it('are granted in order of arrival, with increasing tokens', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     const first = await shared.lock('a');
@@ -29,7 +32,7 @@ describe('locks', () => {
     assert.deepEqual(order, [1, 2, 3]);
   });
 
-  it('are lost to a process whose event loop stood still for longer than its lease: it knows before anything else runs', async () => {
+  it('are lost when the holder’s event loop stalls for longer than its lease, which it detects before any other code runs', async () => {
     await using world = new FakeWorld();
     const lock = await world.start().shared.lock('a');
     world.block(TTL_MS / 2);
@@ -44,7 +47,7 @@ describe('locks', () => {
     assert.ok((await next).token > lock.token);
   });
 
-  it('are kept when the store took most of the lease to grant it', async () => {
+  it('are kept even if the store took most of the lease’s TTL to grant it', async () => {
     await using world = new FakeWorld();
     const { shared, connection } = world.start();
     connection.grantTakesMs = 0.9 * TTL_MS;
@@ -55,7 +58,7 @@ describe('locks', () => {
     assert.equal(lock.held(), true);
   });
 
-  it('are lost to a process that is cut off before another one gets them', async () => {
+  it('are lost by a disconnected holder before another process acquires them', async () => {
     await using world = new FakeWorld();
     const cut = world.start();
     const lock = await cut.shared.lock('a');
@@ -78,7 +81,7 @@ describe('locks', () => {
     assert.equal(lock.held(), false);
   });
 
-  it('tell their holder when somebody has deleted the key or the lease', async () => {
+  it('notify their holder when the key or the lease is deleted', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     const lock = await shared.lock('a');
@@ -92,7 +95,7 @@ describe('locks', () => {
     assert.equal((await shared.lock('a')).held(), true);
   });
 
-  it('end a wait by time and by signal, name the holder, and leave no key behind', async () => {
+  it('stop waiting on a timeout or a signal, name the holder, and leave no key behind', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     const lock = await shared.lock('a');
@@ -113,7 +116,7 @@ describe('locks', () => {
     );
   });
 
-  it('of names with slashes are apart', async () => {
+  it('are independent when their names contain slashes', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     const inner = await shared.lock('a/b');
@@ -121,7 +124,7 @@ describe('locks', () => {
     await assert.rejects(shared.lock('a/b', { timeoutMs: 0 }), /lock a\/b is held by/);
   });
 
-  it('keep a place in line after the session was lost', async () => {
+  it('stay queued for a waiter whose session was lost', async () => {
     await using world = new FakeWorld();
     const lock = await world.start().shared.lock('a');
     const cut = world.start();
@@ -136,7 +139,7 @@ describe('locks', () => {
     assert.equal((await waiting).held(), true);
   });
 
-  it('are held by one at a time, whatever happens', async () => {
+  it('have at most one holder under any combination of faults', async () => {
     await using world = new FakeWorld();
     const processes = Array.from({ length: 4 }, () => world.start());
     const held = new Set<Hold>();
@@ -164,7 +167,7 @@ describe('locks', () => {
         held.delete(lock);
       }
     });
-    // Numbers without a common rhythm with the leases.
+    // These numbers are chosen so that the faults do not fall into step with the leases.
     for (let round = 0; round < 60; round++) {
       const { connection } = processes[(round * 7) % 4] as (typeof processes)[0];
       if (round % 3 === 0) connection.isCut = true;
@@ -183,8 +186,8 @@ describe('locks', () => {
   });
 });
 
-describe('permits and read-write locks', () => {
-  it('let so many in, and the next when one leaves', async () => {
+describe('semaphores and read-write locks', () => {
+  it('admit holders up to the limit, and the next one when a holder leaves', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     const [a, b] = [await shared.semaphore('s', 2), await shared.semaphore('s', 2)];
@@ -194,7 +197,7 @@ describe('permits and read-write locks', () => {
     assert.equal((await third).held() && b.held(), true);
   });
 
-  it('let readers in together, and a writer alone, in the order of arrival', async () => {
+  it('admit readers together and writers alone, in order of arrival', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     const readers = [await shared.readLock('c'), await shared.readLock('c')];

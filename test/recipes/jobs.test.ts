@@ -1,4 +1,4 @@
-/** Jobs that one of many processes runs: once, at planned times, for as long as it lives. */
+/** Tests jobs that run in one of many processes, either once, on a schedule, or for as long as the process is alive. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Term } from '../../src/recipes/hold.ts';
@@ -8,7 +8,7 @@ import { type FakeProcess, FakeWorld, settled, TTL_MS } from './fake-world.ts';
 const MINUTE_MS = 60_000;
 
 describe('once', () => {
-  it('runs a job in one process, and tells all what it has returned', async () => {
+  it('runs a job in one process, and returns its result to all of them', async () => {
     await using world = new FakeWorld();
     const results = [1, 2, 3].map((number) => world.start().shared.once('job', () => `by ${number}`));
     await world.pass(100);
@@ -18,7 +18,7 @@ describe('once', () => {
     assert.deepEqual(await world.start().shared.once('job', () => 'again'), { ...all[0], ranHere: false });
   });
 
-  it('runs it again elsewhere when it has failed, or when its process was cut off', async () => {
+  it('reruns the job elsewhere if it fails or its process is disconnected', async () => {
     await using world = new FakeWorld();
     await assert.rejects(
       world.start().shared.once('job', () => Promise.reject(new Error('no'))),
@@ -42,7 +42,7 @@ describe('once', () => {
 });
 
 describe('singleton', () => {
-  it('runs in one process, and in the next when that one is stopped or cut off', async () => {
+  it('runs in one process, and moves to another when that one is stopped or disconnected', async () => {
     await using world = new FakeWorld();
     const running = new Map<number, Term>();
     const begin = (number: number): { readonly process: FakeProcess; readonly stop: () => Promise<void> } => {
@@ -67,7 +67,7 @@ describe('singleton', () => {
     assert.deepEqual([...running.keys()], [3]);
   });
 
-  it('gives others their turn when the service fails, and tells why', async () => {
+  it('lets other processes take over when the service fails, and reports the error', async () => {
     await using world = new FakeWorld();
     const told: unknown[] = [];
     const runs: string[] = [];
@@ -96,7 +96,7 @@ describe('schedule', () => {
     );
   };
 
-  it('runs a job once for each time, in whatever process', async () => {
+  it('runs a job once per scheduled time, in any one of the processes', async () => {
     await using world = new FakeWorld();
     const runs: Run[] = [];
     for (let count = 0; count < 3; count++) plan(world.start(), runs);
@@ -109,7 +109,7 @@ describe('schedule', () => {
     assert.ok(runs.every(({ token }, at) => token > (runs[at - 1]?.token ?? 0)));
   });
 
-  it('tells which times were missed, and whose run did not come to its end', async () => {
+  it('reports missed times, including those of runs that did not finish', async () => {
     await using world = new FakeWorld();
     const runs: Run[] = [];
     const first = world.start();
@@ -130,7 +130,7 @@ describe('schedule', () => {
     assert.equal(runs.at(-1)?.at.getUTCMinutes(), 5);
   });
 
-  it('catches up at the start, if it is asked to', async () => {
+  it('catches up at startup if requested', async () => {
     await using world = new FakeWorld();
     const runs: Run[] = [];
     const first = world.start();
@@ -150,7 +150,7 @@ describe('schedule', () => {
     );
   });
 
-  it('does not begin a run before the last one is over', async () => {
+  it('does not start a run until the previous one has finished', async () => {
     await using world = new FakeWorld();
     const runs: Run[] = [];
     for (let count = 0; count < 2; count++) plan(world.start(), runs, () => sleep(1.5 * MINUTE_MS));
@@ -163,7 +163,7 @@ describe('schedule', () => {
     ]);
   });
 
-  it('answers node-cron, which asks for each run', async () => {
+  it('decides for node-cron whether each run should proceed', async () => {
     await using world = new FakeWorld();
     const [a, b] = [world.start().shared.nodeCron(), world.start().shared.nodeCron()];
     const key = 'nightly:backup:2030-01-01T03:00:00.000Z';

@@ -1,4 +1,7 @@
-/** The recipes of release 0.2.0 and those of this build share a schedule and a queue, as during a rolling upgrade. */
+/**
+ * Tests that the recipes from release 0.2.0 and from this build can share a schedule and a queue, as during a rolling
+ * upgrade.
+ */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -11,7 +14,7 @@ import { releasedBuildOrSkip } from '../compat/released-build.ts';
 import { freshClusterName, PATIENCE_MS } from '../e2e/node-process.ts';
 import { until } from '../support/until.ts';
 
-it('processes of 0.2.0 and of this version share schedules and queues', async (t) => {
+it('processes running 0.2.0 and this version share schedules and queues', async (t) => {
   const build = releasedBuildOrSkip(t, '0.2.0');
   if (build === undefined) return;
   const released = (await import(pathToFileURL(join(build.root, 'dist/src/recipes.js')).href)) as {

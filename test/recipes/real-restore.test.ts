@@ -1,4 +1,7 @@
-/** Recipes that keep running while a real store is killed, restored from a backup and started at the same address. */
+/**
+ * Tests that recipes keep running while a real store is killed, restored from a backup and restarted at the same
+ * address.
+ */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -10,7 +13,7 @@ import { PeerProcess, runProgram, skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
 import { until } from '../support/until.ts';
 
-/** Long enough for the leases to survive the restore, which is the harder case. */
+/** The TTL is long enough for the leases to survive the restore, which is the harder case. */
 const TTL_MS = 30_000;
 
 interface RestorableStore {
@@ -37,7 +40,7 @@ async function runThroughRestore(store: RestorableStore): Promise<readonly [numb
   await until('the copy is current', shows('config/colour=lost,config/size=lost 29'), PATIENCE_MS);
   const lost = await shared.lock('lost');
   const taken = shared.queue('mails').take();
-  // On a slow machine the outage outlasts the patience of a waiting call.
+  // On a slow machine, the outage can outlast the timeout of a pending call.
   const mail = taken.catch(() => shared.queue('mails').take());
 
   await store.restore();
@@ -47,15 +50,15 @@ async function runThroughRestore(store: RestorableStore): Promise<readonly [numb
   await until('the copy follows again', shows('config/colour=new'), PATIENCE_MS);
   await using other = coordination(store.endpoint, { namespace: 'shop' });
   await using lock = await other.lock('released', { timeoutMs: PATIENCE_MS });
-  // The store compares the token with the key's revision, so any rounding would show.
+  // The store compares the token with the key's revision, so this would expose any rounding.
   await other.transaction((tx) => tx.put('fenced', `${lock.token}`), { holding: lock });
   await other.queue('mails').put('hello');
   assert.equal((await mail).text, 'hello');
   return [lost.token, lock.token];
 }
 
-describe('recipes continue after a restore', { concurrency: true }, () => {
-  it('of a funknode, with higher tokens', async () => {
+describe('recipes', { concurrency: true }, () => {
+  it('continue with higher tokens after a funknode is restored', async () => {
     await using scratch = new Scratch();
     const [cluster, endpoint] = [freshClusterName(), `127.0.0.1:${await freePort()}`];
     const [file, dataDir] = [join(scratch.folder, 'backup'), join(scratch.folder, 'restored')];
@@ -74,7 +77,9 @@ describe('recipes continue after a restore', { concurrency: true }, () => {
     assert.ok(Number.isSafeInteger(after) && after > before && after > 2 ** 32, `${before}, then ${after}`);
   });
 
-  it('of an etcd, whose revision goes backwards', { skip: skipWithout('etcd') || skipWithout('etcdctl') }, async () => {
+  it('continue after etcd is restored and its revision goes backward', {
+    skip: skipWithout('etcd') || skipWithout('etcdctl'),
+  }, async () => {
     await using scratch = new Scratch();
     const [endpoint, peer] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
     const file = join(scratch.folder, 'backup');

@@ -1,6 +1,7 @@
 /**
- * Recipes on real stores: the example of the manual, and holders that are killed, stopped, blocked or cut off for longer than their lease. What needs no
- * process is proved in driven time by the files beside this one.
+ * Tests recipes on real stores, using the example from the manual and lock holders that are killed, suspended, blocked
+ * or disconnected for longer than their lease. Cases that need no real process are tested with mock timers in the other
+ * files in this directory.
  */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
@@ -15,21 +16,21 @@ import { PeerProcess, skipWithout } from '../peers/peer.ts';
 import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
 
-/** The shortest that etcd grants. */
+/** The shortest TTL that etcd grants. */
 const TTL_MS = 2_000;
 const PATIENCE_MS = 60_000;
 
-describe('recipes let one process work at a time, whatever happens to it', {
+describe('recipes under process faults', {
   concurrency: true,
 }, () => {
-  it('on etcd', { skip: skipWithout('etcd') }, async () => {
+  it('let only one process work at a time on etcd', { skip: skipWithout('etcd') }, async () => {
     await using scratch = new Scratch();
     await using etcd = await EtcdMembers.start(scratch.folder, 1);
     const [url = ''] = etcd.urls;
     await Promise.all([holders(url), cutOff(url)]);
   });
 
-  it('on a funknode, in the same process or from others, and run as printed', async () => {
+  it('let only one process work at a time on an embedded or remote funknode, and run as documented', async () => {
     const clusterName = `recipes-${process.pid}`;
     await using node = new FunkNode({ clusterName, interface: '127.0.0.1', inMemory: true, bootstrap: true });
     await assert.rejects(coordination(node, { namespace: 'x' }).lock('one'), { code: 'FUNK_NOT_RUNNING' });
@@ -48,7 +49,10 @@ async function example(url: string): Promise<void> {
   assert.equal(lines.at(-1), 'done', lines.join('\n'));
 }
 
-/** One is stopped, the next blocks its event loop, the third is killed: each time the next one goes on, and none comes back. */
+/**
+ * Suspends the first holder, blocks the second's event loop, and kills the third. Each time, the next holder takes
+ * over, and no earlier holder resumes work.
+ */
 async function holders(url: string): Promise<void> {
   const begun: ReturnType<typeof begin>[] = [];
   const next = async (how: string): Promise<ReturnType<typeof begin>> => {
@@ -83,7 +87,7 @@ async function holders(url: string): Promise<void> {
   }
 }
 
-/** Its connections stay open, but nothing comes through. */
+/** Disconnects a holder so that its connections stay open but no data gets through. */
 async function cutOff(url: string): Promise<void> {
   await using line = await SeverableLine.to(Number(new URL(url).port));
   await using away = coordination(`127.0.0.1:${line.port}`, { namespace: 'cut', ttlMs: TTL_MS });
@@ -101,7 +105,7 @@ function begin(program: string, ...args: readonly string[]) {
   return { process: process_, lines, ended: (): string | true => process_.hasEnded || lines.join('\n') };
 }
 
-/** The first and last time at which it said that it works. */
+/** Returns a holder's token, and the first and last times at which it reported working. */
 function spanOf(lines: readonly string[]): { readonly token: number; readonly from: number; readonly to: number } {
   const words = lines.filter((line) => line.startsWith('works')).map((line) => line.split(' ').map(Number));
   return { token: words[0]?.[1] ?? 0, from: words[0]?.[2] ?? 0, to: words.at(-1)?.[2] ?? 0 };

@@ -1,4 +1,4 @@
-/** Recipes that keep running while their store is restored from a backup, which contains their leases. */
+/** Tests that recipes keep running while their store is restored from a backup that contains their leases. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../src/base/bytes.ts';
@@ -15,7 +15,7 @@ describe('after a restore', () => {
     ['is the same as before', 2],
     ['has passed the former one', 5],
   ] as const)
-    it(`sync and observe start again when the revision ${how}`, async () => {
+    it(`sync and observe restart when the revision ${how}`, async () => {
       await using world = new FakeWorld();
       const { shared, connection } = world.start();
       put(world, 'c/a', 'saved');
@@ -37,7 +37,7 @@ describe('after a restore', () => {
       assert.deepEqual(kinds, ['list', 'put', 'put', 'compacted', 'list']);
     });
 
-  it('a lock that was taken since the backup is lost, although the backup has a key of its name', async () => {
+  it('a lock that was acquired after the backup is lost, even if the backup has a key with its name', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     const first = await shared.lock('a');
@@ -49,7 +49,7 @@ describe('after a restore', () => {
     assert.match(String(second.signal.reason), /restored from a backup/);
   });
 
-  it('a lock that was released since the backup does not block others', async () => {
+  it('a lock that was released after the backup does not block others', async () => {
     await using world = new FakeWorld();
     const lock = await world.start().shared.lock('a');
     const restore = world.store.backup();
@@ -67,7 +67,7 @@ describe('after a restore', () => {
     assert.equal(lock.held(), true);
   });
 
-  it('a waiter whose key is gone joins the line again instead of taking the lock without a key', async () => {
+  it('a waiter whose key is gone rejoins the queue instead of acquiring the lock without a key', async () => {
     await using world = new FakeWorld();
     const restore = world.store.backup();
     await world.start().shared.lock('a');
@@ -78,7 +78,7 @@ describe('after a restore', () => {
     assert.equal(world.store.keys.get(lock.key)?.createRevision, lock.token);
   });
 
-  it('a write is not reported as done without having happened', async () => {
+  it('a write is never reported as successful without taking effect', async () => {
     await using world = new FakeWorld();
     const counter = world.start().shared.counter('n');
     await counter.add();

@@ -1,4 +1,7 @@
-/** A schedule under seeded faults: outages, stops, failing jobs and, in every second seed, clocks that are set. */
+/**
+ * Tests a schedule under seeded faults, including outages, stops, failing jobs and, for every second seed, clock
+ * changes.
+ */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
@@ -48,7 +51,7 @@ class Trial {
     await this.#world.pass(thenMs, SECOND);
   }
 
-  /** Only the first clock is sure to be right afterwards. */
+  /** Removes all faults. Only the first process's clock is guaranteed to be correct afterward. */
   heal(): void {
     for (const { connection } of this.#processes) connection.mend();
     (this.#processes[0] as FakeProcess).clock.aheadMs = 0;
@@ -72,7 +75,7 @@ class Trial {
   }
 }
 
-it('never overlaps or loops runs, accounts for every time, and keeps its period once the faults end', async () => {
+it('a schedule never overlaps runs or repeats them endlessly, accounts for every scheduled time, and keeps its period once the faults end', async () => {
   const holds = fc.asyncProperty(
     fc.array(fault, { minLength: 8, maxLength: 16 }),
     fc.boolean(),

@@ -1,4 +1,4 @@
-/** Scheduled runs that fail or are interrupted, and processes whose clocks are wrong. */
+/** Tests scheduled runs that fail or are interrupted, and processes whose clocks are wrong. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
@@ -15,10 +15,10 @@ const START = Date.UTC(2030, 0, 1);
 const HOURLY = '0 * * * *';
 const LAST = 'test/.schedule/s/last';
 
-/** One schedule in any number of processes. All times are relative to the start of the world. */
+/** One schedule that is shared by any number of processes. All times are relative to the start of the fake world. */
 class Trial implements AsyncDisposable {
   readonly world: FakeWorld = new FakeWorld();
-  /** `at`: the planned time. `started`: the true time. */
+  /** The runs so far. `at` is the scheduled time, and `started` is the actual time. */
   readonly runs: { by: string; at: number; started: number; attempt: number; missed: number[] }[] = [];
   readonly errors: string[] = [];
   readonly #times: string;
@@ -45,7 +45,7 @@ class Trial implements AsyncDisposable {
     return this.world.pass(ms, SECOND);
   }
 
-  /** Skips the idle time until shortly before `ms`, and lives through the next seconds. */
+  /** Skips the idle time until shortly before `ms`, and then simulates the next few seconds. */
   async reach(ms: number): Promise<void> {
     await this.pass(0);
     this.world.block(START + ms - 2 * SECOND - Date.now());
@@ -79,7 +79,7 @@ describe('an interrupted run', () => {
     ['returns', returnsOnAbort],
     ['throws', throwsOnAbort],
   ] as const)
-    it(`is repeated elsewhere when the job ${how} at stop()`, async () => {
+    it(`is retried elsewhere when the job ${how} on stop()`, async () => {
       await using trial = new Trial(HOURLY, { catchUp: true, maxAttempts: 1 });
       const a = trial.join('a', job);
       await trial.reach(HOUR);
@@ -102,7 +102,7 @@ describe('an interrupted run', () => {
     ['throws', throwsOnAbort],
     ['keeps running', () => new Promise<void>(() => undefined)],
   ] as const)
-    it(`is recorded as stopped, and not reported as a death, when the job ${how} at close()`, async () => {
+    it(`is recorded as stopped, and not reported as a crash, when the job ${how} on close()`, async () => {
       await using trial = new Trial(HOURLY);
       const a = trial.join('a', job);
       await trial.reach(HOUR);
@@ -113,7 +113,7 @@ describe('an interrupted run', () => {
       assert.match((await b.schedule.failed())[0]?.error ?? '', /stopped the schedule$/);
     });
 
-  it('counts as done when close() comes just as the job returns', async () => {
+  it('counts as done when close() is called just as the job returns', async () => {
     await using trial = new Trial(HOURLY, { catchUp: true });
     const a: FakeProcess = trial.join('a', () => queueMicrotask(() => void a.shared.close()));
     await trial.reach(HOUR);
@@ -123,7 +123,7 @@ describe('an interrupted run', () => {
     assert.deepEqual([trial.runs.length, trial.errors], [1, []]);
   });
 
-  it('is repeated by the only process after an outage of the store', async () => {
+  it('is retried by the only process after a store outage', async () => {
     await using trial = new Trial(HOURLY, { catchUp: true });
     const a = trial.join('a', (run) => (trial.runs.length === 1 ? returnsOnAbort(run) : undefined));
     await trial.reach(HOUR);
@@ -138,7 +138,7 @@ describe('an interrupted run', () => {
     assert.match(trial.errors.join(), /^a FUNK_WORK_FAILED: .* was aborted in attempt 1: the lease expired[^\n]*$/);
   });
 
-  it('is listed and reported as missed without catchUp, and not repeated', async () => {
+  it('is listed and reported as missed, but not retried, without catchUp', async () => {
     await using trial = new Trial(HOURLY);
     const a = trial.join('a', returnsOnAbort);
     await trial.reach(HOUR);
@@ -158,7 +158,7 @@ describe('an interrupted run', () => {
     );
   });
 
-  it('counts as done when the job ignores its signal and finishes, at stop() or in an outage', async () => {
+  it('counts as done when the job ignores its signal and finishes, on stop() or during an outage', async () => {
     await using trial = new Trial(HOURLY, { catchUp: true });
     const a = trial.join('a', takes(20 * SECOND));
     await trial.reach(HOUR);
@@ -180,7 +180,7 @@ describe('an interrupted run', () => {
 });
 
 describe('a failing run', () => {
-  it('is retried with back-off up to its limit in all processes together, then listed, and can be retried by hand', async () => {
+  it('is retried with back-off up to a limit shared by all processes, is then listed, and can be retried manually', async () => {
     await using trial = new Trial(HOURLY, { catchUp: true, retryDelayMs: 2 * SECOND });
     let isBroken = true;
     const [a] = ['a', 'b', 'c'].map((by) => trial.join(by, (run) => (isBroken ? throws(run) : undefined)));
@@ -202,7 +202,7 @@ describe('a failing run', () => {
     assert.deepEqual([trial.runs.length, trial.runs.at(-1)?.at, await a?.schedule.failed()], [7, HOUR, []]);
   });
 
-  it('is given up when it kills each process that starts it', async () => {
+  it('is abandoned when it crashes every process that starts it', async () => {
     await using trial = new Trial(HOURLY, { catchUp: true, maxAttempts: 2 });
     const processes = ['a', 'b', 'c', 'd'].map((by) => {
       const process = trial.join(by, () => {
@@ -217,7 +217,7 @@ describe('a failing run', () => {
     assert.match(trial.errors.at(-1) ?? '', /abandoned after attempt 2: .* died or lost its lease/);
   });
 
-  it('runs once without catchUp, does not delay the next time, and only the newest 100 are kept', async () => {
+  it('runs only once without catchUp and does not delay the next run, and only the latest 100 failures are kept', async () => {
     await using trial = new Trial('* * * * * *');
     const a = trial.join('a', throws);
     await trial.pass(105 * SECOND);
@@ -228,7 +228,7 @@ describe('a failing run', () => {
     assert.equal((await a.schedule.failed()).length, 99);
   });
 
-  it('becomes a warning without onError, or when onError fails', async (t) => {
+  it('is reported as a warning if onError is missing or fails', async (t) => {
     await using world = new FakeWorld();
     const warn = t.mock.method(process, 'emitWarning', () => undefined);
     const { shared } = world.start();
@@ -245,12 +245,12 @@ describe('a failing run', () => {
   });
 });
 
-describe('a wrong clock', () => {
+describe('a clock', () => {
   const startsOf = ({ runs }: Trial, name: string): number[] =>
     runs.filter(({ by }) => by === name).map(({ started }) => started);
 
   for (const aheadMs of [DAY, 3 * DAY, 400 * DAY])
-    it(`that was ${aheadMs / DAY} d ahead for one run does not cost the next daily run, and is reported`, async () => {
+    it(`that was ${aheadMs / DAY} d ahead for one run does not cause the next daily run to be missed, and is reported`, async () => {
       await using trial = new Trial('0 3 * * *');
       const wrong = trial.join('wrong', undefined, aheadMs);
       await trial.reach(3 * HOUR);
@@ -263,7 +263,7 @@ describe('a wrong clock', () => {
       assert.match(trial.errors.join(), /right FUNK_CLOCK_SKEW: .* has started the run of 203/);
     });
 
-  it('that stays ahead does not take the schedule from the others', async () => {
+  it('that stays ahead does not take the schedule away from the other processes', async () => {
     await using trial = new Trial('*/10 * * * * *');
     trial.join('right');
     await trial.pass(30 * SECOND);
@@ -277,7 +277,7 @@ describe('a wrong clock', () => {
   });
 
   for (const behindMs of [23 * SECOND, DAY, START])
-    it(`that is ${behindMs / SECOND} s behind starts nothing beside the others, and continues when they are gone`, async () => {
+    it(`that is ${behindMs / SECOND} s behind starts no runs while other processes are active, and continues when they are gone`, async () => {
       await using trial = new Trial('*/10 * * * * *', { catchUp: true });
       const right = trial.join('right');
       await trial.pass(40 * SECOND);
@@ -290,7 +290,7 @@ describe('a wrong clock', () => {
       assert.ok(startsOf(trial, 'wrong').length >= 3, JSON.stringify(trial.runs));
     });
 
-  it('that is corrected backwards brings the next run forward', async () => {
+  it('that is corrected backward brings the next run forward', async () => {
     await using trial = new Trial('0 3 * * *');
     const { clock } = trial.join('a', undefined, 30 * DAY);
     await trial.reach(3 * HOUR);
@@ -301,7 +301,7 @@ describe('a wrong clock', () => {
     assert.match(trial.errors.join(), /jumped 30d 0h back/);
   });
 
-  it('that is set back over a daily run does not repeat it', async () => {
+  it('that is set back past a daily run does not repeat it', async () => {
     await using trial = new Trial('0 3 * * *');
     const { clock } = trial.join('a');
     await trial.reach(3 * HOUR);
@@ -311,7 +311,7 @@ describe('a wrong clock', () => {
     assert.equal(trial.runs.length, 1);
   });
 
-  it('that jumps over a run starts it if it is less than an hour late, or with catchUp', async () => {
+  it('that jumps past a run starts it if it is less than an hour late or catchUp is set', async () => {
     for (const [catchUp, lateMs, runs] of [
       [false, 11 * HOUR, 0],
       [false, 10 * MINUTE, 1],
@@ -330,7 +330,7 @@ describe('a wrong clock', () => {
     }
   });
 
-  it('does not stop tasks of node-cron', async (t) => {
+  it('that is wrong does not stop node-cron tasks', async (t) => {
     await using world = new FakeWorld();
     const warn = t.mock.method(process, 'emitWarning', () => undefined);
     const [wrong, right] = [world.start(DAY).shared.nodeCron(), world.start().shared.nodeCron()];
@@ -341,7 +341,7 @@ describe('a wrong clock', () => {
   });
 });
 
-describe('the record of a schedule', () => {
+describe('a schedule with a stored record', () => {
   for (const [text, expected] of [
     ['2030-01-01T00:00:00.000Z done', []],
     ['2030-01-01T00:00:00.000Z begun', [0]],
@@ -350,7 +350,7 @@ describe('the record of a schedule', () => {
     ['2030-01-01T00:00:00.000Z done {"history":[1],"attempt":"x"', []],
     ['garbage', []],
   ] as const)
-    it(`is continued from "${text}"`, async () => {
+    it(`resumes from "${text}"`, async () => {
       await using trial = new Trial(HOURLY, { catchUp: true });
       trial.world.store.apply([putting(LAST, utf8(text))]);
       trial.join('a');
@@ -364,7 +364,7 @@ describe('the record of a schedule', () => {
     });
 });
 
-describe('the times of a schedule', () => {
+describe('scheduled times', () => {
   it('are in the given time zone', async () => {
     await using trial = new Trial('0 9 * * *', { timezone: 'Asia/Kolkata' });
     trial.join('a');
@@ -372,7 +372,7 @@ describe('the times of a schedule', () => {
     assert.equal(trial.runs[0]?.at, 3.5 * HOUR);
   });
 
-  it('may come from an object, which must advance', async () => {
+  it('can come from an object, whose times must advance', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     const seen: unknown[] = [];

@@ -1,4 +1,4 @@
-/** Recipes in a secured cluster: on embedded nodes, and remotely with each kind of credential. */
+/** Tests recipes in a secured cluster, on embedded nodes and remotely with each kind of credential. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ import { until } from '../support/until.ts';
 
 const PATIENT = { connectTimeoutMs: 60_000, timeoutMs: 60_000 };
 const folder = tempDir('recipes');
-// The first node writes the credential of the user `root` there.
+// The first node writes the credential for the user `root` to this directory.
 process.env['XDG_CONFIG_HOME'] = folder;
 const common = { clusterName: `secured-recipes-${process.pid}`, interface: '127.0.0.1' };
 
@@ -44,7 +44,7 @@ describe('recipes in a secured cluster', () => {
 
   it('work on an embedded voter', () => exercise(coordination(voter, { namespace: 'shop' })));
 
-  it('work on an embedded non-voter, whose certificate grants no access to keys at other nodes', async () => {
+  it('work on an embedded non-voter, whose certificate grants no access to keys on other nodes', async () => {
     const { token } = await admin.createToken({ nodeRole: 'non-voter' });
     await using node = new FunkNode({ ...common, role: 'non-voter', token, join: [addressOf(voter, 'ep.serf')] });
     await node.start();
@@ -92,7 +92,7 @@ describe('recipes in a secured cluster', () => {
       assert.throws(call, { code: 'FUNK_INVALID_ARGUMENT', message });
   });
 
-  it('name the cause when the client has no credentials', async () => {
+  it('report the cause when the client has no credentials', async () => {
     await using shared = coordination(endpoints, { namespace: 'shop' });
     const isNamed = async (): Promise<true | string> => {
       const { reason = '' } = (await shared.health({ everyMs: 1_000 }).next()).value ?? {};
@@ -106,7 +106,7 @@ function addressOf(node: FunkNode, tag: string): string {
   return formatEndpoint(node.view().endpoints.get(tag) as Endpoint);
 }
 
-/** Uses leases, transactions and a watch, then closes the coordination. */
+/** Uses leases, transactions and a watch, and then closes the `Coordination`. */
 async function exercise(opened: Coordination): Promise<void> {
   await using shared = opened;
   await using lock = await shared.lock('one');

@@ -1,11 +1,11 @@
-/** Keys that processes share: written together, followed, kept alive, counted, handed out. */
+/** Tests the recipes for shared keys, including transactions, watches, ephemeral keys, counters and queues. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { KeyChange } from '../../src/recipes/follow.ts';
 import { FakeWorld, settled, TTL_MS } from './fake-world.ts';
 
 describe('transactions', () => {
-  it('lose no write, and none takes effect twice, though answers are lost', async () => {
+  it('lose no write and apply none twice, even when responses are lost', async () => {
     await using world = new FakeWorld();
     const processes = [world.start(), world.start(), world.start()];
     const ids: number[] = [];
@@ -24,7 +24,7 @@ describe('transactions', () => {
     assert.equal(await processes[0]?.shared.counter('ids').get(), 30);
   });
 
-  it('read one revision, write all or nothing, and only while a lock is held', async () => {
+  it('read from one revision, and write atomically and only while a lock is held', async () => {
     await using world = new FakeWorld();
     const { shared } = world.start();
     const lock = await shared.lock('a');
@@ -51,7 +51,7 @@ describe('transactions', () => {
 });
 
 describe('observe and sync', () => {
-  it('tell all keys, then every change in order, and say when some were forgotten', async () => {
+  it('report all keys and then every change in order, and signal when changes were missed', async () => {
     await using world = new FakeWorld();
     const [writer, reader] = [world.start(), world.start()];
     const put = (key: string, value: string): Promise<void> => writer.shared.transaction((tx) => tx.put(key, value));
@@ -84,7 +84,7 @@ describe('observe and sync', () => {
 });
 
 describe('ephemeral keys and services', () => {
-  it('come back after a loss, with the newest value, and say so', async () => {
+  it('are restored with the latest value after a loss, and report both events', async () => {
     await using world = new FakeWorld();
     const { shared, connection } = world.start();
     const told: string[] = [];
@@ -109,7 +109,7 @@ describe('ephemeral keys and services', () => {
     assert.equal(copy.get('w'), undefined);
   });
 
-  it('show who is there, and who leads', async () => {
+  it('show which instances are present, and which one is the leader', async () => {
     await using world = new FakeWorld();
     const [a, b, c] = [world.start(), world.start(), world.start()];
     await a.shared.announce('search', 'a:1');
@@ -133,7 +133,7 @@ describe('ephemeral keys and services', () => {
 });
 
 describe('queue', () => {
-  it('gives each item to one, and to the next when that one is gone before it was done', async () => {
+  it('delivers each item to one consumer, and to another if that consumer fails before finishing', async () => {
     await using world = new FakeWorld();
     const [a, b] = [world.start(), world.start()];
     const [mine, theirs] = [a.shared.queue('q'), b.shared.queue('q')];
@@ -163,8 +163,8 @@ describe('queue', () => {
   });
 });
 
-describe('barrier and health', () => {
-  it('opens for all when enough have come, and only then', async () => {
+describe('barriers and health checks', () => {
+  it('release all participants only when enough have arrived', async () => {
     await using world = new FakeWorld();
     const processes = [world.start(), world.start(), world.start()];
     await assert.rejects(
@@ -183,7 +183,7 @@ describe('barrier and health', () => {
     await processes[1]?.shared.barrier('b', 3);
   });
 
-  it('tells when the store is away and back', async () => {
+  it('report when the store becomes unavailable and when it recovers', async () => {
     await using world = new FakeWorld();
     const { shared, connection } = world.start();
     const states: string[] = [];

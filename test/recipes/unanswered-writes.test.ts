@@ -1,10 +1,13 @@
-/** A write has no answer while the lease is renewed: it may have made a key, which must not stand in the way of others for as long as the process lives. */
+/**
+ * Tests a write that gets no response while its lease is still being renewed. The write may have created a key, which
+ * must not block other processes for the rest of this process's lifetime.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { FakeWorld, TTL_MS } from './fake-world.ts';
 
-describe('a write without an answer, under a lease that goes on,', () => {
-  it('is repeated: the lock is taken, and free again afterwards', async () => {
+describe('an unanswered write under a live lease', () => {
+  it('is retried, so the lock is acquired and can be released afterward', async () => {
     await using world = new FakeWorld();
     const { shared, connection } = world.start();
     const other = await shared.lock('other');
@@ -28,7 +31,7 @@ describe('a write without an answer, under a lease that goes on,', () => {
     assert.equal(await shared.counter('n').add(1), 2);
   });
 
-  it('costs the lease if no repetition is answered either, and the place in the line is taken anew', async () => {
+  it('gives up the lease if no retry is answered either, and the waiter rejoins the queue', async () => {
     await using world = new FakeWorld();
     const { shared, connection } = world.start();
     const other = await shared.lock('other');
@@ -39,7 +42,7 @@ describe('a write without an answer, under a lease that goes on,', () => {
     assert.match(other.signal.reason.message, /no response/);
   });
 
-  it('leaves no key behind when its repetition is refused', async () => {
+  it('leaves no key behind when its retry is rejected', async () => {
     await using world = new FakeWorld();
     const { shared, connection } = world.start();
     connection.writesUnanswered = 1;
@@ -51,7 +54,7 @@ describe('a write without an answer, under a lease that goes on,', () => {
     assert.equal((await world.start().shared.lock('a', { timeoutMs: 0 })).held(), true);
   });
 
-  it('costs no lease when it makes no key of it', async () => {
+  it('keeps the lease if it attaches no key to it', async () => {
     await using world = new FakeWorld();
     const { shared, connection } = world.start();
     const lock = await shared.lock('a');

@@ -1,4 +1,7 @@
-/** Machines whose addresses change under running nodes, in simulated clusters: no failure is declared, no leader elected and no voter removed for it. */
+/**
+ * Tests simulated clusters in which machines change addresses while their nodes are running. This must not cause a
+ * failure, an election or the removal of a voter.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
@@ -8,7 +11,7 @@ import type { Machine, Simulation } from './simulation.ts';
 import { mustBecome } from './swarm.ts';
 
 const SEEDS = budget({ quick: 1, full: 3, long: 30 });
-/** Gossip tells of a new address within a few of its intervals. */
+/** The time for gossip to spread a new address, which is a few gossip intervals. */
 const TOLD_MS = 3_000;
 
 /** Changes the addresses of these machines, and waits until all nodes know the new ones. */
@@ -28,8 +31,8 @@ function move(simulation: Simulation, machines: readonly Machine[]): void {
   mustBecome(simulation, 'everybody at the new addresses', unheard, TOLD_MS);
 }
 
-describe('simulated clusters: other addresses', () => {
-  it('of one machine after the other, the leader included, and of two at once, cause no failure and no election', () => {
+describe('simulated clusters: address changes', () => {
+  it('cause no failure or election, whether machines (including the leader) move one by one or two at a time', () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       playScenario(
         {

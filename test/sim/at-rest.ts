@@ -1,16 +1,20 @@
 /**
- * What harm may have left behind (testing.md 4): when all is well again and nobody asks for anything, no process has an open request, a
- * stream, a queue with something in it or a follower that lags, and no log is longer than its snapshots let it be.
+ * Checks for leftovers from faults (testing.md 4). Once the cluster has healed and is idle, no process may have an open
+ * request, an open stream, a non-empty queue or a lagging follower, and no log may be longer than its snapshot policy
+ * allows.
  */
 import { DEFAULT_SNAPSHOT_POLICY } from '../../src/core/cluster/replica/snapshot-schedule.ts';
 import type { NodeStats } from '../../src/model/node-stats.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { Machine, Simulation } from './simulation.ts';
 
-/** Further ones may come while a snapshot is made, and a lag keeps what it needs. */
+/**
+ * The number of extra log entries allowed. More entries can arrive while a snapshot is taken, and entries are retained
+ * for a lagging follower.
+ */
 const LOG_SLACK = 40;
 
-/** The first thing that is left over; undefined when there is none. */
+/** Describes the first leftover, or returns undefined if there is none. */
 export function leftOver(simulation: Simulation): string | undefined {
   for (const machine of simulation.running()) {
     const { process } = machine;
@@ -29,7 +33,7 @@ function leftIn(simulation: Simulation, machine: Machine, process: SimulatedProc
     ['open gossip streams', exchanges],
     ['gossip streams other than those to its two neighbors', Math.max(0, held - 2)],
     ['pending key-value requests', stats.kv.waiting],
-    // A node that is alone has nobody to tell it.
+    // A lone node has no peers to gossip with.
     ['member updates to gossip', simulation.running().length > 1 ? stats.swim.broadcastsQueued : 0],
     ['intents to gossip', stats.serf.intentsQueued],
     ['events to gossip', stats.serf.eventsQueued],

@@ -1,7 +1,10 @@
-/** Named streams of chance from one seed: a draw added in one place does not change what another place draws (testing.md 2). */
+/**
+ * Named random streams derived from one seed, so that adding a draw in one place does not change the draws elsewhere
+ * (testing.md 2).
+ */
 import { SeededRandom } from '../../src/base/random.ts';
 
-/** FNV-1a over the seed and the name. */
+/** Creates a generator seeded with the FNV-1a hash of the seed and the name. */
 export function streamOf(seed: number, name: string): SeededRandom {
   let hash = 0x811c9dc5 ^ seed;
   for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193);
@@ -39,7 +42,7 @@ export class Chance {
     return items[this.below(items.length)];
   }
 
-  /** A copy in random order. */
+  /** Returns a shuffled copy. */
   shuffled<T>(items: readonly T[]): T[] {
     const copy = [...items];
     for (let i = copy.length - 1; i > 0; i--) {

@@ -1,4 +1,4 @@
-/** Invariants of every run, one in each file of checkers/. */
+/** The invariants that are checked in every run. Each has its own file in checkers/. */
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import { CommittedLog } from './checkers/committed-log.ts';
 import { DurablePromises } from './checkers/durable-promises.ts';
@@ -13,7 +13,7 @@ import type { SimulatedProcess } from './process.ts';
 import type { Simulation } from './simulation.ts';
 
 export interface Checker {
-  /** Throws {@link Violation}. */
+  /** Throws a {@link Violation} if the invariant is broken. */
   afterTurn?(simulation: Simulation, process: SimulatedProcess): void;
   onEvent?(simulation: Simulation, process: SimulatedProcess, event: NodeEvent): void;
 }

@@ -1,6 +1,7 @@
 /**
- * Clients of the application that runs on the shards: they read, write and exchange the registers of a few shards through whoever owns
- * them, and record times and results of their calls. In the end the history of every register must be linearizable (testing.md 4).
+ * Clients of the sharded application. They read, write and compare-and-swap the registers of a few shards through the
+ * current owners, and record the times and results of their calls. At the end of a run, every register's history must
+ * be linearizable (testing.md 4).
  */
 import type { ShardId } from '../../src/model/ids.ts';
 import { Chance } from './chance.ts';
@@ -18,20 +19,22 @@ import type { Machine, Simulation } from './simulation.ts';
 import { Violation } from './violation.ts';
 
 const THINK_MS = 90;
-/** Attempts at other nodes, when a node is not the owner. */
+/** The maximum number of attempts when a call reaches nodes that are not the owner. */
 const TRIES_MAX = 8;
 const KEYS = 5;
-/** The check tries every place for a call without an answer: a register with so many of them is not used any more. */
+/**
+ * A register is retired after this many unanswered calls, because the checker tries every position for each of them.
+ */
 const UNKNOWN_MAX = 7;
 const SEARCH_STEPS_MAX = 300_000;
 
 export interface ClientFigures {
-  /** In the histories that were judged. */
+  /** The number of operations in the checked histories. */
   readonly operations: number;
   readonly unknown: number;
-  /** Writes of former owners that the store refused. */
+  /** The number of writes from former owners that the store rejected. */
   readonly fenced: number;
-  /** Registers whose history has too many orders to try. */
+  /** The number of registers whose history has too many orderings to check. */
   readonly undecided: number;
 }
 
@@ -55,7 +58,7 @@ export class Clients {
   readonly #lastRead: Map<string, number> = new Map();
   readonly #ownerOf: Map<ShardId, Machine> = new Map();
   readonly #unknown: Map<string, number> = new Map();
-  /** Calls that have not ended. */
+  /** The calls in progress. */
   readonly #open: Set<Call> = new Set();
   #clock = 0;
   #lastValue = EMPTY_REGISTER;
@@ -75,13 +78,13 @@ export class Clients {
     for (let client = 0; client < this.#simulation.options.clients; client++) this.#think(client);
   }
 
-  /** No further calls; those under way end by themselves. */
+  /** Stops issuing calls. The calls in progress finish on their own. */
   end(): void {
     this.#service.calm();
     this.#isOver = true;
   }
 
-  /** One read of each register that was written to: what all clients were told must still be there. */
+  /** Reads each written register once, to check that all acknowledged writes are still there. */
   readAll(then: () => void): void {
     const shards = new Set([...this.#written.keys()].map((key) => Number(key.split('/')[1]) as ShardId));
     let left = shards.size;
@@ -106,7 +109,7 @@ export class Clients {
     for (const shard of shards) readOne(shard);
   }
 
-  /** Throws a {@link Violation} when the history of a register has no order. */
+  /** Throws a {@link Violation} if a register's history is not linearizable. */
   judge(): ClientFigures {
     for (const call of this.#open) this.#giveUp(call);
     let undecided = 0;
@@ -177,7 +180,7 @@ export class Clients {
     call.onEnd();
   }
 
-  /** Nothing was done: elsewhere it may be. */
+  /** Handles a rejected call, which had no effect and can be retried on another node. */
   #onRefused(call: Call): void {
     call.operation = undefined;
     call.tries += 1;
@@ -195,7 +198,7 @@ export class Clients {
     this.#close(call);
     this.#ownerOf.delete(call.shard);
     const { operation } = call;
-    // What was only to be read changes nothing, whenever it was read.
+    // An unanswered read changes nothing, whenever it ran, so it is left out of the history.
     if (operation !== undefined && operation.input.kind !== 'read') {
       this.#history.push(operation);
       const { key } = operation.input;
@@ -215,7 +218,7 @@ export class Clients {
     if (kind === 'read') return { kind, key };
     this.#lastValue += 1;
     const value = this.#lastValue;
-    // Mostly what was read last, so that some exchanges find what they expect.
+    // Expect the last value that was read, so that some compare-and-swap operations succeed.
     return kind === 'write' ? { kind, key, value } : { kind, key, value, expected: this.#lastRead.get(key) ?? 0 };
   }
 
@@ -224,7 +227,7 @@ export class Clients {
     this.#written.set(key, values.add(value));
   }
 
-  /** A value that is read must have been written to this register. */
+  /** Checks that a value that was read had been written to this register. */
   #checkKnown({ input, output, client }: RegisterOperation): void {
     if (output === undefined || output === EMPTY_REGISTER) return;
     this.#lastRead.set(input.key, output);

@@ -1,4 +1,7 @@
-/** Interface of a simulated data directory. simulated-directory.ts is a plain model, disk-directory.ts the shipped code on a simulated disk. */
+/**
+ * The interface of a simulated data directory. simulated-directory.ts implements it as a simple model, and
+ * disk-directory.ts runs the production code on a simulated disk.
+ */
 import type { ClusterEffect, ClusterInput } from '../../src/core/cluster/messages.ts';
 import type { AbandonedCluster } from '../../src/model/abandoned-cluster.ts';
 import type { Endpoint } from '../../src/model/endpoint.ts';
@@ -13,7 +16,7 @@ export type DiskEffect = Extract<
   { kind: 'persist' | 'saveSnapshot' | 'installSnapshot' | 'identify' | 'resetLog' }
 >;
 
-/** One of the two images. Entries are contiguous from `firstIndex`. */
+/** The written or the durable image of a log. Entries are contiguous from `firstIndex`. */
 export class LogImage {
   dataId: DataId;
   clusterId: ClusterId | undefined;
@@ -21,7 +24,7 @@ export class LogImage {
   snapshot: { readonly meta: SnapshotMeta; readonly bytes: Uint8Array } | undefined;
   entries: Entry[] = [];
   commitHint: LogIndex = 0 as LogIndex;
-  /** Stays when the data is set aside. */
+  /** The abandoned clusters, which are kept when the data is set aside. */
   abandonedClusters: readonly AbandonedCluster[] = [];
 
   constructor(dataId: DataId) {
@@ -65,7 +68,7 @@ export class LogImage {
       this.snapshot = { meta: effect.meta, bytes: effect.bytes };
       this.entries = [];
       const { term } = effect.meta.lastLog;
-      // As in io/storage/disk-log-wal.ts: who never heard of a term has no vote in it.
+      // As in io/storage/disk-log-wal.ts, a node has not voted in a term that it has never seen.
       if (term > this.hardState.term) this.hardState = { term, vote: null };
     } else {
       if (effect.abandoned !== undefined) this.abandonedClusters = [...this.abandonedClusters, effect.abandoned];
@@ -105,49 +108,55 @@ export interface DirectoryHost {
   after(delayMs: number, act: () => void): void;
   latencyMs(): number;
   readonly chance: Chance;
-  /** Nothing outlives the process. */
+  /** Whether all data is lost when the process exits. */
   readonly isInMemory: boolean;
 }
 
 export interface Directory {
-  /** The content as the process sees it; `durable`: as a start would find it. */
+  /** The contents as the process sees them. `durable` holds the contents that a restart would find. */
   written: LogImage;
   readonly durable: LogImage;
-  /** It belongs to a cluster, or has followed one. */
+  /** Whether the directory belongs to a cluster or has followed one. */
   readonly hasCluster: boolean;
   peers: readonly Endpoint[];
   followed: ClusterId | undefined;
   yielded: Yielded | undefined;
-  /** A start: what it finds, or why it comes to nothing. */
+  /** Opens the directory as a starting node does, and returns the recovered log or the reason for the failure. */
   open(): RecoveredLog | NotOpened;
-  /** What an operator does with data that is refused (R-1): the next start is that of a new member. */
+  /** Sets rejected data aside as an operator would (R-1), so that the node next starts as a new member. */
   setAside(): void;
   submit(effect: DiskEffect, done: (input: ClusterInput) => void): void;
-  /** The process has ended. Requests that were not done are lost; the write in progress may be on the disk or not. */
+  /**
+   * Simulates the end of the process. Pending requests are lost, and the write in progress may or may not reach the
+   * disk.
+   */
   crash(how: Ending): void;
-  /** An empty disk in place of the old one. */
+  /** Replaces the disk with an empty one. */
   wipe(): void;
 
-  /** Called for the process that has the directory open. */
+  /** Notifies the process that has the directory open when the free space changes. */
   onRoom: ((room: DiskSpace) => void) | undefined;
   onFailure: ((reason: string) => void) | undefined;
   readonly room: DiskSpace;
   setRoom(room: DiskSpace): void;
-  /** Writes hang: neither done nor failed, until it goes on. */
+  /** Stalls or resumes the disk. While it is stalled, writes neither complete nor fail. */
   setStalled(isStalled: boolean): void;
-  /** A write has failed since a process opened it. */
+  /** Whether a write has failed since the directory was opened. */
   readonly hasFailed: boolean;
-  /** The next write comes back with an error: nobody knows how much of it is on the disk (raft.md 11.6). */
+  /** Makes the next write fail, leaving an unknown part of it on the disk (raft.md 11.6). */
   failNext(): void;
-  /** Writes succeed again, and there is room; what has failed stays failed. */
+  /** Restores free space and lets writes succeed again. Earlier failures are not undone. */
   mend(): void;
-  /** A sector of what lies there durably goes bad; false when there is none that may. */
+  /** Corrupts a sector of durable data. Returns false if no sector is eligible. */
   rot(chance: Chance): boolean;
-  /** Something has gone bad since it was opened. */
+  /** Whether any data has been corrupted since the directory was opened. */
   readonly isRotten: boolean;
 }
 
-/** `damaged` stays so; where the disk has `failed`, or was full, it may do better another time. */
+/**
+ * The reason why a directory could not be opened. `damaged` is permanent, whereas a disk that `failed` or was full may
+ * work on a later attempt.
+ */
 export interface NotOpened {
   readonly why: 'damaged' | 'failed';
   readonly text: string;

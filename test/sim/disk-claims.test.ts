@@ -1,4 +1,4 @@
-/** The check of what a start finds after a crash, with made-up disks. */
+/** Tests the checker for the state recovered after a crash, using synthetic disk images. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterId, LogIndex, DataId } from '../../src/model/ids.ts';
@@ -48,16 +48,16 @@ function asked(...effects: readonly DiskEffect[]): Operation[] {
   return effects.map((effect) => ({ effect, freshDataId: STAMP, done: () => undefined }));
 }
 
-describe('what a start may find', () => {
+describe('the state recovered after a crash', () => {
   const [one, two, three] = [persist(1, 3, 1), persist(4, 2, 1), persist(4, 1, 2, 4)];
 
-  it('is what was acknowledged, with any beginning of what was under way', () => {
+  it('consists of the acknowledged writes plus any prefix of the writes in progress', () => {
     const underWay = asked(two, three);
     for (const found of [after(one), after(one, two), after(one, two, three)])
       assert.ok(isOneOf(found, after(one), underWay, WHOLE));
   });
 
-  it('is nothing less, nothing else, and nothing out of order', () => {
+  it('must not have missing, unrequested or reordered writes', () => {
     assert.ok(!isOneOf(after(), after(one), [], WHOLE), 'an acknowledged batch is gone');
     assert.ok(!isOneOf(after(one), after(one, two), [], WHOLE), 'the last acknowledged batch is gone');
     assert.ok(!isOneOf(after(one, two), after(one), [], WHOLE), 'nobody asked for that');
@@ -77,13 +77,13 @@ describe('what a start may find', () => {
     assert.ok(!isOneOf(unbound, after(one), [], WHOLE), 'its cluster is forgotten');
   });
 
-  it('lets a snapshot be behind the writes that were asked for after it', () => {
+  it('may lack a snapshot even if it has writes that were requested later', () => {
     const cut = save(2, 1, 3);
     for (const found of [after(one, cut, two), after(one, two)])
       assert.ok(isOneOf(found, after(one), asked(cut, two), WHOLE));
   });
 
-  it('goes back to an older snapshot after damage alone, with the entries above it', () => {
+  it('may fall back to an older snapshot only after corruption, and only with the entries that follow it', () => {
     const [first, second] = [save(1, 1, 2), save(3, 1, 2)];
     const [older, newer] = [after(one, first), after(one, first, second)];
     assert.ok(!isOneOf(older, newer, [], WHOLE));

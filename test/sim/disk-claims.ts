@@ -1,13 +1,17 @@
-/** What a start may find after a crash: all acknowledged writes, and any prefix of those that were in progress. */
+/**
+ * Defines the state that a node may recover after a crash: all acknowledged writes, and any prefix of the writes that
+ * were in progress.
+ */
 import { equalBytes } from '../../src/base/bytes.ts';
 import type { LogImage, Operation } from './directory.ts';
 
-/** Snapshots that are written at the same time as batches; others wait. */
+/** The maximum number of snapshots that are written concurrently with batches. Any others wait. */
 const SAVES_MAX = 4;
 
 /**
- * Whether `found` is `durable` with the beginning of what was `asked`: snapshots may be behind the writes that were asked for after them.
- * After damage an older snapshot will do, with the entries that it lacks (`mayFallBack`).
+ * Returns whether `found` equals `durable` plus a prefix of `asked`. Snapshots may lag behind writes that were
+ * requested after them. After corruption (`mayFallBack`), an older snapshot is acceptable together with the entries
+ * that it lacks.
  */
 export function isOneOf(
   found: LogImage,
@@ -41,7 +45,9 @@ function isSame(found: LogImage, claimed: LogImage, mayFallBack: boolean): boole
   );
 }
 
-/** A node that has promised nothing may start again with another data id. */
+/**
+ * Returns whether the node has not committed to anything yet, in which case it may restart with a different data ID.
+ */
 function isUnused({ clusterId, hardState, entries, snapshot }: LogImage): boolean {
   return clusterId === undefined && hardState.term === 0 && entries.length === 0 && snapshot === undefined;
 }
@@ -54,7 +60,10 @@ function isSnapshotOf(found: LogImage, claimed: LogImage, mayFallBack: boolean):
   return mine === theirs || (mine !== undefined && theirs !== undefined && equalBytes(mine.bytes, theirs.bytes));
 }
 
-/** Those that both hold are equal; together with its snapshot, what was found goes as far. */
+/**
+ * Checks that the entries in both images are equal, and that `found` and its snapshot together cover the same range as
+ * `claimed`.
+ */
 function areEntriesOf(found: LogImage, claimed: LogImage): boolean {
   if (found.lastIndex !== claimed.lastIndex) return false;
   if (found.firstIndex > (found.snapshot?.meta.lastLog.index ?? 0) + 1) return false;

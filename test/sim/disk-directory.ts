@@ -1,7 +1,7 @@
 /**
- * A data directory on a simulated disk, written by the shipped code of `src/io/storage`, one step of the log's thread at a time. Beside it a
- * model records all requests: after a crash, a start must find all that was acknowledged, and nothing that was not requested (testing.md 2,
- * I-25, I-26).
+ * A data directory on a simulated disk, written by the production code in `src/io/storage`, one step of the log thread
+ * at a time. A model records all requests alongside it. After a crash, a restart must find everything that was
+ * acknowledged, and nothing that was not requested (testing.md 2, I-25, I-26).
  */
 import type { ClusterInput } from '../../src/core/cluster/messages.ts';
 import type { Endpoint } from '../../src/model/endpoint.ts';
@@ -39,12 +39,12 @@ import { Violation } from './violation.ts';
 
 const FOLDER = '/disks/node';
 const MAY_ROT = /^\/disks\/node\/(?:wal\/|snap\/|CLUSTER$|IDENTITY$)/;
-/** As in io/storage/wal-worker.ts. */
+/** These intervals match io/storage/wal-worker.ts. */
 const SEAL_AFTER_MS = 20;
 const LOOK_FOR_ROOM_MS = 1_000;
-/** So small that runs of seconds fill several. */
+/** The segment size, which is small enough that a run of a few seconds fills several segments. */
 const SEGMENT_BYTES: number = 64 * 1024;
-/** A crash comes before one of so many operations of the disk. */
+/** A crash occurs within this many disk operations. */
 const CRASH_WITHIN = 12;
 const START_CRASH_WITHIN = 40;
 const START_CRASHES = 0.08;
@@ -63,7 +63,7 @@ export class DiskDirectory implements Directory {
   readonly #host: DirectoryHost;
   #disk: SimulatedDisk = emptyDisk();
   #actor: LogActor | undefined;
-  /** Asked for and not answered, oldest first. */
+  /** The pending requests, oldest first. */
   #asked: Asked[] = [];
   #lastId = 0;
   #generation = 0;
@@ -74,9 +74,9 @@ export class DiskDirectory implements Directory {
   #lastSubmission = 0;
   #room: DiskSpace = 'enough';
   #hasFailed = false;
-  /** A sector has gone bad since a start found all in order. */
+  /** Whether a sector has been corrupted since the last start that found no damage. */
   #isRotten = false;
-  /** What a start may find, since the last one that came to its end. */
+  /** The state that a start may find, accumulated since the last completed start. */
   #claims: { readonly durable: LogImage; readonly asked: readonly Asked[] } | undefined;
   #timesSetAside = 0;
   onRoom: ((room: DiskSpace) => void) | undefined;
@@ -111,8 +111,9 @@ export class DiskDirectory implements Directory {
   }
 
   setAside(): void {
-    // As io/storage/data-directory.ts, setDirectoryAside; peers and the cluster that was followed are files of their own, and stay.
-    // Even the note of what is moved needs room: where there is none, the operator makes some first.
+    // This mirrors `setDirectoryAside` in io/storage/data-directory.ts. The peers and the followed cluster are stored
+    // in separate files, which stay in place. Even the marker file for the move needs free space, so the operator frees
+    // some first.
     this.setRoom('enough');
     finishMovingAside(this.#disk, FOLDER);
     const dataId = this.#mintDataId();
@@ -186,7 +187,8 @@ export class DiskDirectory implements Directory {
   }
 
   rot(chance: Chance): boolean {
-    // The last batch, before the next one has proved it durable, cannot be told from a torn one when it rots within those 5 ms.
+    // Until the next batch proves the last one durable, corruption of the last batch in those 5 ms is indistinguishable
+    // from a torn write.
     if (this.#isRotten || this.#actor === undefined || this.#actor.wantsSeal || this.#asked.length > 0) return false;
     const found = chance.pick([...this.#disk.files()].filter(([path, { length }]) => length > 0 && MAY_ROT.test(path)));
     if (found === undefined) return false;
@@ -210,7 +212,9 @@ export class DiskDirectory implements Directory {
     return recovered;
   }
 
-  /** As io/storage/data-directory.ts does it; who is new there is called `freshDataId`. */
+  /**
+   * Opens the log in the same way as io/storage/data-directory.ts. A new directory gets `freshDataId` as its data ID.
+   */
   #openLog(freshDataId: DataId): OpenedLog {
     const { identity, opening } = prepareDirectory(this.#disk, FOLDER, {
       nodeId: this.#host.nodeId,
@@ -230,7 +234,7 @@ export class DiskDirectory implements Directory {
     return { member: memberId(identity.nodeId, identity.dataId), clusterId: opening.clusterId, recovered };
   }
 
-  /** Interrupts a start by a kill or a power cut. */
+  /** Interrupts a start with a kill or a power cut. */
   #crashInStart(operations: number): void {
     this.#claims ??= { durable: this.durable, asked: [] };
     this.#disk.cutPowerAfter(operations);
@@ -244,7 +248,7 @@ export class DiskDirectory implements Directory {
     this.#lose(this.#host.chance.isHit(0.5));
   }
 
-  /** Applies a crash to the disk, and reads what a start would find. */
+  /** Applies a crash to the disk, and reads the state that a restart would find. */
   #lose(isPowerLost: boolean): void {
     const { capacityBytes } = this.#disk;
     this.#disk = isPowerLost ? this.#disk.afterCrash(this.#chooser()) : this.#disk.afterKill();
@@ -257,7 +261,8 @@ export class DiskDirectory implements Directory {
       this.#judge(image);
       this.durable = image;
     } catch (error) {
-      // A move that was interrupted is finished before anything is read; and whoever refuses now says so at the start.
+      // A start completes an interrupted move before it reads anything. Any other rejection is reported again by the
+      // next start.
       if (!this.#disk.exists(`${FOLDER}/ASIDE`)) this.#refusalOf(error);
     }
     this.written = this.durable.copy();
@@ -287,7 +292,10 @@ export class DiskDirectory implements Directory {
     this.#isRotten = false;
   }
 
-  /** After the end of the process the log's thread goes on for a random number of steps; after a graceful stop it finishes its work. */
+  /**
+   * Runs the log thread for a random number of steps after the process ends. After a graceful stop, the thread usually
+   * finishes its work.
+   */
   #goOn(how: Ending): void {
     const { chance } = this.#host;
     if (how === 'stopped' && chance.isHit(0.7)) this.#actor?.submit({ kind: 'close', id: ++this.#lastId });
@@ -322,7 +330,7 @@ export class DiskDirectory implements Directory {
     }
   }
 
-  /** One piece of work; false when there is none. */
+  /** Performs one unit of work. Returns false if there is none. */
   #step(): boolean {
     const actor = this.#actor as LogActor;
     const head = this.#asked[0];
@@ -331,7 +339,7 @@ export class DiskDirectory implements Directory {
     return !this.#hasFailed;
   }
 
-  /** As io/storage/data-directory.ts does it, once the log is closed. */
+  /** Resets the directory after the log is closed, in the same way as io/storage/data-directory.ts. */
   #startOver(operation: Asked, { abandoned }: Extract<DiskEffect, { kind: 'resetLog' }>): void {
     const abandonedClusters = abandoned === undefined ? [] : [...this.durable.abandonedClusters, abandoned];
     try {
@@ -404,7 +412,7 @@ export class DiskDirectory implements Directory {
   }
 
   #onDone(id: number): void {
-    // A reset waits for its log to be closed, and for more.
+    // A reset has further steps to complete after its log is closed.
     if (this.#asked.find((asked) => asked.id === id)?.effect.kind === 'resetLog') return;
     const operation = this.#take(id);
     this.durable.apply(operation.effect, operation.freshDataId);

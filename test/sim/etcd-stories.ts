@@ -1,16 +1,24 @@
-/** Clusters whose log a standalone etcd keeps: case C-22 of docs/ownership.md section 7, and what must come of an etcd that is away. */
+/**
+ * Scenarios for clusters that keep their log in a standalone etcd: case C-22 in docs/ownership.md section 7, and the
+ * required behavior during an etcd outage.
+ */
 import type { ShardId } from '../../src/model/ids.ts';
 import { leaderOf, type Scenario, whole } from './scenarios.ts';
 import type { Machine, Simulation } from './simulation.ts';
 import { mustBecome } from './swarm.ts';
 import { Violation } from './violation.ts';
 
-/** Of the leadership key (`simulation.ts`), and by how much a clock of 2 % either way may stretch it. */
+/**
+ * The TTL of the leadership key (`simulation.ts`). The next constant allows for clock drift of 2% in either direction.
+ */
 const TTL_MS = 2_000;
 const STRETCHED_MS = TTL_MS * 1.05;
-/** Candidates do not come at once, and each asks twice. */
+/** The time allowed for an election. Candidates start after a delay, and each makes two requests. */
 const ELECTION_MS = 600;
-/** The new leader waits for the leases that the one before it may have granted, and then makes a map. */
+/**
+ * The time allowed for a new leader to wait out the leases that its predecessor may have granted, and then create a
+ * map.
+ */
 const OWNERS_MS = 2_500;
 
 function form(simulation: Simulation): void {
@@ -61,7 +69,7 @@ export const ETCD_STORIES: readonly Scenario[] = [
       if (simulation.leader() !== leader) throw new Violation('it lost leadership although etcd received its requests');
       simulation.etcd.cutOff(leader.number);
       const took = anotherLeads(simulation, leader, STRETCHED_MS + ELECTION_MS);
-      // What still comes to the old one is of before.
+      // The old leader still receives delayed responses from before the cut.
       simulation.run(2_000);
       simulation.etcd.end();
       whole(simulation, 'its return', 10_000);

@@ -1,4 +1,7 @@
-/** What happens next: a binary heap by instant. Equal instants are taken in an order that the seed decides. */
+/**
+ * The queue of scheduled events, as a binary heap ordered by time. The seed determines the order of simultaneous
+ * events.
+ */
 
 interface Scheduled {
   readonly at: number;

@@ -1,4 +1,7 @@
-/** Ten seeds of whole nodes, the same in every run: from one voter to six nodes, two of them with etcd in place of Raft. New seeds: many-seeds.test.ts. */
+/**
+ * Runs complete nodes with the same ten seeds every time. The clusters range from one voter to six nodes, and two use
+ * etcd instead of Raft. many-seeds.test.ts tries new seeds.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { replayOf } from './main.ts';
@@ -8,7 +11,7 @@ const SEEDS = [7, 9, 11, 20, 26, 28, 35, 42, 51, 65];
 
 describe('simulated clusters: fixed seeds', () => {
   for (const seed of SEEDS)
-    it(`keeps every promise, and heals, in seed ${seed}`, () => {
+    it(`satisfy all invariants and recover with seed ${seed}`, () => {
       assert.equal(runSeed(seed).failure, undefined, replayOf(seed, { longer: '1', with: '{}' }));
     });
 });

@@ -1,4 +1,7 @@
-/** Gossip's TCP side, as io/transport/tcp-streams.ts shows it: ordered both ways, refused, reset, closed, or silent until it times out. */
+/**
+ * Simulates gossip's TCP streams as io/transport/tcp-streams.ts presents them. A stream is ordered in both directions,
+ * and can be refused, reset or closed, or stay silent until it times out.
+ */
 import type { ClusterInput } from '../../src/core/cluster/messages.ts';
 import type { Endpoint } from '../../src/model/endpoint.ts';
 import type { StreamId } from '../../src/model/ids.ts';
@@ -7,17 +10,17 @@ import { OrderedStream } from './ordered-stream.ts';
 import type { SimulatedProcess } from './process.ts';
 
 const IDLE_MS = 10_000;
-/** When a connection request is repeated. */
+/** The times at which a connection request is sent and retransmitted. */
 const SYN_AT_MS: readonly number[] = [0, 1_000, 3_000, 7_000];
 
 interface End {
   readonly process: SimulatedProcess;
   readonly stream: StreamId;
-  /** The way to it. */
+  /** The stream that delivers data to this end. */
   way: OrderedStream | undefined;
-  /** It hears nothing any more: closed by itself, or told. */
+  /** Whether this end receives nothing more, because it closed the stream or was notified of the close. */
   isOver: boolean;
-  /** It stays open, silent, between two neighbours. */
+  /** Whether this is an idle connection that is held open between two neighbors. */
   isHeld: boolean;
 }
 
@@ -36,7 +39,7 @@ export class GossipStreams {
     this.#host = host;
   }
 
-  /** How many are open for an exchange, and how many are held. */
+  /** Counts the process's streams that are open for an exchange, and those that are held open. */
   openOf(process: SimulatedProcess): { readonly exchanges: number; readonly held: number } {
     const pipes = this.#pipes.get(process) ?? new Map<StreamId, Pipe>();
     const held = [...pipes.keys()].filter((stream) => this.#endOf(process, stream)?.isHeld === true).length;
@@ -77,7 +80,7 @@ export class GossipStreams {
     if (other !== undefined) this.#carry(process, other, () => closed(other.stream, undefined));
   }
 
-  /** Its kernel resets what the process had open, unless the machine is without power. */
+  /** Resets the process's open streams as its kernel would, unless the machine has lost power. */
   onCrash(process: SimulatedProcess, isSilent: boolean): void {
     const pipes = this.#pipes.get(process);
     this.#pipes.delete(process);
@@ -110,7 +113,7 @@ export class GossipStreams {
     this.#carry(target, pipe.opener, () => ({ kind: 'streamOpened', stream }));
   }
 
-  /** After ten seconds on a way that is cut both ends give up. */
+  /** Delivers an input to the other end. If the path is cut for ten seconds, both ends time out. */
   #carry(from: SimulatedProcess, to: End, input: () => ClusterInput): void {
     to.way ??= new OrderedStream(this.#host, {
       isCut: () => this.#network.isCut(from.machine, to.process.machine, 'gossip'),

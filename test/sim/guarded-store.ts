@@ -1,6 +1,6 @@
 /**
- * What an application keeps outside of the cluster, one value per shard, as docs/ownership.md asks for it: after a fencing token
- * it refuses every smaller one (SH-6). It never fails and never forgets, so that failures of a run are those of the cluster.
+ * An application's external store with one value per shard. As docs/ownership.md requires, it rejects any fencing token
+ * lower than one it has seen (SH-6). It never fails or loses data, so any failure in a run is caused by the cluster.
  */
 import { EMPTY_REGISTER } from './history/register.ts';
 import { Violation } from './violation.ts';
@@ -14,7 +14,7 @@ export class GuardedStore {
   readonly #cells: Map<string, Cell> = new Map();
   refused = 0;
 
-  /** Records the token and returns the value; undefined when a larger token came before. */
+  /** Records the token and returns the value, or returns undefined if a higher token has been seen. */
   open(key: string, token: number): number | undefined {
     const cell = this.#cells.get(key) ?? { token, value: EMPTY_REGISTER };
     this.#cells.set(key, cell);

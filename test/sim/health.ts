@@ -1,4 +1,4 @@
-/** What a healed cluster looks like from outside (SH-7, I-27): the first thing that is still missing, in words. */
+/** Checks from outside whether a cluster has recovered (SH-7, I-27), and describes the first unmet condition. */
 import type { MemberId } from '../../src/model/ids.ts';
 import type { Configuration } from '../../src/model/log.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
@@ -6,7 +6,10 @@ import { decodeConfiguration } from '../../src/wire/raft/entry.ts';
 import type { LogImage } from './directory.ts';
 import type { Machine, Simulation } from './simulation.ts';
 
-/** Undefined when all running nodes are Operational in one cluster with one leader and one map that names exactly them. */
+/**
+ * Returns undefined if all running nodes are Operational in one cluster, with one leader and one map that lists exactly
+ * those nodes.
+ */
 export function missing(simulation: Simulation, leniency?: 'gossip may lag'): string | undefined {
   const machines = simulation.running();
   const views = machines.map((machine) => simulation.view(machine) as NodeView);
@@ -24,7 +27,7 @@ export function missing(simulation: Simulation, leniency?: 'gossip may lag'): st
   return missingInMaps(views, leader) ?? (leniency === undefined ? missingInGossip(views) : undefined);
 }
 
-/** G-1: every running node is alive in the member list of every other one. */
+/** Checks G-1: every running node is alive in the member list of every other node. */
 function missingInGossip(views: readonly NodeView[]): string | undefined {
   for (const view of views)
     for (const { id } of views) {
@@ -46,7 +49,7 @@ function missingInMaps(views: readonly NodeView[], leader: NodeView): string | u
   return undefined;
 }
 
-/** Undefined when there are as many voters as possible, an odd number, and all of them run. */
+/** Returns undefined if the cluster has the largest possible odd number of voters, and all of them are running. */
 export function missingVoters(simulation: Simulation): string | undefined {
   const leader = simulation.leader();
   if (leader === undefined) return 'nobody leads';
@@ -59,12 +62,12 @@ export function missingVoters(simulation: Simulation): string | undefined {
   const wanted = reachable % 2 === 1 ? reachable : reachable - 1;
   if (voters.length < wanted || (voters.length % 2 === 0 && voters.length > simulation.options.votersMin))
     return `${voters.length} voters of ${wanted}`;
-  // An entry that only the leader has written may be lost with it.
+  // An entry that only the leader has written could be lost with the leader.
   const behind = running.find((machine) => simulation.view(machine)?.configuration.voters.length !== voters.length);
   return behind === undefined ? undefined : `${behind.nodeId} does not know all voters`;
 }
 
-/** Those whom the newest configuration on its disk names. */
+/** Returns the voters in the latest configuration on the machine's disk. */
 export function votersOnDisk({ directory }: Machine): readonly MemberId[] {
   return votersOf(directory.durable);
 }
@@ -78,7 +81,7 @@ export function configurationOf({ entries, snapshot }: LogImage): Configuration 
   return config === undefined ? snapshot?.meta.configuration : decodeConfiguration(config.data);
 }
 
-/** One line per machine, for reports. */
+/** Returns one status line per machine, for reports. */
 export function standings(simulation: Simulation): string[] {
   return simulation.machines.map((machine) => `${machine.nodeId}: ${standing(simulation, machine)}`);
 }

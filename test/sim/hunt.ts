@@ -1,4 +1,4 @@
-/** Runs seed after seed of a simulator with a planted bug in it until a promise is broken. */
+/** Runs a simulator with a planted bug on successive seeds until an invariant is violated. */
 import type * as GossipSwarm from './gossip/swarm.ts';
 import { present } from '../../src/base/assert.ts';
 import type * as Schedules from '../core/raft/schedules.ts';
@@ -13,15 +13,15 @@ import type * as StopStories from './stop-stories.ts';
 import type * as NodeSwarm from './swarm.ts';
 
 export interface Catch {
-  /** So many seeds were run, the last of which caught it. */
+  /** The number of seeds that were run. The last one caught the bug. */
   readonly seeds: number;
   readonly message: string;
 }
 
-/** Tries a seed; answers what it broke. */
+/** Runs a seed and returns the violation, if any. */
 export type Trial = (seed: number) => string | undefined;
 
-/** The simulator that hunts `bug`, with the bug in it. */
+/** Loads the simulator that should detect `bug`, with the bug planted. */
 export async function trialOf(bug: PlantedBug): Promise<Trial> {
   const folder = plant(bug);
   const isAboutLeases = bug.by === 'leases';

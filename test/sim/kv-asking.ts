@@ -1,4 +1,4 @@
-/** How simulated clients call: any node of their cluster; the answer is lost when that node dies. */
+/** Sends a simulated client's call to any node of its cluster. The response is lost if that node dies. */
 import type { ClusterId } from '../../src/model/ids.ts';
 import type { KvAnswer, KvRequest } from '../../src/model/kv.ts';
 import type { StoreAnswer, StoreRequest } from '../../src/model/store-request.ts';
@@ -6,7 +6,7 @@ import type { Chance } from './chance.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { Simulation } from './simulation.ts';
 
-/** Time limit of one attempt: longer than most answers take, shorter than some. */
+/** The timeout for one attempt. Most responses arrive sooner, but some take longer. */
 const TRY_MS = 1_200;
 
 interface Place {
@@ -14,7 +14,7 @@ interface Place {
   readonly clusterId: ClusterId | undefined;
 }
 
-/** Calls back with undefined when there is no answer in time. */
+/** Sends a request to any node, and calls back with undefined if it times out. */
 export function askAnyNode(
   simulation: Simulation,
   place: Place,
@@ -24,7 +24,7 @@ export function askAnyNode(
   askAny(simulation, place, (process, answered: (answer: KvAnswer) => void) => process.askKv(request, answered), heard);
 }
 
-/** The same for a client of etcd. */
+/** Works like `askAnyNode`, but for an etcd client. */
 export function askAnyStore(
   simulation: Simulation,
   place: Place,

@@ -1,4 +1,4 @@
-/** Calls and results of all clients of keys and values, which history/witness.ts compares with the log. */
+/** Records the calls and results of all key-value clients, which history/witness.ts compares with the log. */
 import type { ClusterId } from '../../src/model/ids.ts';
 import type { KvReply } from '../../src/model/kv.ts';
 import { decodeCommand } from '../../src/wire/command/command.ts';
@@ -18,21 +18,24 @@ export class KvRecord {
   readonly #open: Set<OpenKv> = new Set();
   #clock = 0;
 
-  /** The first try of it; later ones are the same call. */
+  /** Records the first attempt of a call. Retries count as the same call. */
   called<Request extends JudgedRequest>(client: number, request: Request): OpenKv<Request> {
     const open = { client, request, call: this.#clock++ };
     this.#open.add(open);
     return open;
   }
 
-  /** `none`: it was certainly not done. Undefined: nobody knows. */
+  /**
+   * Records the result of a call. `none` means that it definitely had no effect, and undefined means that the outcome
+   * is unknown.
+   */
   ended(open: OpenKv, reply: KvReply | 'none' | undefined): void {
     if (!this.#open.delete(open)) return;
     const end = reply === undefined ? Number.POSITIVE_INFINITY : this.#clock++;
     this.#asked.push({ ...open, return: end, reply });
   }
 
-  /** Throws a violation when a result contradicts the log; undefined when no process has seen the whole log. */
+  /** Throws a violation if a result contradicts the log. Returns undefined if no process has seen the whole log. */
   judge(simulation: Simulation, clusterId: ClusterId | undefined): WitnessFigures | undefined {
     for (const open of this.#open) this.ended(open, undefined);
     const log = logOf(simulation, clusterId);
@@ -40,7 +43,7 @@ export class KvRecord {
   }
 }
 
-/** Everything of it that was ever committed, as it was seen being committed. */
+/** Returns all key-value entries that the cluster has committed, as observed when they were committed. */
 export function logOf(simulation: Simulation, clusterId: ClusterId | undefined): KvEntry[] | undefined {
   const committed = simulation.checkers.find((checker) => checker instanceof CommittedLog);
   const entries = committed?.entriesOf(clusterId);

@@ -1,4 +1,4 @@
-/** Scenarios about leases, each of which finds a planted bug. */
+/** Lease scenarios, each of which detects a planted bug. */
 import { followerOf, form, leaderOf, type Scenario, split, whole } from './scenarios.ts';
 
 export const LEASE_STORIES: readonly Scenario[] = [

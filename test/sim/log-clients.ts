@@ -1,6 +1,7 @@
 /**
- * Clients of the agreed log: they read, write and exchange keys through any node, under sessions, and repeat unanswered calls at another node.
- * In the end the history of every key must be linearizable (testing.md 4), every write that was answered is there, and none took effect twice (I-23).
+ * Clients of the replicated log. They read, write and compare-and-swap keys through any node using sessions, and retry
+ * unanswered calls on another node. At the end of a run, every key's history must be linearizable (testing.md 4), every
+ * acknowledged write must be present, and no write may have taken effect twice (I-23).
  */
 import { utf8 } from '../../src/base/bytes.ts';
 import type { ClusterId } from '../../src/model/ids.ts';
@@ -22,13 +23,13 @@ import type { Simulation } from './simulation.ts';
 import { Violation } from './violation.ts';
 
 const THINK_MS = 120;
-/** A write without an answer for so long is given up: its outcome is unknown. */
+/** A write that gets no response within this time is abandoned, and its outcome is unknown. */
 const PATIENCE_MS = 6_000;
 const KEYS = 3;
 const READER = -1;
-/** Part of the seeds in which there are clients of etcd as well. */
+/** The fraction of seeds that also have etcd clients. */
 const STORE_CLIENTS = 0.4;
-/** The check tries every place for a call without an answer: a key with so many of them is not used any more. */
+/** A key is retired after this many unanswered calls, because the checker tries every position for each of them. */
 const UNKNOWN_MAX = 6;
 const OPERATIONS_MAX = 300;
 const SEARCH_STEPS_MAX = 300_000;
@@ -38,7 +39,7 @@ export interface LogClientFigures {
   readonly unknown: number;
   readonly retries: number;
   readonly undecided: number;
-  /** Answers that the log bears out (history/witness.ts). */
+  /** The number of replies that were verified against the log (history/witness.ts). */
   readonly witnessed: number;
 }
 
@@ -64,9 +65,9 @@ interface Call {
   readonly key: Key;
   readonly called: number;
   readonly deadline: number;
-  /** Number of the present attempt; answers to earlier ones are ignored. */
+  /** The number of the current attempt. Responses to earlier attempts are ignored. */
   tries: number;
-  /** An earlier attempt may have taken effect. */
+  /** Whether an earlier attempt may have taken effect. */
   isUncertain: boolean;
   readonly open: OpenKv<KvRequest>;
 }
@@ -91,14 +92,16 @@ export class LogClients {
     this.#chance = new Chance(simulation.options.seed, 'log clients');
   }
 
-  /** Only when there is one cluster: two clusters with keys never join each other. */
+  /**
+   * Starts the clients. Call it only when there is a single cluster, because two clusters that hold keys never merge.
+   */
   begin(): void {
     this.#clusterId = this.#simulation.running()[0]?.process?.cluster.clusterId;
     const count = this.#simulation.options.clients === 0 ? 0 : 1 + this.#chance.below(3);
     for (let number = 0; number < count; number++) this.#think({ number, session: undefined, seq: 1 });
     if (count === 0) return;
     this.#randomClients = new RandomKvClients(this.#simulation, this.#record, this.#clusterId);
-    // With a stream of its own, so that the other seeds stay as they are.
+    // Use a separate random stream so that the other seeds are unaffected.
     if (new Chance(this.#simulation.options.seed, 'whether etcd has clients').isHit(STORE_CLIENTS))
       this.#storeClients = new StoreClients(this.#simulation, this.#record, this.#clusterId);
   }
@@ -109,7 +112,7 @@ export class LogClients {
     this.#storeClients?.end();
   }
 
-  /** Reads each key once more when no call is open: every acknowledged write must be there, once. */
+  /** Reads each key again once no call is in progress. Every acknowledged write must have been applied exactly once. */
   readAll(then: () => void): void {
     const store = this.#storeClients;
     this.#readKeys(store === undefined ? then : () => store.whenNoLeaseIsLeft(then));
@@ -186,7 +189,7 @@ export class LogClients {
     });
   }
 
-  /** False when it is to be tried again. */
+  /** Handles a response. Returns false if the call must be retried. */
   #onAnswer(call: Call, answer: KvAnswer | undefined): boolean {
     const { client, input } = call;
     if (answer === undefined || answer.kind === 'unknown') {
@@ -220,7 +223,7 @@ export class LogClients {
     if (input.kind === 'write') key.last = input.value;
   }
 
-  /** Reads, and writes that were certainly not done, change nothing. */
+  /** Abandons a call. Reads, and writes that definitely had no effect, are left out of the history. */
   #giveUp(call: Call): void {
     const { client, input, key, called, isUncertain } = call;
     this.#record.ended(call.open, isUncertain ? undefined : 'none');
@@ -290,7 +293,7 @@ function mutationOf(
   return { kind: 'txn', compares: [compare], success: [put], failure: [{ kind: 'range', ...query }] };
 }
 
-/** What was read, before an exchange as well; of a write, what it wrote. */
+/** Returns the value that was read, the value found by an exchange, or the value that a write stored. */
 function outputOf(input: RegisterInput, { result }: Extract<KvReply, { kind: 'done' }>): number {
   if (input.kind === 'write') return input.value;
   if (result.kind === 'range') return valueIn(result);
@@ -300,7 +303,7 @@ function outputOf(input: RegisterInput, { result }: Extract<KvReply, { kind: 'do
   return result.succeeded || found?.kind !== 'range' ? input.expected : valueIn(found);
 }
 
-/** Each write of a key raises its version by one. */
+/** Checks the number of applied writes. Each write increments the key's version by one. */
 function checkWrites({ name, acknowledged, uncertain }: Key, result: KvResult): void {
   const version = result.kind === 'range' ? (result.kvs[0]?.version ?? 0) : 0;
   if (version < acknowledged)

@@ -1,7 +1,11 @@
 /**
- * Runs seeds from a command line: `--seeds 1000 --from 1`; one in full with `--seed 42 --story`, with every packet `--trace`; a failing one
- * made smaller with `--seed 42 --shrink`, which prints how to run the small one. `--to file.json` keeps it as a schedule, which `--schedule file.json` plays. `--workers 2` runs seeds on two cores. `--marks` tells which blocks of the cores none of
- * the seeds has reached. The last line sums up, the exit code is the verdict.
+ * The simulator's command line. The last line of output is a summary, and the exit code indicates success or failure.
+ *
+ * - `--seeds 1000 --from 1` runs a range of seeds, and `--workers 2` runs them on two cores.
+ * - `--seed 42 --story` shows one run in full, and `--trace` adds every packet.
+ * - `--seed 42 --shrink` minimizes a failing run, and prints how to replay the result.
+ * - `--to file.json` saves the run as a schedule, which `--schedule file.json` replays.
+ * - `--marks` lists the code blocks in the cores that no seed reached.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -18,27 +22,27 @@ import { faultsText, Tally } from './tally.ts';
 
 const OPTIONS = {
   seeds: { type: 'string', default: '50' },
-  /** A seed, or `commit` or `now`: where no run has been (seeds-for.ts). */
+  /** The first seed. `commit` or `now` selects seeds that have not been run before (seeds-for.ts). */
   from: { type: 'string', default: '1' },
-  /** So many processes. */
+  /** The number of worker processes. */
   workers: { type: 'string', default: '1' },
-  /** So many times as much harm as each seed draws. */
+  /** The factor by which the amount of fault injection in each seed is multiplied. */
   longer: { type: 'string', default: '1' },
   seed: { type: 'string' },
   trace: { type: 'boolean', default: false },
   story: { type: 'boolean', default: false },
   shrink: { type: 'boolean', default: false },
-  /** Where the run of one seed is kept, as small as it was made. */
+  /** The file to which a single seed's run is saved, after any shrinking. */
   to: { type: 'string' },
-  /** What was kept, in the place of a seed. */
+  /** A saved schedule to replay instead of a seed. */
   schedule: { type: 'string' },
-  /** Which blocks of the cores the seeds have reached, beside everything else. */
+  /** Also reports which code blocks in the cores the seeds reached. */
   marks: { type: 'boolean', default: false },
-  /** Seed and trace hash alone: what two versions of Node.js must agree on. */
+  /** Prints only each seed and its trace hash, which must match across Node.js versions. */
   hashes: { type: 'boolean', default: false },
-  /** Failures and the last line alone. */
+  /** Prints only failures and the summary line. */
   quiet: { type: 'boolean', default: false },
-  /** Options that the seed does not draw, as JSON. */
+  /** Options that override those derived from the seed, as JSON. */
   with: { type: 'string', default: '{}' },
 } as const;
 
@@ -50,7 +54,7 @@ function line(report: RunReport): string {
   return `seed ${report.seed} ${size} ${times} ${seconds} s ${report.hash} ${faultsText(report.faults)}`;
 }
 
-/** What the file says, or an error that names the file and the place. */
+/** Reads a schedule, or throws an error that names the file and the position of the problem. */
 export function readSchedule(path: string): Schedule {
   try {
     return parseSchedule(readFileSync(path, 'utf8'));
@@ -66,7 +70,7 @@ interface Replay {
   readonly schedule?: string | undefined;
 }
 
-/** How to see it again. */
+/** Returns the command that reproduces a run. */
 export function replayOf(seed: number, { longer, with: given, schedule }: Replay): string {
   if (schedule !== undefined) return `npm run sim -- --schedule ${schedule} --story`;
   const longerText = longer === '1' ? '' : ` --longer ${longer}`;
@@ -105,7 +109,7 @@ function keep(report: RunReport, path: string): void {
   writeFileSync(path, scheduleText(scheduleOf(report, about)));
 }
 
-/** Runs what `args` ask for; answers with the exit code. */
+/** Runs the command given by `args`, and returns the exit code. */
 export async function runCommandLine(args: readonly string[], print: (text: string) => void): Promise<number> {
   try {
     return await run(args, print);
@@ -143,7 +147,7 @@ async function run(args: readonly string[], print: (text: string) => void): Prom
     if (report.failure !== undefined) print(`  ${replayOf(report.seed, values)}`);
     if (seed !== undefined && values.to !== undefined) keep(report, values.to);
   };
-  // Blocks are counted from before the cores are loaded: in a process of its own.
+  // Coverage must start before the cores are loaded, so it needs a separate process.
   if (workers > 1 || values.marks) {
     const settings = { longer, overrides: given };
     const hasMarks = values.marks;

@@ -1,6 +1,6 @@
 /**
- * Whole nodes with seeds that no run has tried: at least so many seeds and so many simulated hours, on all cores.
- * `FUNKNODE_SIM_FROM=4711` asks for those of another run.
+ * Runs complete nodes with previously untried seeds on all cores, for a minimum number of seeds and simulated hours.
+ * Set `FUNKNODE_SIM_FROM=4711` to repeat the seeds of another run.
  */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
@@ -15,14 +15,17 @@ import { distribution, Tally } from './tally.ts';
 
 const SEEDS_LEAST = budget({ full: 120, long: 10_000 });
 const SIMULATED_MS_LEAST: number = SEEDS_LEAST * 72_000;
-/** Seeds draw 10 to 25 s with faults. With this factor a run lasts 72 s on average. */
+/** Each seed injects faults for 10 to 25 s. With this factor, a run lasts 72 s on average. */
 const LONGER = 3.7;
 const WORKERS_MAX = 4;
-/** The seeds give way to all other tests. On a slow machine a quarter of them must do after this time, so that the whole run keeps its limit. */
+/**
+ * The seeds run at a lower priority than all other tests. After this time, a quarter of them is enough, so that the
+ * test suite stays within its time limit on a slow machine.
+ */
 const PATIENCE_MS: number = budget({ full: 10 * 60_000, long: Number.POSITIVE_INFINITY });
 
 describe('simulated clusters: many seeds', () => {
-  it('every promise is kept, and everything heals, in new seeds', async (t) => {
+  it('satisfy all invariants and recover with new seeds', async (t) => {
     const tally = new Tally();
     const from = firstSeedOfTests();
     const startedAt = performance.now();

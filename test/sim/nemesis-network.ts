@@ -1,4 +1,7 @@
-/** Partitions of every shape: halves, one alone, one way only, two halves with a bridge, one pair, and a link that comes and goes. */
+/**
+ * Injects network partitions of every shape: two halves, an isolated node, a one-way cut, two halves with a bridge, a
+ * single pair, and a flapping link.
+ */
 import type { Chance } from './chance.ts';
 import type { Ports } from './network.ts';
 import type { FaultFamily } from './options.ts';
@@ -65,7 +68,7 @@ export class PartitionNemesis {
     this.#simulation.note(`cut off: ${names} ${ways.join('/')} ${ports.join('+')}`);
   }
 
-  /** Cuts the connection between two nodes only (P-37); mostly one of them is the leader. */
+  /** Cuts the connection between just two nodes (P-37), one of which is usually the leader. */
   #cutPair(machine: Machine, chance: Chance): void {
     const { machines, network } = this.#simulation;
     const leader = chance.isHit(0.7) ? this.#simulation.leader() : undefined;

@@ -1,9 +1,12 @@
-/** Faults that change the settings of shards, one at a time. */
+/** Faults that change the shard settings, one at a time. */
 import type { NodeId } from '../../src/model/ids.ts';
 import type { ShardSettingsChange } from '../../src/model/shard-plan.ts';
 import type { Chance } from './chance.ts';
 
-/** With rules for more shards a node could be left without any, which checks would take for a failure. */
+/**
+ * The number of shards in a rule. Larger rules could leave a node without shards, which the checks would treat as a
+ * failure.
+ */
 const SHARDS_OF_A_RULE = 6;
 
 export function drawSettings(chance: Chance, nodes: readonly NodeId[], shards: number): ShardSettingsChange {

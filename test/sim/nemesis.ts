@@ -1,6 +1,6 @@
 /**
- * Injects faults of the families that this run has, one every so often, and never more than a cluster must survive.
- * Each fault draws from a stream of its own, so that leaving one out does not change what the others draw (testing.md 2).
+ * Periodically injects faults from the families enabled for this run, and never more than a cluster must survive. Each
+ * fault has its own random stream, so omitting one fault does not change the others (testing.md 2).
  */
 import { Chance } from './chance.ts';
 import { PartitionNemesis } from './nemesis-network.ts';
@@ -17,7 +17,10 @@ export interface FaultDone {
   readonly machine: string;
 }
 
-/** A removal may be on its way for so long, or for as long as there are faults: until it has come, the member is one still. */
+/**
+ * A removal can be in flight for this long, or for as long as faults continue. Until it takes effect, the node is still
+ * a member.
+ */
 const REMOVAL_MS = 5_000;
 
 export class Nemesis {
@@ -26,19 +29,22 @@ export class Nemesis {
   readonly #leftOut: ReadonlySet<number>;
   readonly #partitions: PartitionNemesis;
   readonly #drained: WeakSet<SimulatedProcess> = new WeakSet();
-  /** Removed by an operator, last at that time, and not let in again yet. */
+  /** The machines that an operator has removed and not yet readmitted, with the time of their last removal. */
   readonly #removed: Map<Machine, number> = new Map();
-  /** In the order in which they were done. */
+  /** The injected faults, in order. */
   readonly done: FaultDone[] = [];
-  /** The same as a schedule has them, with those that found nobody to be done to. */
+  /** The faults in schedule form, including those that found no target. */
   readonly planned: PlannedFault[] = [];
   #number = 0;
   #beganAt = 0;
   #isOver = false;
   #isClosed = false;
-  /** Which harm has taken a disk away, for both together might take too many. */
+  /**
+   * The kind of fault that has destroyed a disk. Only one kind is used in a run, because both together could destroy
+   * too many.
+   */
   #losses: 'freshDisk' | 'rot' | undefined;
-  /** Whose disks may rot. */
+  /** The machines whose disks may be corrupted. */
   readonly #atlas: ReadonlySet<Machine>;
 
   constructor(simulation: Simulation) {
@@ -58,7 +64,7 @@ export class Nemesis {
     else this.#follow(options.schedule, 0);
   }
 
-  /** No further harm; what is broken is mended, who is down comes back. */
+  /** Stops injecting faults, repairs everything that is broken, and restarts the nodes that are down. */
   end(): void {
     this.#simulation.etcd.end();
     this.#isOver = true;
@@ -70,9 +76,9 @@ export class Nemesis {
       machine.slowness = 0;
       machine.directory.mend();
       machine.process?.slowDown(0);
-      // What has gone bad unseen is seen while the others stand.
+      // Restart the node so that latent corruption is detected while the other nodes are up.
       if (machine.directory.isRotten) this.#simulation.crash(machine, 'killed');
-      // A drained node stays without shards until it is started again.
+      // A drained node has no shards until it is restarted.
       const isDrained = machine.process !== undefined && this.#drained.has(machine.process);
       if (isDrained && !machine.hasLeft) this.#simulation.crash(machine, 'killed');
       if (machine.process === undefined)
@@ -84,12 +90,12 @@ export class Nemesis {
     this.#letAllIn();
   }
 
-  /** Everybody is back: nothing that was planned happens any more. */
+  /** Cancels all remaining planned actions. Call it once every node is back. */
   close(): void {
     this.#isClosed = true;
   }
 
-  /** Nobody who was removed waits to be let in again. */
+  /** Whether all removed nodes have been readmitted. */
   get isEverybodyIn(): boolean {
     return this.#removed.size === 0;
   }
@@ -110,7 +116,10 @@ export class Nemesis {
     });
   }
 
-  /** One event at a time, and one after the last, as when faults are drawn: every event draws its place among those of its instant. */
+  /**
+   * Replays a schedule. It queues one event at a time, plus one after the last fault, exactly as for random faults,
+   * because each event draws a random tiebreaker.
+   */
   #follow(schedule: readonly PlannedFault[], place: number): void {
     const fault = schedule[place];
     this.#simulation.at(this.#beganAt + (fault?.at ?? Number.POSITIVE_INFINITY), () => {
@@ -142,7 +151,8 @@ export class Nemesis {
         this.#crash(machine, family === 'kill' ? 'killed' : 'poweredOff', chance);
         return;
       case 'powerCut':
-        // Who has not heard of the cluster yet creates another while the voters of this one are down.
+        // A node that does not know about the cluster yet would create another one while this cluster's voters are
+        // down.
         if (simulation.machines.some((one) => mayFoundAnother(simulation, one))) return;
         for (const each of simulation.machines) this.#crash(each, 'poweredOff', chance);
         return;
@@ -216,7 +226,7 @@ export class Nemesis {
     }
   }
 
-  /** It fills up, is full for a while, and somebody makes room. */
+  /** Fills the disk, keeps it full for a while, and then frees space. */
   #fillDisk({ directory }: Machine, chance: Chance): void {
     directory.setRoom('low');
     this.#after(chance.between(100, 2_000), () => {
@@ -230,7 +240,10 @@ export class Nemesis {
     this.#after(chance.between(100, 8_000), () => this.#restart(machine));
   }
 
-  /** Only once, and only beside others that can do without it and stay. */
+  /**
+   * Replaces a voter's disk with an empty one. This happens at most once, and only if the other voters remain and can
+   * do without it.
+   */
   #freshDisk(machine: Machine, chance: Chance): void {
     const { machines } = this.#simulation;
     const voters = machines.filter(({ kind }) => kind === 'voter');
@@ -243,7 +256,10 @@ export class Nemesis {
     this.#after(chance.between(100, 8_000), () => this.#restart(machine));
   }
 
-  /** Where the atlas allows it a sector goes bad, which is found at the next start: a voter that runs reads no log. */
+  /**
+   * Corrupts a sector on a machine in the fault atlas. The corruption is detected at the next start, because a running
+   * voter does not read its log.
+   */
   #rot(chance: Chance): void {
     const machine = chance.pick([...this.#atlas].filter(({ process }) => process !== undefined));
     if (machine === undefined || this.#losses === 'freshDisk') return;
@@ -257,8 +273,9 @@ export class Nemesis {
   }
 
   /**
-   * The loss of a majority's disks is out of scope: `count` machines at most lose theirs, so that many voters and as many again and one more
-   * must there be. A leaving voter may turn one lost disk of three into one of two; and a fresh disk that finds nobody creates a cluster of its own.
+   * Returns whether `count` machines may lose their disks. Losing the disks of a majority is out of scope, so there
+   * must be at least 2 * `count` + 1 voters. A departing voter could turn one lost disk out of three into one out of
+   * two, and a node with a fresh disk creates its own cluster if it finds no peers.
    */
   #mayLoseDisks(machine: Machine, count: number): boolean {
     const { options } = this.#simulation;
@@ -270,7 +287,7 @@ export class Nemesis {
   #drain(machine: Machine, chance: Chance): void {
     if (machine.process !== undefined) this.#drained.add(machine.process);
     this.#simulation.request(machine, { kind: 'drain' });
-    // A drained node stays without shards until that is taken back, or it is started again.
+    // A drained node has no shards until it is undrained or restarted.
     const isTakenBack = chance.isHit(0.5);
     this.#after(chance.between(100, 4_000), () => {
       if (machine.process === undefined || machine.hasLeft) return;
@@ -282,7 +299,7 @@ export class Nemesis {
     });
   }
 
-  /** An operator takes a voter out and lets it in again. */
+  /** Removes a voter and later readmits it, as an operator would. */
   #churn(machine: Machine, chance: Chance): void {
     const leader = this.#simulation.leader();
     if (leader === undefined || leader === machine || machine.kind !== 'voter') return;
@@ -301,7 +318,7 @@ export class Nemesis {
     });
   }
 
-  /** Until everybody is in; what was asked of a leader that fell is asked of the next. */
+  /** Retries until every removed node is readmitted. If the leader fails, the request is sent to its successor. */
   #letAllIn(): void {
     if (this.#removed.size === 0) return;
     for (const machine of this.#removed.keys()) this.#letIn(machine);
@@ -323,7 +340,7 @@ function pauseMs(chance: Chance): number {
   return chance.isHit(0.6) ? chance.between(10, 900) : chance.between(900, 6_000);
 }
 
-/** Less than half of the voters there will be. */
+/** Picks the machines whose disks may be corrupted, which are fewer than half of the eventual voters. */
 function drawAtlas({ options, machines }: Simulation): ReadonlySet<Machine> {
   const voters = machines.filter(({ kind }) => kind === 'voter');
   const count = Math.floor((Math.min(options.votersWanted, voters.length) - 1) / 2);

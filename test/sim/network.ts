@@ -1,6 +1,6 @@
 /**
- * The invented network: who reaches whom by which ports, how long it takes, what gets lost. Datagrams may be lost, doubled and
- * overtaken; what must arrive in order waits behind what was sent before it, and loss makes it late instead.
+ * The simulated network, which models reachability by port, latency and loss. Datagrams can be lost, duplicated and
+ * reordered. Data on ordered streams waits for earlier data, and loss delays it instead of dropping it.
  */
 import type { Channel, ClusterEffect } from '../../src/core/cluster/messages.ts';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
@@ -8,16 +8,16 @@ import type { Chance } from './chance.ts';
 import type { NetworkOptions } from './options.ts';
 import type { SimulatedProcess } from './process.ts';
 
-/** Which ports a cut is about: gossip and liveness with mDNS, or the links between nodes. */
+/** The ports that a cut affects: gossip, liveness and mDNS, or the peer links. */
 export type Ports = 'gossip' | 'peer';
 export type PortName = Channel | 'streams' | 'peer';
 
 const PORT_BITS: Readonly<Record<Ports, number>> = { gossip: 1, peer: 2 };
-/** Linux waits about so long before it sends a lost segment again. */
+/** The approximate time that Linux waits before it retransmits a lost segment. */
 const RETRANSMIT_MS = 200;
-/** How long the runtime waits for a refusal. */
+/** How long the runtime waits for a port to refuse a probe. */
 const ASK_MS = 300;
-/** Old datagrams that may come again. */
+/** The number of old datagrams that are kept for replay. */
 const REPLAYED_MAX = 300;
 
 export interface NetworkHost {
@@ -36,7 +36,7 @@ export class Network {
     readonly to: Endpoint;
     readonly bytes: Uint8Array;
   }[] = [];
-  /** Machines whose links to other nodes lose every frame that is larger than a packet. */
+  /** The machines whose peer links lose every frame that is larger than one packet. */
   readonly narrowed: Set<number> = new Set();
   options: NetworkOptions;
   datagrams = 0;
@@ -71,7 +71,7 @@ export class Network {
     this.#cuts.set(key, bits);
   }
 
-  /** Lets both ways between the two through again. */
+  /** Restores both directions between two machines. */
   mend(a: number, b: number): void {
     this.#cuts.delete(`${a}>${b}`);
     this.#cuts.delete(`${b}>${a}`);
@@ -90,14 +90,14 @@ export class Network {
     return ((this.#cuts.get(`${from}>${to}`) ?? 0) & PORT_BITS[ports]) !== 0;
   }
 
-  /** One way, for something that is not lost. */
+  /** Returns the one-way delay of a packet that is not lost. */
   delay(): number {
     const { delayMinMs, delayMeanMs, lateness } = this.options;
     const late = this.#chance.isHit(lateness) ? this.#chance.between(0, 1_500) : 0;
     return delayMinMs + this.#chance.exponential(delayMeanMs) + late;
   }
 
-  /** One way for a segment of a stream: what is lost is sent again. */
+  /** Returns the one-way delay of a stream segment, including retransmissions. */
   segmentDelay(): number {
     let delay = this.delay();
     for (let tries = 0; tries < 5 && this.#chance.isHit(this.options.loss); tries++)
@@ -125,7 +125,10 @@ export class Network {
     else this.#sent[this.#chance.below(REPLAYED_MAX)] = { from, channel, to, bytes: sent };
   }
 
-  /** A machine refuses when no process of it listens; one without power, or behind a cut, is silent. Any packet of the refusals may get lost. */
+  /**
+   * Probes a port. A machine refuses if no process is listening, and stays silent if it is powered off or partitioned.
+   * Any packet of the refusals can be lost.
+   */
   askPort(from: SimulatedProcess, { ask, to, bytes }: Extract<ClusterEffect, { kind: 'askPort' }>): void {
     this.send(from, 'gossip', to, bytes);
     const isRefused = this.listenerAt('gossip', to) === undefined && !this.isLost() && !this.isLost();

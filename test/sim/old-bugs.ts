@@ -1,8 +1,11 @@
-/** Bugs that seeds have found and that were mended, planted again: the schedules of test/scenarios/cluster/ must find them as the seeds did. */
+/**
+ * Fixed bugs that seeds originally found, planted again. The schedules in test/scenarios/cluster/ must detect them as
+ * the seeds did.
+ */
 import type { Change } from './planting.ts';
 
 interface OldBug extends Change {
-  /** The bug in words. */
+  /** A description of the bug. */
   readonly name: string;
   readonly foundBy: RegExp;
 }

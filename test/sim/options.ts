@@ -1,4 +1,7 @@
-/** Options of one run, drawn from its seed. Each run has a few of the faults only (swarm testing, testing.md 2). */
+/**
+ * The options of a run, derived from its seed. Each run enables only a few kinds of fault (swarm testing,
+ * testing.md 2).
+ */
 import type { NodeId } from '../../src/model/ids.ts';
 import { Chance } from './chance.ts';
 
@@ -34,30 +37,39 @@ export const FAULT_FAMILIES = [
 
 export type FaultFamily = (typeof FAULT_FAMILIES)[number];
 
-/** A fault that is fixed before the run (schedule.ts). */
+/** A fault that is determined before the run (schedule.ts). */
 export interface PlannedFault {
-  /** Milliseconds since faults began. */
+  /** The time since fault injection started, in milliseconds. */
   readonly at: number;
   readonly family: FaultFamily;
-  /** By number; if it does not run then, nothing is done. */
+  /** The number of the target machine. The fault is skipped if the machine is not running at that time. */
   readonly machine: number;
-  /** Names the stream of chance that the fault draws from: how long, which halves, when it comes back. */
+  /**
+   * The number of the random stream that determines the fault's details, such as its duration, the partition's halves
+   * and the restart time.
+   */
   readonly number: number;
 }
 
-/** Faults that make voters unavailable, at least for a while. */
+/** The faults that make voters unavailable, at least temporarily. */
 export const SHRINKING: readonly FaultFamily[] = ['leave', 'churn', 'powerCut'];
 
 export interface NetworkOptions {
   readonly delayMinMs: number;
   readonly delayMeanMs: number;
-  /** From here on only while harm is done. Datagrams lost, multicast included; a stream retransmits instead and is late. */
+  /**
+   * The fraction of datagrams that are lost, including multicast. Streams retransmit and are delayed instead. This and
+   * the following options apply only during fault injection.
+   */
   readonly loss: number;
-  /** Datagrams only. */
+  /** The fraction of datagrams that are duplicated. Streams are not affected. */
   readonly duplication: number;
-  /** A datagram or segment that is late by up to a second and a half. */
+  /** The fraction of datagrams and segments that are delayed by up to 1.5 s. */
   readonly lateness: number;
-  /** So many datagrams bring an old one with them, sent again out of the last few hundred, whoever has been restarted since. */
+  /**
+   * The fraction of datagrams that trigger a replay of one of the last few hundred datagrams, even if nodes have
+   * restarted since.
+   */
   readonly replay: number;
 }
 
@@ -67,44 +79,46 @@ export interface SimulationOptions {
   readonly nonVoters: number;
   readonly shards: number;
   readonly votersWanted: number;
-  /** `--min-voters` of all machines; 0 for an undeclared cluster. */
+  /** The `--min-voters` of all machines, or 0 for an undeclared cluster. */
   readonly votersMin: number;
-  /** `--leader-priority` of each machine, in their order; 0 for the rest. */
+  /** The `--leader-priority` of each machine, in order. Machines beyond the end of the list have priority 0. */
   readonly priorities: readonly number[];
-  /** `--initial-cluster` of all machines, in place of a search. */
+  /** The `--initial-cluster` of all machines, which replaces discovery. */
   readonly founders?: readonly NodeId[];
-  /** `--lease` of all machines at their first start. */
+  /** The `--lease` of all machines at their first start. */
   readonly leaseMs: number;
   readonly restartGraceMs: number;
-  /** A standalone etcd keeps the log in place of Raft. */
+  /** Whether a standalone etcd stores the log instead of Raft. */
   readonly hasEtcd: boolean;
-  /** Voters use the shipped storage code on a simulated disk that loses what was not synced (disk-directory.ts). */
+  /**
+   * Whether voters run the production storage code on a simulated disk that loses unsynced data (disk-directory.ts).
+   */
   readonly hasFiles: boolean;
-  /** Clients of the application on the shards. */
+  /** The number of clients of the sharded application. */
   readonly clients: number;
-  /** Clients watch keys. */
+  /** Whether clients watch keys. */
   readonly hasWatches: boolean;
   readonly network: NetworkOptions;
-  /** Share of the application's requests to its store that take up to three seconds. */
+  /** The fraction of the application's store requests that take up to three seconds. */
   readonly storeLateness: number;
-  /** Clients wait so long for an answer. */
+  /** How long clients wait for a response. */
   readonly patienceMs: number;
   readonly diskMs: number;
-  /** Largest error of a clock's rate, either way. */
+  /** The maximum error in a clock's rate, in either direction. */
   readonly clockDrift: number;
   readonly faults: readonly FaultFamily[];
-  /** Mean time between two faults; Infinity for none. */
+  /** The mean time between faults, or Infinity for no faults. */
   readonly faultEveryMs: number;
   readonly faultsForMs: number;
-  /** Faults begin with the creation rather than after it. */
+  /** Whether faults start during cluster creation instead of after it. */
   readonly isCreationDisturbed: boolean;
-  /** Entries between two snapshots, and kept below them. */
+  /** The number of entries between snapshots, and the number retained before a snapshot. */
   readonly snapshots: { readonly entries: number; readonly trailing: number } | undefined;
-  /** A loop turn comes so late at most. */
+  /** The maximum delay of a loop turn. */
   readonly turnDelayMs: number;
-  /** Of the faults that the seed draws, by number, those that are left out: how a failing seed is made smaller (shrink.ts). */
+  /** The numbers of the seed's faults to omit, which is used to shrink a failing seed (shrink.ts). */
   readonly faultsLeftOut: readonly number[];
-  /** These faults, and none that the seed would draw. */
+  /** A fixed list of faults that replaces those derived from the seed. */
   readonly schedule: readonly PlannedFault[] | undefined;
 }
 
@@ -117,7 +131,7 @@ export const QUIET_NETWORK: NetworkOptions = {
   replay: 0,
 };
 
-/** A run without faults: the defaults that a seed changes. */
+/** Returns the options of a fault-free run, which are the defaults that a seed modifies. */
 export function quietOptions(seed: number, overrides: Partial<SimulationOptions> = {}): SimulationOptions {
   return {
     seed,
@@ -150,7 +164,7 @@ export function quietOptions(seed: number, overrides: Partial<SimulationOptions>
   };
 }
 
-/** Faults go on for `factor` times as long as the seed draws. */
+/** Returns overrides that extend the seed's fault injection period by `factor`. */
 export function longerHarm(seed: number, factor: number): Partial<SimulationOptions> {
   return factor === 1 ? {} : { faultsForMs: Math.round(drawOptions(seed).faultsForMs * factor) };
 }
@@ -158,18 +172,18 @@ export function longerHarm(seed: number, factor: number): Partial<SimulationOpti
 export function drawOptions(seed: number): SimulationOptions {
   const chance = new Chance(seed, 'options');
   const isCreationDisturbed = chance.isHit(0.25);
-  // Both together were left out once: a stream of its own lets all other draws be what they were.
+  // A power cut during creation is drawn from a separate stream, so that it does not change the other draws.
   const families = FAULT_FAMILIES.filter(
     (family) => family !== 'rot' && family !== 'configure' && !(isCreationDisturbed && family === 'powerCut'),
   );
   const faults: FaultFamily[] = families.filter(() => chance.isHit(0.35));
   if (isCreationDisturbed && new Chance(seed, 'powerCut').isHit(0.35)) faults.push('powerCut');
-  // Streams of their own, too.
+  // These options also use separate streams.
   const hasEtcd = new Chance(seed, 'who keeps the log').isHit(0.08);
   const disks = new Chance(seed, 'disks');
   const hasFiles = disks.isHit(0.8);
   if (hasFiles && disks.isHit(0.35)) {
-    // Rot waits for clusters that do not shrink by themselves (nemesis.ts), which would be rare.
+    // Corruption is injected only into clusters that do not shrink (nemesis.ts), which would otherwise be rare.
     const isSteady = disks.isHit(0.7);
     const kept = faults.filter((family) => !(isSteady && SHRINKING.includes(family)));
     faults.splice(0, faults.length, ...kept, 'rot');
@@ -210,7 +224,7 @@ export function drawOptions(seed: number): SimulationOptions {
   return { ...options, votersMin: isDeclared ? Math.min(3, options.voters, options.votersWanted) : 0 };
 }
 
-/** Every 25th seed has a single voter, so that no hundred of them has too few (strata.test.ts). */
+/** Gives every 25th seed a single voter, so that every hundred seeds include enough such clusters (strata.test.ts). */
 function votersOf(seed: number, drawn: number): number {
   return seed % 25 === 1 ? 1 : drawn;
 }

@@ -1,12 +1,12 @@
-/** One direction of a connection: what is sent arrives in the order of sending, or not at all; a cut holds it up until it is tried again. */
+/** One direction of a connection. Data arrives in order or not at all, and a cut delays it until the next retry. */
 import type { NetworkHost } from './network.ts';
 
-/** A stalled connection tries again so often. */
+/** The retry interval of a stalled connection. */
 const RETRY_MS = 200;
 
 export interface StreamEnds {
   isCut(): boolean;
-  /** The connection stalls for longer than any timeout: all that it carries is lost. */
+  /** Called when the connection has stalled beyond its timeout. All data in flight is lost. */
   onStuck(): void;
   readonly patienceMs: number;
 }

@@ -1,4 +1,7 @@
-/** Cases of docs/ownership.md section 7 that take whole nodes: every process is asked which shards it owns, and until when, as an application asks. */
+/**
+ * The cases in docs/ownership.md section 7 that need complete nodes. Each process is asked which shards it owns and
+ * until when, in the same way as an application would ask.
+ */
 import type { ShardId } from '../../src/model/ids.ts';
 import type { ShardMap } from '../../src/model/shard-map.ts';
 import type { ShardResize } from '../../src/model/shard-plan.ts';
@@ -9,7 +12,10 @@ import type { Machine, Simulation } from './simulation.ts';
 import { mustBecome } from './swarm.ts';
 import { Violation } from './violation.ts';
 
-/** A lease and the leader's own, at most, in true time: clocks may be slow by 2 %, and a turn may be late (docs/ownership.md 6). */
+/**
+ * The maximum durations of a shard lease and the leader lease in true time. Clocks can be 2% slow, and a turn can be
+ * late (docs/ownership.md 6).
+ */
 const LEASE_MS = 918;
 const LEADER_LEASE_MS = 246;
 const LATE_MS = 5;
@@ -21,14 +27,14 @@ function shardsOf({ options }: Simulation, { process }: Machine): number {
   return count;
 }
 
-/** For so long, checks every 5 ms that each of these nodes serves its shards. */
+/** Checks every 5 ms, for `forMs`, that each of these nodes serves its shards. */
 function mustServe(simulation: Simulation, machines: readonly Machine[], forMs: number): void {
   const idle = (): Machine | undefined => machines.find((machine) => shardsOf(simulation, machine) === 0);
   if (simulation.runUntil(() => idle() !== undefined, forMs, 5) === undefined) return;
   throw new Violation(`${idle()?.nodeId} stopped serving although its shards did not have to move`);
 }
 
-/** A second voter that an operator has asked for: by itself a cluster rests at one or three. */
+/** Adds a second voter by operator request, because a cluster would otherwise settle at one or three voters. */
 function pairOfVoters(simulation: Simulation): [Machine, Machine] {
   const leader = leaderOf(simulation);
   const other = simulation.machines.find((machine) => machine !== leader) as Machine;
@@ -44,7 +50,7 @@ function ownersByShard(simulation: Simulation): string {
   return map === undefined ? '' : Array.from(map.ownerOf, (owner) => map.owners[owner]?.node).join();
 }
 
-/** Repeats the request to the present leader until the map shows the change. */
+/** Repeats the request to the current leader until the map shows the change. */
 function agree(simulation: Simulation, resize: ShardResize, hasCome: (map: ShardMap) => boolean): void {
   const lacks = (): string | undefined => {
     const leader = simulation.leader();
@@ -58,7 +64,7 @@ function agree(simulation: Simulation, resize: ShardResize, hasCome: (map: Shard
 
 const HARM_WITHIN_MS = 400;
 
-/** One of them dies, stands still, is cut off or has to hand over, a little later. */
+/** After a short delay, makes a random node crash, pause, become partitioned or hand over. */
 function harm(simulation: Simulation): void {
   const { chance } = simulation;
   const machine = chance.pick(simulation.running()) as Machine;

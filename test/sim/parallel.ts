@@ -1,14 +1,14 @@
-/** Seeds on several cores: each worker is a process of its own and is given a few seeds at a time. */
+/** Runs seeds on several cores. Each worker is a separate process that receives a few seeds at a time. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import type { ScriptCoverage } from './marks/block-coverage.ts';
 import type { SimulationOptions } from './options.ts';
 import type { RunReport } from './swarm.ts';
 
-/** Few, so that all workers end at about the same time. */
+/** The batch size, which is small so that all workers finish at about the same time. */
 const SEEDS_AT_A_TIME = 4;
 
-/** No `--max-semi-space-size`: see testing.md 10. */
+/** `--max-semi-space-size` is deliberately not set. See testing.md 10. */
 const WORKER_FLAGS: string[] = ['--enable-source-maps'];
 
 export interface SeedSettings {
@@ -20,7 +20,9 @@ export interface SeedJob extends SeedSettings {
   readonly seeds: readonly number[];
 }
 
-/** Of a run with marks: what its process loaded, and what the seed ran. */
+/**
+ * A run report that, with marks enabled, also lists the code that the process loaded and the code that the seed ran.
+ */
 export interface SeedReport extends RunReport {
   readonly loaded?: readonly ScriptCoverage[] | undefined;
   readonly ran?: readonly ScriptCoverage[];
@@ -31,13 +33,13 @@ export interface ParallelRun {
   readonly workers: number;
   readonly settings: SeedSettings;
   readonly onReport: (report: SeedReport) => void;
-  /** Reports say which blocks of the cores have run. */
+  /** Whether reports include the code blocks in the cores that ran. */
   readonly hasMarks?: boolean;
-  /** No further seed is begun; `begun` of them were. */
+  /** Returns true when no more seeds should be started. `begun` is the number started so far. */
   readonly isEnough: (begun: number) => boolean;
 }
 
-/** Seeds from `from` on, one after the other, until there are enough. Rejects when a worker breaks down. */
+/** Runs consecutive seeds starting at `from` until enough have run. Rejects if a worker crashes. */
 export async function runParallel(run: ParallelRun): Promise<void> {
   let next = run.from;
   const nextSeeds = (): number[] => {

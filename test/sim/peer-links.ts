@@ -1,6 +1,7 @@
 /**
- * The long-lived links between nodes, as io/transport/peer-links.ts makes them: one per direction and pair, ordered, given up after half a
- * second without an echo, made anew at most once a second. What a link still carried when it broke is lost, or comes very late.
+ * Simulates the long-lived links between nodes as io/transport/peer-links.ts creates them. Each pair has one ordered
+ * link per direction, which is dropped after half a second without an echo and reconnected at most once a second. Data
+ * in flight on a broken link is lost or arrives very late.
  */
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import type { MemberId } from '../../src/model/ids.ts';
@@ -13,13 +14,13 @@ const SILENT_MS = 500;
 const REDIAL_MS = 1_000;
 const SWEEP_MS = 250;
 const ECHO_MS = 100;
-/** A stalled echo tries again so often. */
+/** The retry interval of a stalled echo. */
 const RETRY_MS = 200;
-/** A kernel gives up on what it could not deliver after this. */
+/** The time after which the kernel gives up on undelivered data. */
 const GHOST_MS = 8_000;
-/** Share of broken links whose last frames are still delivered, late. */
+/** The fraction of broken links whose last frames are still delivered late. */
 const GHOSTS = 0.2;
-/** What passes a narrowed link. */
+/** The largest frame that passes through a narrowed link. */
 const PACKET_BYTES = 1_300;
 
 interface Link {
@@ -61,7 +62,7 @@ export class SimulatedPeerLinks {
     link.way.carry(this.#network.segmentDelay(), () => this.#deliver(link, frame));
   }
 
-  /** The process at the other end has ended and its kernel says so. */
+  /** Handles the exit of the remote process, as reported by its kernel. */
   onRemoteGone(remote: SimulatedProcess): void {
     for (const link of this.#links.values()) {
       if (link.remote !== remote || link.isBroken) continue;
@@ -80,7 +81,7 @@ export class SimulatedPeerLinks {
     const dialled = this.#dialled.get(to);
     if (dialled?.address === address && this.#host.now - dialled.at < REDIAL_MS) return undefined;
     this.#dialled.set(to, { address, at: this.#host.now });
-    // A handshake of TCP and one of HTTP/2 come before the first frame.
+    // The TCP and HTTP/2 handshakes precede the first frame.
     const readyAt = this.#host.now + 4 * this.#network.delay() + this.#chance.between(0.5, 8);
     const ends = { isCut: () => this.#isCut(link), onStuck: () => {}, patienceMs: GHOST_MS };
     const link: Link = {
@@ -114,13 +115,14 @@ export class SimulatedPeerLinks {
       return;
     }
     link.remote = target;
-    // The worst case: heartbeats behind the lost frame still arrive, as they do when each new link carries one.
+    // Model the worst case, in which heartbeats after the lost frame still arrive, as they do when each new link
+    // carries one.
     const { narrowed } = this.#network;
     if (frame.length > PACKET_BYTES && (narrowed.has(target.machine) || narrowed.has(this.#process.machine))) return;
     target.receive({ kind: 'peerFrame', bytes: frame }, () => this.#onHeard(link, target));
   }
 
-  /** The receiver's loop has the frame and says so, at most every 100 ms. */
+  /** Sends an echo once the receiver's loop has the frame, at most every 100 ms. */
   #onHeard(link: Link, target: SimulatedProcess): void {
     if (link.isEchoOwed) return;
     const since = this.#host.now - link.echoedAt;
@@ -150,14 +152,14 @@ export class SimulatedPeerLinks {
     this.#host.at(this.#host.now + this.#network.segmentDelay(), () => arrive(0));
   }
 
-  /** The sweep that finds a link silent. */
+  /** Schedules the sweep that detects a silent link. */
   #watch(link: Link): void {
     if (link.isWatched) return;
     link.isWatched = true;
     this.#host.at(this.#host.now + SILENT_MS + this.#chance.between(0, SWEEP_MS), () => {
       link.isWatched = false;
       if (!this.#process.isUp || link.isBroken || link.unansweredSince === undefined) return;
-      // After a pause timers come before sockets: the sweep does not see what waits there.
+      // After a pause, timers run before sockets are read, so the sweep does not see the data waiting there.
       const sweep = (): void => {
         if (link.isBroken || link.unansweredSince === undefined) return;
         if (this.#host.now - link.unansweredSince > SILENT_MS) this.#break(link);

@@ -1,4 +1,4 @@
-/** Every planted bug is found, by the checker of the promise that it breaks. */
+/** Tests that every planted bug is detected by the checker for the invariant that it violates. */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
@@ -8,7 +8,7 @@ import { PLANTED_BUGS, type PlantedBug } from './planted-bugs.ts';
 import { removePlanted } from './planting.ts';
 import { isPlantedNow } from './seeds-for.ts';
 
-/** Each bug is looked for from so many first seeds. */
+/** The number of starting seeds from which each bug is searched for. */
 const HUNTS = budget({ full: 1, long: 9 });
 const SEEDS_APART = 100_000;
 function isHunted({ isRare }: PlantedBug, place: number): boolean {
@@ -19,7 +19,7 @@ describe('planted bugs', () => {
   after(removePlanted);
 
   for (const bug of PLANTED_BUGS.filter(isHunted)) {
-    it(`is found by ${bug.by}: ${bug.name}`, async (t) => {
+    it(`are detected by ${bug.by}: ${bug.name}`, async (t) => {
       const trial = await trialOf(bug);
       const found: number[] = [];
       for (let i = 0; i < HUNTS; i++) {

@@ -1,4 +1,7 @@
-/** Bugs that tests and simulators must find, each with the one that finds it. Their ids are those of raft.md and ownership.md. */
+/**
+ * The bugs that tests and simulators must detect, each with the one that detects it. The IDs refer to raft.md and
+ * ownership.md.
+ */
 import type { SimulationOptions } from './options.ts';
 import { DISK_BUGS } from './planted-disk-bugs.ts';
 import { ETCD_BUGS } from './planted-etcd-bugs.ts';
@@ -11,19 +14,19 @@ import type { Change } from './planting.ts';
 export interface PlantedBug extends Change {
   readonly name: string;
   /**
-   * Which simulator hunts it: the Raft cores alone, the same with all harm around leases, one of their directed schedules, whole nodes, one
-   * of their stories, or gossip alone.
+   * The simulator that searches for the bug: the Raft cores alone, the Raft cores with lease-related faults, a scripted
+   * Raft schedule, complete nodes, a scripted scenario with complete nodes, or gossip alone.
    */
   readonly by: 'raft' | 'leases' | 'schedule' | 'node' | 'story' | 'gossip';
-  /** The schedule, or the beginning of the story's name. */
+  /** The name of the schedule, or a prefix of the story's name. */
   readonly play?: string;
-  /** What the net says when it has caught the bug. */
+  /** The failure message that is expected when the bug is detected. */
   readonly foundBy: RegExp;
-  /** Of whole nodes: options that go before what a seed draws. */
+  /** Options that override those derived from the seed, for runs with complete nodes. */
   readonly overrides?: Partial<SimulationOptions>;
-  /** It must be found within so many seeds. */
+  /** The number of seeds within which the bug must be detected. */
   readonly seeds: number;
-  /** Too slow to find for every run. */
+  /** Whether the bug takes too long to find to be included in every test run. */
   readonly isRare?: true;
 }
 
@@ -393,7 +396,8 @@ const NODE_BUGS: readonly PlantedBug[] = [
     file: 'test/sim/guarded-store.js',
     rule: 'before it was opened`);\n        if (token < cell.token)',
     broken: 'before it was opened`);\n        if (false)',
-    // Only a write that is answered after its shard has moved shows it: a slow store, and clients that wait for it.
+    // Only a write that completes after its shard has moved reveals this bug, so use a slow store and long client
+    // timeouts.
     overrides: {
       storeLateness: 0.4,
       patienceMs: 8_000,

@@ -1,4 +1,7 @@
-/** Bugs of the storage that whole nodes on disks of files must notice; `test/io/storage/storage-bugs.ts` says what is broken. */
+/**
+ * Storage bugs that complete nodes with simulated file systems must detect. They are defined in
+ * `test/io/storage/storage-bugs.ts`.
+ */
 import { present } from '../../src/base/assert.ts';
 import { STORAGE_BUGS } from '../io/storage/storage-bugs.ts';
 import type { FaultFamily } from './options.ts';

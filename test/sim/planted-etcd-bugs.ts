@@ -1,4 +1,4 @@
-/** Bugs of agreement through a standalone etcd. */
+/** Planted bugs in the standalone etcd backend. */
 import type { PlantedBug } from './planted-bugs.ts';
 
 const HARMED = { hasEtcd: true, voters: 4, clients: 3 } as const;

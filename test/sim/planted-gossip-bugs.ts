@@ -1,4 +1,4 @@
-/** Bugs of gossip that its own simulator must find. */
+/** Planted gossip bugs that the gossip simulator must detect. */
 import type { PlantedBug } from './planted-bugs.ts';
 
 export const GOSSIP_BUGS: readonly PlantedBug[] = [

@@ -1,4 +1,4 @@
-/** Bugs in keys and values, which checks of clients' histories must find (testing.md 6). */
+/** Planted key-value bugs that the client history checks must detect (testing.md 6). */
 import type { PlantedBug } from './planted-bugs.ts';
 
 export const KV_BUGS: readonly PlantedBug[] = [

@@ -1,4 +1,6 @@
-/** Bugs that cause needless elections, moves or leftovers, which quiet-stories.ts and at-rest.ts must find. */
+/**
+ * Planted bugs that cause unnecessary elections, moves or leftovers, which quiet-stories.ts and at-rest.ts must detect.
+ */
 import type { PlantedBug } from './planted-bugs.ts';
 
 export const QUIET_BUGS: readonly PlantedBug[] = [

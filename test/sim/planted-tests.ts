@@ -1,4 +1,4 @@
-/** Tests of a copy of the built code in which something is broken: which of them notice. */
+/** Runs tests against a copy of the built code that contains a planted bug, to see which tests detect it. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { pathToFileURL } from 'node:url';
 
-/** The names of the tests that fail among those whose name begins like that, in a process of their own. */
+/** Runs the tests whose names start with `pattern` in a separate process, and returns the names of those that fail. */
 export async function failuresOf(folder: string, tests: readonly string[], pattern: string): Promise<string[]> {
   const files = tests.map((name) => pathToFileURL(join(folder, `test/${name}.test.js`)).href);
   const program = files.map((url) => `await import(${JSON.stringify(url)});`).join('');

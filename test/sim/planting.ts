@@ -1,6 +1,6 @@
 /**
- * Plants a bug: the built code, simulators and checkers included, is copied to a folder of its own and one rule is broken in the copy.
- * Nothing in the shipped code knows of this (testing.md 6).
+ * Plants a bug by copying the built code, including the simulators and checkers, to a separate directory and breaking
+ * one rule in the copy. The production code has no hooks for this (testing.md 6).
  */
 import assert from 'node:assert/strict';
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -9,27 +9,27 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { tempDir } from '../support/temp-dir.ts';
 
 export interface Change {
-  /** Below `dist/`. */
+  /** The path relative to `dist/`. */
   readonly file: string;
-  /** Occurs exactly once in the built file. */
+  /** The code to replace, which must occur exactly once in the built file. */
   readonly rule: string;
   readonly broken: string;
 }
 
 const built: string = fileURLToPath(new URL('../..', import.meta.url));
 const COPIED: readonly string[] = ['src', 'test/sim', 'test/core/kv', 'test/core/raft', 'test/io/storage'];
-/** Tests and simulators import it. */
+/** A module that tests and simulators import, so it must be copied too. */
 const BUDGET = 'test/budget.js';
 const folders: string[] = [];
 
-/** The folder of the copy; import from it with {@link planted}. */
+/** Plants the bug and returns the directory of the copy. Import from it with {@link planted}. */
 export function plant(change: Change): string {
   const folder = copyBuilt(COPIED);
   breakRule(folder, change);
   return folder;
 }
 
-/** A copy of these parts of `dist/`, which {@link removePlanted} removes. */
+/** Copies these parts of `dist/`. {@link removePlanted} deletes the copy. */
 export function copyBuilt(parts: readonly string[]): string {
   const folder = tempDir('planted');
   folders.push(folder);

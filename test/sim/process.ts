@@ -1,6 +1,7 @@
 /**
- * One process: the shipped core in a loop like node/node-loop.ts, with simulated sockets, disk and clocks around it. It can stand
- * still (what comes meanwhile waits in the kernel, timers fire late), also in the middle of a turn, and it can end at any instant.
+ * A simulated process, which runs the production core in a loop like node/node-loop.ts with simulated sockets, disk and
+ * clocks. It can exit at any instant, and can be paused even in the middle of a turn. During a pause, incoming data
+ * waits in the kernel and timers are delayed.
  */
 import { Cluster } from '../../src/core/cluster/cluster.ts';
 import type { ClusterConfig } from '../../src/core/cluster/config.ts';
@@ -21,9 +22,9 @@ import type { SimulatedClock } from './simulated-clock.ts';
 import type { SimulatedEtcd } from './simulated-etcd.ts';
 import type { Directory, DiskEffect, Ending } from './directory.ts';
 
-/** As in the real loop: a timer this late lets the sockets be read first. */
+/** As in the real loop, the sockets are read first if a timer is at least this late. */
 const LATE_MS = 25;
-/** Datagrams that a kernel keeps for a paused process. */
+/** The number of datagrams that the kernel buffers for a paused process. */
 const HELD_DATAGRAMS_MAX = 256;
 
 export interface ProcessHost extends NetworkHost {
@@ -31,25 +32,25 @@ export interface ProcessHost extends NetworkHost {
   readonly streams: GossipStreams;
   readonly etcd: SimulatedEtcd;
   readonly turnDelayMs: number;
-  /** The core checks itself after so many turns. */
+  /** The number of turns between the core's self-checks. */
   readonly turnsBetweenChecks: number;
   onEvent(process: SimulatedProcess, event: NodeEvent): void;
-  /** After every turn: what it emitted has been performed. */
+  /** Called after every turn, once its effects have been performed. */
   afterTurn(process: SimulatedProcess): void;
   onEffect(process: SimulatedProcess, effect: ClusterEffect): void;
-  /** The core asked to be stopped. */
+  /** Called when the core requests a stop. */
   onStop(process: SimulatedProcess, reason: string, exitCode: number): void;
 }
 
 export interface ProcessParts {
   readonly name: string;
-  /** Which machine it runs on, by number. */
+  /** The number of the machine that the process runs on. */
   readonly machine: number;
   readonly endpoints: ReadonlyMap<PortName, Endpoint>;
   readonly tags: ReadonlyMap<string, string>;
   readonly config: ClusterConfig;
   readonly directory: Directory;
-  /** What the directory held when it was opened. */
+  /** The contents of the directory when it was opened. */
   readonly recovered: RecoveredLog;
   readonly clock: SimulatedClock;
   readonly chance: Chance;
@@ -126,7 +127,7 @@ export class SimulatedProcess {
     return this.#isPaused;
   }
 
-  /** The machine answers nothing, not even with a refused connection. */
+  /** Whether the machine is powered off, in which case it does not even refuse connections. */
   get isPoweredOff(): boolean {
     return this.#isPoweredOff;
   }
@@ -146,7 +147,7 @@ export class SimulatedProcess {
     if (peers.length > 0) this.post({ kind: 'discovered', gossip: peers, searched: false });
   }
 
-  /** Its old address is not reachable. */
+  /** Moves the process to new endpoints. Its old address becomes unreachable. */
   moveTo(endpoints: ReadonlyMap<PortName, Endpoint>): void {
     this.#host.network.silence(this);
     this.endpoints = endpoints;
@@ -169,7 +170,7 @@ export class SimulatedProcess {
     this.post({ kind: 'request', requestId, request });
   }
 
-  /** Requests get no answer once the process has ended. */
+  /** Sends a key-value request. There is no response once the process has exited. */
   askKv(request: KvRequest, answer: (answer: KvAnswer) => void, leaderWaitMs?: number): void {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
@@ -177,7 +178,7 @@ export class SimulatedProcess {
     this.post({ kind: 'kvRequests', requests: [{ requestId, request, leaderWaitMs }] });
   }
 
-  /** For clients of etcd. Nobody is answered once the process has ended. */
+  /** Sends an etcd client's request. There is no response once the process has exited. */
   askStore(request: StoreRequest, answer: (answer: StoreAnswer) => void): void {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId as RequestId;
@@ -185,7 +186,7 @@ export class SimulatedProcess {
     this.post({ kind: 'storeRequests', requests: [{ requestId, request }] });
   }
 
-  /** Something that comes by a socket. `onTaken` runs when the loop has it. */
+  /** Delivers an input from a socket. `onTaken` runs when the loop has received it. */
   receive(input: ClusterInput, onTaken?: () => void): void {
     if (!this.#isUp) return;
     if (!this.#isPaused) {
@@ -200,14 +201,17 @@ export class SimulatedProcess {
     this.#held.push({ input, onTaken });
   }
 
-  /** Runs now, or with the sockets when the process goes on. */
+  /** Runs `act` now or, if the process is paused, along with the socket inputs when it resumes. */
   whenRunning(act: () => void): void {
     if (!this.#isUp) return;
     if (this.#isPaused) this.#held.push({ input: NOTHING, onTaken: act });
     else act();
   }
 
-  /** Runs now, or with the timers when the process goes on: before the sockets. */
+  /**
+   * Runs `act` now or, if the process is paused, along with the timers when it resumes. Timers run before sockets are
+   * read.
+   */
   onTimer(act: () => void): void {
     if (!this.#isUp) return;
     if (this.#isPaused) this.#heldTimers.push(act);
@@ -220,9 +224,12 @@ export class SimulatedProcess {
     this.#scheduleTurn();
   }
 
-  // Readings, as node/local-node-handle.ts gives them.
+  // These accessors match node/local-node-handle.ts.
 
-  /** Monotonic milliseconds plus what the wall clock jumped ahead: what is held until an instant is compared with this. */
+  /**
+   * The monotonic time plus any forward jumps of the wall clock, in milliseconds. Lease expiry times are compared with
+   * it.
+   */
   get holdingNow(): number {
     return this.clock.monotonic() + this.#watch.peek();
   }
@@ -231,7 +238,7 @@ export class SimulatedProcess {
     return this.cluster.serving(shard) !== undefined && this.holdingNow < this.cluster.mayServeUntil;
   }
 
-  // Faults.
+  // Fault injection
 
   pause(forMs: number, kind: 'stopped' | 'suspended'): void {
     if (!this.#isUp || this.#isPaused) return;
@@ -244,12 +251,12 @@ export class SimulatedProcess {
     });
   }
 
-  /** The next turn pauses between its decisions and their effects. */
+  /** Pauses the next turn after its decisions but before its effects. */
   pauseInNextTurn(forMs: number): void {
     this.#pauseInTurnMs = forMs;
   }
 
-  /** Each turn comes so much later: a machine that is busy with other things. */
+  /** Delays every turn by `extraTurnMs`, as on a busy machine. */
   slowDown(extraTurnMs: number): void {
     this.#extraTurnMs = extraTurnMs;
   }
@@ -284,7 +291,8 @@ export class SimulatedProcess {
       if (input !== NOTHING) this.post(input);
       onTaken?.();
     }
-    // A timer of before may have been spent while the process stood still, at an instant that its own clock has not reached yet.
+    // An earlier timer may have been used up during the pause, for a time that the process's own clock has not reached
+    // yet.
     this.#armedAt = Number.POSITIVE_INFINITY;
     this.#isTurnScheduled = false;
     this.#scheduleTurn();
@@ -351,7 +359,7 @@ export class SimulatedProcess {
     this.#armedAt = Math.max(at, now);
     this.#armedNumber += 1;
     const number = this.#armedNumber;
-    // Node's timers count whole milliseconds, and no less than one.
+    // Node.js timers use whole milliseconds, with a minimum of one.
     const delay =
       Math.max(1, Math.ceil(at - now)) + this.#chance.between(0, this.#host.turnDelayMs + this.#extraTurnMs);
     this.#host.at(this.clock.trueAt(now + delay), () => this.#onTimer(number));
@@ -453,5 +461,5 @@ export class SimulatedProcess {
   }
 }
 
-/** Marks a place among the held inputs. */
+/** A placeholder for a callback among the held inputs. */
 const NOTHING: ClusterInput = { kind: 'loopDelay', p99Ms: 0 };

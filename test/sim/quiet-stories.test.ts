@@ -1,4 +1,4 @@
-/** What must not happen in simulated clusters: runs without faults, and runs with faults of gossip alone. */
+/** Tests that simulated clusters stay stable in runs without faults, and in runs with only gossip faults. */
 // Command: npm run test:proofs
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
@@ -7,7 +7,7 @@ import { playScenario } from './scenarios.ts';
 
 const SEEDS = budget({ full: 1, long: 30 });
 
-describe('simulated clusters: what must not happen', () => {
+describe('simulated clusters: stability', () => {
   for (const story of QUIET_STORIES)
     it(story.name, () => {
       for (let seed = 1; seed <= SEEDS; seed++) playScenario(story, seed);

@@ -1,4 +1,7 @@
-/** Stories about what must not happen: elections without a cause, removals that gossip alone decides, news that starves the pulse. */
+/**
+ * Scenarios that check for things that must not happen: unnecessary elections, removals based on gossip alone, and
+ * event floods that starve failure detection.
+ */
 import { utf8 } from '../../src/base/bytes.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import { budget } from '../budget.ts';
@@ -11,11 +14,11 @@ import { Violation } from './violation.ts';
 
 const MINUTE = 60_000;
 const QUIET_MS: number = budget({ full: 1, long: 30 }) * MINUTE;
-/** Longer than dead voters are waited for (two minutes). */
+/** A duration that exceeds the two-minute grace period for dead voters. */
 const GOSSIP_CUT_MS: number = budget({ full: 2.2, long: 10 }) * MINUTE;
 const LOSSY = { delayMinMs: 0.1, delayMeanMs: 0.3, loss: 0.2, duplication: 0.3, lateness: 0.01, replay: 0.1 };
 
-/** Events of these kinds from now on. */
+/** Collects future events of the given kinds. */
 function watch(simulation: Simulation, kinds: readonly NodeEvent['kind'][]): string[] {
   const seen: string[] = [];
   simulation.watchers.push((process: SimulatedProcess, event: NodeEvent) => {
@@ -28,7 +31,7 @@ function termOf(simulation: Simulation, machine: Machine): number {
   return simulation.view(machine)?.term ?? 0;
 }
 
-/** Somebody tells all of something every so often. */
+/** Broadcasts a user event every `everyMs`. */
 function tell(simulation: Simulation, everyMs: number, untilMs: number): { sent: number } {
   const told = { sent: 0 };
   const next = (): void => {
@@ -87,7 +90,7 @@ export const QUIET_STORIES: readonly Scenario[] = [
       if (termOf(simulation, old) !== term) throw new Violation('I-28: a node that was cut off has increased the term');
       split(simulation, [old]);
       const leads = (): string | undefined => (simulation.view(old)?.role === 'Leader' ? 'it leads' : undefined);
-      // E and a heartbeat of its own clock, and the turn in which it notices.
+      // Allow the election timeout E plus one heartbeat on its own clock, and the turn in which it notices.
       mustBecome(simulation, 'I-20: a leader without a quorum steps down', leads, 400);
       simulation.network.heal();
       whole(simulation, 'all again', 10_000);
@@ -172,7 +175,7 @@ export const QUIET_STORIES: readonly Scenario[] = [
       tell(simulation, 5, simulation.now + 20_000);
       simulation.run(2_000);
       const failures = watch(simulation, ['memberFailed']);
-      // Long enough to be suspected, not to be given up.
+      // The pause is long enough for the node to be suspected, but not to be declared dead.
       sleeps.process?.pause(3_500, 'stopped');
       simulation.run(6_000);
       if (failures.length > 0) throw new Violation(`G-14: ${failures.join(', ')} in a flood`);

@@ -1,6 +1,6 @@
 /**
- * Clients that use all requests of the key-value store: ranges, deletes, transactions with conditions on revisions, previous values,
- * stale reads. They share a few keys. kv-record.ts compares their results with the log.
+ * Clients that use every feature of the key-value store on a few shared keys: ranges, deletes, transactions with
+ * revision conditions, previous values and stale reads. kv-record.ts compares their results with the log.
  */
 import { fromUtf8, utf8 } from '../../src/base/bytes.ts';
 import type { ClusterId } from '../../src/model/ids.ts';
@@ -36,7 +36,7 @@ export class RandomKvClients {
   readonly #record: KvRecord;
   readonly #chance: Chance;
   readonly #clusterId: ClusterId | undefined;
-  /** As it was last seen by anybody, so that conditions hold now and then. */
+  /** The last state of each key that any client saw, which lets some conditions succeed. */
   readonly #seen: Map<string, KeyValue> = new Map();
   #lastValue = 0;
   #isOver = false;
@@ -45,7 +45,7 @@ export class RandomKvClients {
     this.#simulation = simulation;
     this.#record = record;
     this.#clusterId = clusterId;
-    // The name of the stream is part of what a seed draws: schedules on record depend on it.
+    // Do not rename this stream. Its name affects the random values, and recorded schedules depend on them.
     this.#chance = new Chance(simulation.options.seed, 'wanderers');
     const count = 1 + this.#chance.below(2);
     for (let i = 0; i < count; i++) this.#think({ number: FIRST_NUMBER + i, session: undefined, seq: 1 });

@@ -1,4 +1,7 @@
-/** Drains, their undoing, and restarts by permit, in simulated clusters of whole nodes. docs/ownership.md O-23 and 10. */
+/**
+ * Tests drain, undrain and restart permits in simulated clusters of complete nodes. See docs/ownership.md O-23 and
+ * section 10.
+ */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -9,7 +12,7 @@ import { followerOf, form, leaderOf, playScenario, whole } from './scenarios.ts'
 import type { Machine, Simulation } from './simulation.ts';
 import { mustBecome } from './swarm.ts';
 
-/** Sends a request and runs the simulation until its answer comes. */
+/** Sends a request, and runs the simulation until the response arrives. */
 function ask(simulation: Simulation, machine: Machine, request: ClusterRequest): string {
   let answer: ClusterOutcome | undefined;
   simulation.request(machine, request, (outcome) => {
@@ -36,7 +39,7 @@ function owned(simulation: Simulation, machine: Machine): number {
   return map?.ownerOf.filter((owner) => owner === index).length ?? 0;
 }
 
-/** Counts shards that get another owner, in all maps from now on. */
+/** Counts the shards that change owner in all future maps. */
 function countMoves(simulation: Simulation): () => number {
   let last = simulation.view(leaderOf(simulation))?.shardMap;
   let moves = 0;
@@ -77,7 +80,7 @@ function play(name: string, voters: number, act: (simulation: Simulation) => voi
 
 describe('a drain', () => {
   for (const who of ['follower', 'leader'] as const) {
-    it(`O-23: of the ${who} takes everything from it, through a change of leaders, until it is taken back`, () => {
+    it(`O-23: removes all shards from the ${who}, and lasts across leader changes until it is undone`, () => {
       play('drain', 3, (simulation) => {
         const drained = who === 'leader' ? leaderOf(simulation) : followerOf(simulation);
         assert.equal(ask(simulation, drained, { kind: 'drain' }), 'done');
@@ -94,10 +97,10 @@ describe('a drain', () => {
     });
   }
 
-  it('fails for its caller when undrain comes before its end', () => {
+  it('fails if the node is undrained before it completes', () => {
     play('drain', 3, (simulation) => {
       const drained = followerOf(simulation);
-      // No node can take its shards: the others are paused.
+      // No node can take over the shards, because the others are paused.
       for (const machine of simulation.running()) if (machine !== drained) machine.process?.pause(1_500, 'stopped');
       let answer = '';
       simulation.request(drained, { kind: 'drain' }, (outcome) => {
@@ -112,7 +115,7 @@ describe('a drain', () => {
 });
 
 describe('a restart permit', () => {
-  it('has one holder at a time, is shown by all nodes, and can be released', () => {
+  it('has one holder at a time, is visible on all nodes, and can be released', () => {
     play('permit', 3, (simulation) => {
       const [a, b] = simulation.machines as [Machine, Machine, Machine];
       const leader = leaderOf(simulation);
@@ -133,7 +136,7 @@ describe('a restart permit', () => {
     });
   });
 
-  it('is given to one of two that ask at the same time', () => {
+  it('is granted to only one of two concurrent requesters', () => {
     play('permit', 3, (simulation) => {
       const leader = leaderOf(simulation);
       const answers: string[] = [];
@@ -148,7 +151,7 @@ describe('a restart permit', () => {
     });
   });
 
-  it('outlives the leader that gave it, and a restart of all nodes; each new leader restarts its time', () => {
+  it('survives the loss of the granting leader and a restart of all nodes, and each new leader restarts its timer', () => {
     play('permit', 3, (simulation) => {
       const follower = followerOf(simulation);
       assert.equal(ask(simulation, leaderOf(simulation), take(follower, 10_000, 'operator')), 'done');
@@ -164,7 +167,7 @@ describe('a restart permit', () => {
     });
   });
 
-  it('is not given while a voter is down or shards move, and is afterwards', () => {
+  it('is denied while a voter is down or shards are moving, and granted afterward', () => {
     play('permit', 3, (simulation) => {
       const [a] = simulation.machines as [Machine];
       const leader = leaderOf(simulation);
@@ -190,7 +193,7 @@ describe('a restart permit', () => {
   });
 
   for (const how of ['gracefully', 'by SIGKILL'] as const) {
-    it(`restarts five nodes ${how} as a new deployment, never takes two from the cluster, and moves most shards once`, () => {
+    it(`lets five nodes restart one at a time as a new deployment (stopped ${how}), and most shards move only once`, () => {
       play('rolling restart', 5, (simulation) => {
         const moves = countMoves(simulation);
         for (const machine of [...simulation.machines]) {
@@ -214,7 +217,7 @@ describe('a restart permit', () => {
         }
         whole(simulation, 'even shares again', 3_000);
         const shards = simulation.view(leaderOf(simulation))?.shardMap?.shardCount ?? 0;
-        // Each once, and twice more those of the first node.
+        // Each shard moves once, and the first node's shards move twice more.
         const most = shards + 2 * Math.ceil(shards / 5);
         assert.ok(moves() <= most, `${moves()} moves of ${shards} shards, and ${most} are enough`);
       });
@@ -222,7 +225,7 @@ describe('a restart permit', () => {
   }
 });
 
-it('a rolling update of ten nodes that starts each new one first moves each shard once, and so does the rollback', () => {
+it('a rolling update of ten nodes that starts each replacement first moves each shard once, as does the rollback', () => {
   playScenario(
     {
       name: 'rolling update',

@@ -11,7 +11,7 @@ import { Violation } from './violation.ts';
 export interface Scenario {
   readonly name: string;
   readonly options: Partial<SimulationOptions>;
-  /** Duration of the measured part in milliseconds. */
+  /** Plays the scenario, and returns the duration of the measured part in milliseconds. */
   readonly play: (simulation: Simulation) => number;
 }
 
@@ -47,7 +47,7 @@ export function form(simulation: Simulation): void {
   startAll(simulation);
   whole(simulation, 'creation', 10_000);
   mustBecome(simulation, 'voters', () => missingVoters(simulation), 60_000);
-  // The last change must be committed: while there are two voters, neither can be spared.
+  // Let the last change commit, because a configuration with two voters cannot lose either.
   simulation.run(200);
   whole(simulation, 'voters in place', 5_000);
 }
@@ -65,7 +65,7 @@ export function followerOf(simulation: Simulation): Machine {
   return followers.find((machine) => machine !== leader) as Machine;
 }
 
-/** Kills `victim`, waits until the others are Operational without it, and starts it again. */
+/** Kills `victim`, waits until the others are Operational without it, and restarts it. */
 function killAndReturn(simulation: Simulation, victim: Machine, withinMs: number): number {
   const clusterId = victim.process?.cluster.clusterId;
   simulation.crash(victim, 'killed');
@@ -192,7 +192,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const stillLeads = (): string | undefined => (simulation.leader() === full ? 'it leads' : missing(simulation));
       const took = mustBecome(simulation, 'handing over', stillLeads, 3_000);
       full.directory.setRoom('full');
-      // What is agreed now needs both of the others; with one of them gone nothing is.
+      // Commits need both of the other voters from here on, so nothing commits once one of them is gone.
       simulation.run(500);
       const gone = simulation.machines.find(
         (machine) => machine !== full && machine !== simulation.leader(),
@@ -238,7 +238,7 @@ export const SCENARIOS: readonly Scenario[] = [
       form(simulation);
       const sick = leaderOf(simulation);
       sick.directory.setStalled(true);
-      // Its followers commit what it proposes without its disk: only its own watch can notice.
+      // The followers commit its proposals without its disk, so only its own watchdog can detect the stall.
       sick.process?.request({ kind: 'addNode', node: 'nobody' as NodeId }, () => {});
       const other = simulation.machines.find((machine) => machine !== sick) as Machine;
       sick.process?.request({ kind: 'removeNode', node: other.nodeId }, () => {});
@@ -281,7 +281,7 @@ export const SCENARIOS: readonly Scenario[] = [
       options: { voters: 3, nonVoters: 1, leaseMs: agreedMs },
       play: (simulation) => {
         form(simulation);
-        // From here on every start has another option than the cluster.
+        // From here on, every node starts with a lease option that differs from the cluster's.
         for (const machine of simulation.machines) machine.ownLeaseMs = 3_600 - agreedMs;
         let took = 0;
         for (const machine of simulation.machines) {
@@ -289,7 +289,7 @@ export const SCENARIOS: readonly Scenario[] = [
           simulation.start(machine);
           whole(simulation, 'its return', 15_000);
           split(simulation, [machine]);
-          // The checker of owners looks on (SO-1).
+          // The single-owner checker verifies this period (SO-1).
           simulation.run(6_000);
           simulation.network.heal();
           took = whole(simulation, 'healing', 15_000);
@@ -355,7 +355,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
     play: (simulation) => {
       form(simulation);
-      // The word that one was dropped may come before the entry that says so.
+      // With packet loss, a node may be told of its removal before it receives the log entry for it.
       simulation.network.options = simulation.options.network;
       const start = simulation.now;
       const order = simulation.chance.shuffled(simulation.machines);
@@ -404,7 +404,7 @@ export const SCENARIOS: readonly Scenario[] = [
         8_000,
       );
       simulation.network.heal();
-      // They find each other with the next question by mDNS, at most half a minute later.
+      // They find each other with the next mDNS query, within 30 s.
       return whole(simulation, 'becoming one', 45_000);
     },
   },
@@ -435,7 +435,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const clusterId = leader.process?.cluster.clusterId;
       const took = leaveTogether(simulation, [leader]);
       whole(simulation, 'the successor continues', 1_000);
-      // Nobody needs its vote any more, though its own log still says that it has one.
+      // Its vote is not needed, although its own log still lists it as a voter.
       simulation.start(leader);
       whole(simulation, 'the returning node follows', 4_000);
       if (leader.process?.cluster.clusterId !== clusterId) throw new Violation('it rejoined a different cluster');
@@ -450,7 +450,7 @@ export const SCENARIOS: readonly Scenario[] = [
       for (const machine of [first, second, third]) simulation.start(machine);
       whole(simulation, 'creation', 8_000);
       const leader = leaderOf(simulation);
-      // Too short for a failure to be declared: the node only misses the news of the new member.
+      // The cut is too short for a failure to be declared, so the node only misses the announcement of the new member.
       for (const machine of [first, second, third])
         if (machine !== leader) simulation.network.cut(machine.number, leader.number, ['gossip']);
       simulation.network.cut(late.number, leader.number, ['gossip']);
@@ -467,7 +467,7 @@ export const SCENARIOS: readonly Scenario[] = [
       form(simulation);
       const leader = leaderOf(simulation);
       const [kept, away] = simulation.machines.filter((machine) => machine !== leader) as [Machine, Machine];
-      // Two of three remain: neither can be spared.
+      // Two of the three voters remain, and both are needed for the quorum.
       simulation.crash(away, 'killed');
       simulation.run(3_000);
       const answers: string[] = [];

@@ -1,4 +1,7 @@
-/** Schedules: a run with every option and every fault written down, and those that are played for ever (test/scenarios/cluster/). */
+/**
+ * Tests schedules, which record every option and fault of a run, and replays the regression schedules in
+ * test/scenarios/cluster/.
+ */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -29,7 +32,7 @@ function play({ options }: Schedule, overrides: ReturnType<typeof overridesOf>, 
 
 describe('schedules', () => {
   for (const seed of [4, 8, 15, 20])
-    it(`seed ${seed}, written down and read again, is the same run`, () => {
+    it(`reproduce the run of seed ${seed} after being serialized and parsed`, () => {
       const drawn = runSeed(seed);
       const schedule = parseSchedule(scheduleText(scheduleOf(drawn, 'a test')));
       const played = runSeed(seed, { overrides: overridesOf(schedule) });
@@ -37,7 +40,7 @@ describe('schedules', () => {
       assert.deepEqual(played.faultsDone, drawn.faultsDone);
     });
 
-  it('say what is wrong with them', () => {
+  it('are rejected with a description of the problem if they are invalid', () => {
     const text = scheduleText(scheduleOf(runSeed(4), 'a test'));
     const changes: readonly (readonly [string | RegExp, string, RegExp])[] = [
       ['{', '', /^not JSON: /],
@@ -62,7 +65,7 @@ describe('schedules', () => {
       assert.throws(() => parseSchedule(text.replace(found, put)), { name: 'Error', message }, String(message));
   });
 
-  it('are written and played from the command line, which names a file that it cannot read', async () => {
+  it('can be saved and replayed from the command line, which names any file that it cannot read', async () => {
     const folder = tempDir('schedule');
     const path = join(folder, 'seed-8.json');
     const lines: string[] = [];
@@ -77,15 +80,16 @@ describe('schedules', () => {
   });
 });
 
-describe('schedules of old failures', () => {
+describe('regression schedules', () => {
   after(removePlanted);
 
   for (const name of FILES) {
     const schedule = readSchedule(`${FOLDER}${name}`);
-    it(`${name}: every promise is kept`, () => {
+    it(`${name} satisfies all invariants`, () => {
       assert.equal(play(schedule, overridesOf(schedule)), undefined);
     });
-    // A packet more, and all draws of the network are others: the same harm then needs some tries until it meets the bug again.
+    // One extra packet changes all random draws in the network, so the same faults may need several attempts to trigger
+    // the bug again.
     if (schedule.catches !== undefined)
       it(`${name} catches "${schedule.catches}"`, async (t) => {
         const bug = present(

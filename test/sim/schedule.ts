@@ -1,18 +1,19 @@
 /**
- * A schedule: one run with all its options and every fault as a list, instead of drawn from the seed. It is written from a seed that
- * failed, mostly after it has been made smaller, and played again for ever (testing.md 1). What goes on between the faults is drawn
- * from the seed as always: delays and losses of the network, disks, clocks, clients, and how each fault goes in detail.
+ * A schedule describes a run by listing all its options and faults instead of deriving them from the seed. It is
+ * recorded from a failing seed, usually after shrinking, and is kept as a regression test (testing.md 1). The seed
+ * still determines everything between the faults: network delays and loss, disks, clocks, clients, and the details of
+ * each fault.
  */
 import { FAULT_FAMILIES, type PlannedFault, quietOptions, type SimulationOptions } from './options.ts';
 import type { RunReport } from './swarm.ts';
 
-/** What a list of faults leaves to decide. */
+/** The options that a list of faults does not determine. */
 export type ScheduleOptions = Omit<SimulationOptions, 'faultEveryMs' | 'faultsLeftOut' | 'schedule'>;
 
 export interface Schedule {
-  /** The failure that this run had, or has with a planted bug. */
+  /** The failure that this run originally had, or that it has with a planted bug. */
   readonly about: string;
-  /** The name of the planted bug that it must catch, if it is of one. */
+  /** The name of the planted bug that the schedule must detect, if any. */
   readonly catches?: string;
   readonly options: ScheduleOptions;
   readonly faults: readonly PlannedFault[];
@@ -23,12 +24,12 @@ export function scheduleOf(report: Pick<RunReport, 'options' | 'planned'>, about
   return { about, options, faults: report.planned };
 }
 
-/** For runSeed: no option is left for the seed to draw. */
+/** Returns overrides for `runSeed` that leave no option for the seed to determine. */
 export function overridesOf({ options, faults }: Schedule): SimulationOptions {
   return quietOptions(options.seed, { ...options, schedule: faults });
 }
 
-/** One fault a line, so that two of them can be compared. */
+/** Formats a schedule with one fault per line, so that schedules are easy to diff. */
 export function scheduleText({ faults, options, ...rest }: Schedule): string {
   const head = JSON.stringify({ ...rest, options: { ...options, snapshots: options.snapshots ?? null } }, undefined, 2);
   const lines = faults.map((fault) => `    ${JSON.stringify(fault)}`).join(',\n');
@@ -37,7 +38,10 @@ export function scheduleText({ faults, options, ...rest }: Schedule): string {
 
 export class ScheduleError extends Error {}
 
-/** Throws a {@link ScheduleError} that names the place. An option that is missing is as in a quiet run: it is younger than the file. */
+/**
+ * Parses a schedule, or throws a {@link ScheduleError} that names the invalid field. A missing option is newer than the
+ * file, and gets its value from a quiet run.
+ */
 export function parseSchedule(text: string): Schedule {
   const file = object(parsed(text), 'the schedule');
   for (const name of Object.keys(file))
@@ -74,7 +78,7 @@ function snapshotsOf(value: unknown): SimulationOptions['snapshots'] {
   return like(value, { entries: 0, trailing: 0 }, 'options.snapshots');
 }
 
-/** Of the same shape as what it takes the place of. */
+/** Checks that a value has the same shape as the default that it replaces. */
 function like<T>(value: unknown, model: T, where: string): T {
   if (Array.isArray(model)) return list(value, where) as T;
   if (typeof model === 'object' && model !== null) {

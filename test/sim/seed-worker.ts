@@ -1,10 +1,10 @@
-/** One of the processes of parallel.ts: runs the seeds that it is given, and tells of each. */
+/** A worker process for parallel.ts. It runs the seeds that it receives, and reports each result. */
 import { getPriority, setPriority } from 'node:os';
 import { BlockCoverage } from './marks/block-coverage.ts';
 import { longerHarm } from './options.ts';
 import type { SeedJob, SeedReport } from './parallel.ts';
 
-/** Tests that measure time run beside this one and have priority. */
+/** The nice value, which gives priority to timing-sensitive tests that run concurrently. */
 const NICE = 10;
 
 setPriority(Math.max(NICE, getPriority()));
@@ -16,7 +16,8 @@ const tell = (report: SeedReport): boolean | undefined => process.send?.(report)
 
 process.on('message', (job: SeedJob) => void runAll(job));
 
-// What is sent before somebody listens is lost: it asks for its first seeds as for all others.
+// Messages sent before a listener exists are lost, so the worker requests its first seeds in the same way as later
+// ones.
 process.send?.('done');
 
 async function runAll({ seeds, longer, overrides }: SeedJob): Promise<void> {

@@ -1,22 +1,22 @@
 /**
- * Where seeds begin that no run has tried before. Each commit has seeds of its own: a new commit tries new ones, and a second run
- * of one commit repeats its seeds, so that a failure can be repeated. `FUNKNODE_SIM_FROM=4711` begins at
- * a seed of another run, `FUNKNODE_SIM_FROM=now` and the long form where not even this commit has been.
+ * Chooses a range of untried seeds. Each commit has its own seeds, so a new commit tries new ones, and rerunning a
+ * commit repeats them so that a failure can be reproduced. `FUNKNODE_SIM_FROM=4711` starts at a seed from another run.
+ * `FUNKNODE_SIM_FROM=now` and the long test run use seeds that even this commit has not tried.
  */
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { budget } from '../budget.ts';
 
-/** Waiting for the core counts as well, up to this many times the asked time. */
+/** The limit on elapsed time, as a multiple of the requested CPU time. It includes time spent waiting for a CPU. */
 const PATIENCE = 3;
-/** Smaller seeds are written in tests and schedules. */
+/** The first generated seed. Smaller seeds are reserved for tests and schedules. */
 const FIRST = 10_000_000;
-/** More than any run of one commit tries. */
+/** The distance between seed ranges, which exceeds the number of seeds that any run of one commit tries. */
 const APART = 1_000;
-/** Streams of chance take seeds as 32-bit numbers (chance.ts). */
+/** The number of seed ranges. Random streams use 32-bit seeds (chance.ts). */
 const PLACES: number = Math.floor((2 ** 32 - FIRST) / APART);
 
-/** For so much time of one core. */
+/** Yields seeds until `cpuSeconds` of CPU time have been used. */
 export function* seedsFor(cpuSeconds: number): Generator<number> {
   const first = firstSeedOfTests();
   const cpuAtStart = process.cpuUsage().user;
@@ -28,7 +28,7 @@ export function* seedsFor(cpuSeconds: number): Generator<number> {
   }
 }
 
-/** Where a run of the tests begins. */
+/** Returns the first seed for this test run. */
 export function firstSeedOfTests(): number {
   return firstSeed(process.env['FUNKNODE_SIM_FROM'] ?? budget({ full: 'commit', long: 'now' }));
 }
@@ -42,7 +42,7 @@ function placeOf(number: number): number {
   return FIRST + (number % PLACES) * APART;
 }
 
-/** The commit that is checked out; without a repository, the day. */
+/** Returns the checked-out commit, or the date if there is no repository. */
 function commit(): string {
   try {
     const cwd = fileURLToPath(new URL('.', import.meta.url));
@@ -55,7 +55,10 @@ function commit(): string {
 
 const third = Math.floor(firstSeedOfTests() / APART) % 3;
 
-/** Whether the bug at that place of its list is planted in this run: each commit plants a third of a list, the long form all. */
+/**
+ * Returns whether the bug at this index in its list is planted in this run. Each commit plants a third of each list,
+ * and the long test run plants all of them.
+ */
 export function isPlantedNow(place: number): boolean {
   return budget({ full: place % 3 === third, long: true });
 }

@@ -1,6 +1,7 @@
 /**
- * The application on every node: serves one register per shard from memory while it owns the shard, and writes through to the guarded
- * store under its epoch. It does what docs/ownership.md tells an application to do, and no more: its reads are as good as the lease.
+ * The application that runs on every node. It serves one register per shard from memory while it owns the shard, and
+ * writes through to the guarded store with its epoch. It does exactly what docs/ownership.md requires of an
+ * application, so the correctness of its reads depends on the lease.
  */
 import type { ShardId } from '../../src/model/ids.ts';
 import type { Chance } from './chance.ts';
@@ -11,7 +12,10 @@ import type { SimulatedProcess } from './process.ts';
 
 export type ServiceAnswer =
   | { readonly kind: 'done'; readonly output: number }
-  /** The request was not done and will not be: this node is not the owner, is busy with another one, or has an old token. */
+  /**
+   * The request had no effect and never will, because this node is not the owner, is busy with another request, or has
+   * a stale token.
+   */
   | { readonly kind: 'refused' };
 
 interface Held {
@@ -24,7 +28,7 @@ interface Held {
 
 const REFUSED: ServiceAnswer = { kind: 'refused' };
 
-/** The name of the register that the process would serve for `shard`. */
+/** Returns the name of the register that the process would serve for `shard`. */
 export function registerOf(process: SimulatedProcess, shard: ShardId): string {
   return `${process.cluster.clusterId}/${shard}`;
 }
@@ -33,7 +37,7 @@ export class ShardService {
   readonly #store: GuardedStore;
   readonly #host: NetworkHost;
   readonly #chance: Chance;
-  /** Share of requests to the store that take up to three seconds. */
+  /** The fraction of store requests that take up to three seconds. */
   #lateness: number;
   readonly #held: WeakMap<SimulatedProcess, Map<ShardId, Held>> = new WeakMap();
 
@@ -44,7 +48,7 @@ export class ShardService {
     this.#lateness = way.lateness;
   }
 
-  /** From now on the store answers at once. */
+  /** Stops delaying store requests. */
   calm(): void {
     this.#lateness = 0;
   }
@@ -55,7 +59,7 @@ export class ShardService {
     input: RegisterInput,
     answer: (answer: ServiceAnswer) => void,
   ): void {
-    // Tokens are comparable within one cluster alone, and a node that abandons its cluster gets tokens of another one.
+    // Tokens are comparable only within one cluster, and a node that abandons its cluster gets tokens from another.
     const isOurs = input.key === registerOf(process, shard);
     const epoch = isOurs && process.owns(shard) ? process.cluster.serving(shard) : undefined;
     if (epoch === undefined) return answer(REFUSED);
@@ -111,7 +115,7 @@ export class ShardService {
     );
   }
 
-  /** Writes of this process may reach the store long after the node has lost the shard. */
+  /** Runs `act` at the store after a delay. A write may arrive long after the node has lost the shard. */
   #atStore(process: SimulatedProcess, act: () => void, then: () => void): void {
     const delay = (): number => this.#chance.between(0.05, this.#chance.isHit(this.#lateness) ? 3_000 : 2);
     this.#host.at(this.#host.now + delay(), () => {

@@ -1,6 +1,7 @@
 /**
- * Makes a failing seed smaller, as long as the same promise is broken: less time, fewer sorts of fault, fewer nodes and clients, fewer faults
- * (delta debugging, Zeller 2002), a kinder network, faults closer to each other. What it ends with is a schedule. testing.md 1.
+ * Shrinks a failing seed while it still violates the same invariant. It tries a shorter run, fewer kinds of fault,
+ * fewer nodes and clients, fewer faults (delta debugging, Zeller 2002), a more reliable network, and shorter gaps
+ * between faults. The result is a schedule. See testing.md 1.
  */
 import { type PlannedFault, QUIET_NETWORK, type SimulationOptions } from './options.ts';
 import { type RunReport, runSeed } from './swarm.ts';
@@ -13,7 +14,7 @@ export interface Shrunk {
   readonly runs: number;
 }
 
-/** Undefined when the seed does not fail. */
+/** Returns undefined if the seed does not fail. */
 export function shrink(
   seed: number,
   begin: Partial<SimulationOptions>,
@@ -34,7 +35,7 @@ export function shrink(
   return shrinker.best;
 }
 
-/** The promise that a failure names, without the node that broke it. */
+/** Returns the invariant that a failure message names, without the node that violated it. */
 export function promiseOf(failure: string): string {
   const [line = ''] = failure.split('\n');
   const promise = line
@@ -63,7 +64,10 @@ class Shrinker {
       while (faultsForMs() > 0 && this.#try({ faultsForMs: Math.floor(faultsForMs() * (1 - part)) }));
   }
 
-  /** Makes a list of the drawn faults: the run stays the same, and a fault can be left out without changing the others. */
+  /**
+   * Converts the random faults to a fixed list. The run stays the same, and a fault can then be omitted without
+   * changing the others.
+   */
   record(): void {
     this.#try({ schedule: this.best.report.planned });
   }
@@ -73,7 +77,7 @@ class Shrinker {
       this.#leaveOut((fault) => fault.family === family);
   }
 
-  /** Machines have numbers, non-voters behind voters. */
+  /** Removes clients and machines. Machines are numbered with the non-voters after the voters. */
   nodes(): void {
     this.#try({ clients: 0 });
     while (this.best.report.options.nonVoters > 0)
@@ -83,7 +87,7 @@ class Shrinker {
     this.#leaveOut(({ machine }) => machine >= voters + nonVoters);
   }
 
-  /** Leaves out halves of the list, then ever smaller pieces. */
+  /** Omits halves of the fault list, and then progressively smaller pieces. */
   faults(): void {
     for (
       let size = Math.ceil(this.best.report.planned.length / 2);
@@ -98,7 +102,7 @@ class Shrinker {
     }
   }
 
-  /** Moves each fault to the time of the one before, or else to a round time. */
+  /** Tries to move each fault to the time of the previous one, and then to round the times. */
   gaps(): void {
     for (let place = 0; place < this.best.report.planned.length; place++) {
       const faults = this.best.report.planned;

@@ -1,4 +1,7 @@
-/** Whole nodes on a simulated network: scripted scenarios, and seeds that once failed. Many more seeds: many-seeds.test.ts. */
+/**
+ * Tests complete nodes on a simulated network, with scripted scenarios and with seeds that once failed.
+ * many-seeds.test.ts runs many more seeds.
+ */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -14,10 +17,10 @@ import { type RunReport, runSeed } from './swarm.ts';
 import { distribution, Tally } from './tally.ts';
 
 const SCENARIO_SEEDS = budget({ full: 3, long: 100 });
-/** Seeds that have broken a promise. */
+/** Seeds that once violated an invariant. */
 const CORPUS: readonly number[] = [7038, 7218, 100198, 100578, 101597, 101955, 102024];
 
-describe('simulated clusters: stories', () => {
+describe('simulated clusters: scenarios', () => {
   for (const scenario of [...SCENARIOS, ...LEASE_STORIES, ...OWNERSHIP_STORIES, ...ETCD_STORIES]) {
     it(scenario.name, (t) => {
       const times = Array.from({ length: SCENARIO_SEEDS }, (_, i) => playScenario(scenario, i + 1).tookMs);
@@ -26,22 +29,22 @@ describe('simulated clusters: stories', () => {
   }
 });
 
-describe('simulated clusters: swarm', () => {
-  it('I-32: one seed is one history', () => {
+describe('the swarm simulator', () => {
+  it('I-32: produces the same history for the same seed', () => {
     for (const seed of [3, 11, 28]) assert.equal(runSeed(seed).hash, runSeed(seed).hash);
   });
 
-  it('runs from a command line, and ends with a verdict', async () => {
+  it('runs from the command line, and prints a summary', async () => {
     const lines: string[] = [];
     assert.equal(await runCommandLine(['--seeds', '2', '--from', '4'], (text) => lines.push(text)), 0);
     assert.match(lines.at(-1) ?? '', /^2 seeds, .* operations checked, .* no violation$/);
   });
 
-  it('makes a failing seed smaller, as long as the same promise is broken', () => {
+  it('shrinks a failing seed while it still violates the same invariant', () => {
     const whole = runSeed(14);
     const culprit = whole.planned[1];
     assert.ok(culprit !== undefined && whole.planned.length > 3);
-    // As if every run failed in which this one fault is done.
+    // Pretend that every run that includes this fault fails.
     const run = (_seed: number, overrides: Partial<SimulationOptions>): RunReport => {
       const options = { ...whole.options, ...overrides };
       const planned = options.schedule ?? whole.planned;
@@ -60,7 +63,7 @@ describe('simulated clusters: swarm', () => {
     assert.equal(promiseOf('I-5: index 7'), promiseOf('InvariantError: I-5: index 8\n    at it'));
   });
 
-  it('keeps every promise in the seeds that once broke one', () => {
+  it('finds no violation with the seeds that once failed', () => {
     const tally = new Tally();
     for (const seed of CORPUS) tally.add(runSeed(seed));
     assert.deepEqual(tally.violations, []);

@@ -1,6 +1,7 @@
 /**
- * The two clocks of one machine: a monotonic one that runs a little wrong and stands still while its guest is suspended, and a
- * wall clock of the same rate that goes on then, and steps (ownership.md 1; fault model of testing.md 3).
+ * The two clocks of a machine (ownership.md 1, and the fault model in testing.md 3). The monotonic clock drifts
+ * slightly and stops while the virtual machine is suspended. The wall clock runs at the same rate, keeps running during
+ * a suspension, and can jump.
  */
 import type { Clock } from '../../src/model/ports/clock.ts';
 
@@ -27,7 +28,7 @@ export class SimulatedClock implements Clock {
     return this.#origin + (this.#trueNow() - this.#lost) * this.#rate + this.#wallOffset;
   }
 
-  /** The true instant at which the monotonic clock will show `at`, if nothing is suspended until then. */
+  /** Returns the true time at which the monotonic clock will read `at`, assuming no suspension before then. */
   trueAt(at: number): number {
     return (at - this.#origin) / this.#rate + this.#lost;
   }

@@ -1,6 +1,7 @@
 /**
- * A data directory: what the process has written and what would survive, one batch at a time, each durable as a whole or absent as
- * a whole (model/ports/log-store.ts). A crash keeps or loses the batch under way, and may leave its torn beginning behind.
+ * A model of a data directory that tracks what the process has written and what would survive a crash. Batches are
+ * written one at a time, and each is either fully durable or absent (model/ports/log-store.ts). A crash keeps or loses
+ * the batch in progress, and may leave a torn prefix of it.
  */
 import type { ClusterInput } from '../../src/core/cluster/messages.ts';
 import type { Endpoint } from '../../src/model/endpoint.ts';
@@ -17,7 +18,7 @@ import {
   type Operation,
 } from './directory.ts';
 
-/** What is on its way when a node is told that its disk is full. */
+/** The number of batches that can still be in flight when a node is notified that its disk is full. */
 const SLACK_BATCHES = 4;
 
 export class SimulatedDirectory implements Directory {
@@ -25,17 +26,17 @@ export class SimulatedDirectory implements Directory {
   readonly #queue: Operation[] = [];
   #generation = 0;
   #tornTail: LogId | undefined;
-  /** The next write fails, and with it the directory, until a process opens it anew (raft.md 11.6). */
+  /** Whether the next write fails. The directory then stays failed until a process reopens it (raft.md 11.6). */
   #isFailing = false;
   #hasFailed = false;
   #room: DiskSpace = 'enough';
-  /** Batches with entries that still fit although the node has been told that there is no room. */
+  /** The number of entry batches that still fit after the node has been notified that the disk is full. */
   #slack = 0;
   #isStalled = false;
-  /** What is first in the queue waits for room, or for the disk to go on. */
+  /** Whether the first queued operation is waiting for free space or for a stall to end. */
   #isHeld = false;
   onRoom: ((room: DiskSpace) => void) | undefined;
-  /** Fails only writes that the process waits for. */
+  /** Reports a failure. Only writes that the process waits for can fail. */
   onFailure: ((reason: string) => void) | undefined;
   written: LogImage;
   durable: LogImage;
@@ -79,7 +80,10 @@ export class SimulatedDirectory implements Directory {
     return this.#room;
   }
 
-  /** `low`: no room for snapshots. `full`: after a few more, entries wait for room, and all that comes after them (raft.md 11.6). */
+  /**
+   * Sets the free space. With `low`, snapshots do not fit. With `full`, entries wait for space after a few more
+   * batches, and so does everything queued behind them (raft.md 11.6).
+   */
   setRoom(room: DiskSpace): void {
     if (room === this.#room) return;
     this.#room = room;
@@ -131,7 +135,7 @@ export class SimulatedDirectory implements Directory {
     this.#tornTail = undefined;
   }
 
-  /** Batches are whole or absent here, and never rot. */
+  /** Returns false, because batches in this model are either intact or absent. */
   rot(): boolean {
     return false;
   }
@@ -182,7 +186,7 @@ export class SimulatedDirectory implements Directory {
     return this.#slack < 0;
   }
 
-  /** Undoes the first request: the images differ by the queue again. */
+  /** Undoes the request that was just dequeued, so that the two images again differ only by the queued requests. */
   #takeBack(): void {
     this.written = this.durable.copy();
     for (const { effect, freshDataId } of this.#queue) this.written.apply(effect, freshDataId);

@@ -1,4 +1,7 @@
-/** mDNS among the simulated processes: the shipped schedule of questions and answers over a multicast that may lose each copy. */
+/**
+ * Simulates mDNS between processes, using the production query and response schedule over a multicast that can lose any
+ * copy.
+ */
 import { Schedule } from '../../src/servers/discovery/schedule.ts';
 import { type Endpoint, formatEndpoint } from '../../src/model/endpoint.ts';
 import type { Chance } from './chance.ts';

@@ -1,7 +1,8 @@
 /**
- * A simulated standalone etcd without members of its own: keys with revisions, leases by a clock of its own, transactions and watches, as far as the nodes use them.
- * On the way there and back questions and answers take their time, and while harm is done they get lost, watches break, old revisions
- * are compacted, and it is away for a while, for one node or for all.
+ * A simulated standalone etcd with no members of its own. It implements the features that nodes use: keys with
+ * revisions, leases on its own clock, transactions and watches. Requests and responses have latency. During fault
+ * injection, they can also be lost, watches break, old revisions are compacted, and etcd becomes temporarily
+ * unavailable to one node or to all.
  */
 import { equalBytes } from '../../src/base/bytes.ts';
 import { decodeIndex } from '../../src/core/etcd-backend/key-layout.ts';
@@ -18,9 +19,9 @@ import type {
 import type { Chance } from './chance.ts';
 import { Violation } from './violation.ts';
 
-/** The real link gives up by then. */
+/** The request timeout of the real etcd link. */
 const ANSWER_MS = 2_000;
-/** A member that is silent for so long is not waited for: the question is asked of another, too. */
+/** If an etcd member does not respond within this time, the request is also sent to another member. */
 const ASKED_AGAIN_MS = 250;
 
 export interface EtcdClient {
@@ -32,14 +33,14 @@ export interface EtcdClient {
 export interface EtcdHost {
   readonly now: number;
   at(instant: number, act: () => void): void;
-  /** It is away now, for one machine or for all. */
+  /** Called when etcd becomes unavailable to one machine or to all. */
   onEtcdOutage(machine: number | undefined): void;
 }
 
 export interface EtcdHarm {
-  /** Of questions, and of answers, this part gets lost. */
+  /** The fraction of requests and of responses that are lost. */
   readonly loss: number;
-  /** Mean time between two outages; Infinity for none. */
+  /** The mean time between outages, or Infinity for no outages. */
   readonly outageEveryMs: number;
   readonly outageForMs: number;
 }
@@ -56,7 +57,7 @@ interface Watch {
   readonly watch: number;
   readonly range: KeyRange;
   nextRevision: number;
-  /** What it was told last arrives then, and no sooner what follows. */
+  /** The arrival time of the last notification. Later notifications cannot arrive before it. */
   arrivesAt: number;
 }
 
@@ -81,7 +82,7 @@ export class SimulatedEtcd {
   readonly #cutOff: Set<number> = new Set();
   readonly #lateness: Map<number, number> = new Map();
 
-  /** `rate`: how fast its clock runs. */
+  /** `rate` is the speed of etcd's clock. */
   constructor(host: EtcdHost, chance: Chance, { rate, meanMs }: { rate: number; meanMs: number }) {
     this.#host = host;
     this.#chance = chance;
@@ -111,12 +112,12 @@ export class SimulatedEtcd {
     this.#breakWatches(({ client }) => client.machine === machine);
   }
 
-  /** Its answers to this machine take so much longer. */
+  /** Delays the responses to this machine by `lateness`. */
   slowDown(machine: number, lateness: number): void {
     this.#lateness.set(machine, lateness);
   }
 
-  /** Answers no machine until {@link end} is called. */
+  /** Stops responding to all machines until {@link end} is called. */
   stop(): void {
     this.#isAway = true;
     this.#breakWatches(() => true);
@@ -167,7 +168,7 @@ export class SimulatedEtcd {
     this.#expire();
     switch (request.kind) {
       case 'grant': {
-        // Asked again: the link asks for what is left of it.
+        // For a repeated grant, the link requests the lease's remaining time instead.
         if (this.#leases.has(request.lease)) return this.#do({ kind: 'keepAlive', lease: request.lease });
         const ttlMs = request.ttlSeconds * 1_000;
         this.#leases.set(request.lease, { ttlMs, expiresAt: this.#clock + ttlMs });
@@ -213,7 +214,7 @@ export class SimulatedEtcd {
     };
   }
 
-  /** Undoes nothing: goes through the history from the newest compaction on. */
+  /** Returns the keys at a revision by replaying the history from the last compaction. */
   #keysAt(revision: number): ReadonlyMap<string, EtcdKeyValue> {
     if (revision >= this.#revision) return this.#keys;
     const keys = new Map(this.#base);
@@ -253,7 +254,7 @@ export class SimulatedEtcd {
     if (this.#chance.isHit(0.01)) this.#compact(5);
   }
 
-  /** Throws when a late or repeated request makes the log shorter. */
+  /** Throws if a late or repeated request shortens the log. */
   #mustNotGoBack(puts: readonly EtcdPut[]): void {
     const end = puts.find(({ key }) => key.endsWith('/head/end'));
     const before = end && this.#keys.get(end.key);
@@ -261,7 +262,7 @@ export class SimulatedEtcd {
       throw new Violation('I-5: the end of the log moved backwards');
   }
 
-  /** Throws when a written entry of the log changes. */
+  /** Throws if an existing log entry is changed. */
   #mustNotChange(key: string, value: Uint8Array): void {
     const before = this.#keys.get(key);
     if (key.includes('/log/') && before !== undefined && !equalBytes(before.value, value))
@@ -280,7 +281,7 @@ export class SimulatedEtcd {
     this.#history = this.#history.filter(({ revision }) => revision > upTo);
   }
 
-  // Leases.
+  // Leases
 
   get #clock(): number {
     return this.#host.now * this.#rate;
@@ -300,7 +301,7 @@ export class SimulatedEtcd {
     if (held.length > 0) this.#write({ puts: [], deletes: held.map(({ key }) => ({ from: key, to: `${key}\0` })) });
   }
 
-  // Watches.
+  // Watches
 
   #onWatch(client: EtcdClient, { watch, range, fromRevision }: Extract<EtcdEffect, { kind: 'watchEtcd' }>): void {
     const isCompacted = fromRevision <= this.#compacted;

@@ -1,6 +1,7 @@
 /**
- * A cluster in one thread on an invented network: machines with data directories, processes that come and go on them, and one queue
- * of events in true time. One seed is one run. Checkers look after every turn of every process.
+ * Simulates a cluster in one thread on a virtual network. It has machines with data directories, processes that start
+ * and stop on them, and a single event queue in true time. The seed determines the run. The checkers run after every
+ * turn of every process.
  */
 import type { ClusterConfig } from '../../src/core/cluster/config.ts';
 import type { ClusterOutcome, ClusterRequest } from '../../src/core/cluster/messages.ts';
@@ -46,31 +47,34 @@ const CLUSTER_NAME = 'simulated';
 const EXIT_DISK_FAILED = 74;
 const RESTARTED_MS = 1_000;
 const WALL_MS = 1_750_000_000_000;
-/** Turns between two calls of the cores' `check()`, which costs as much as a turn. A broken state stays broken until the next call. */
+/**
+ * The number of turns between calls to the cores' `check()`, which costs as much as a turn. An invalid state persists
+ * until the next call, so it is still detected.
+ */
 const TURNS_BETWEEN_CHECKS = 4;
 
-/** A place where a node runs, across restarts. */
+/** A host on which a node runs. It persists across restarts. */
 export interface Machine {
   readonly number: number;
   readonly nodeId: NodeId;
   readonly kind: NodeKind;
   readonly directory: Directory;
   readonly rate: number;
-  /** Which ports it binds; another number is another address. */
+  /** The number that determines the ports that the machine binds. Changing it changes the address. */
   address: number;
   boots: number;
   process: SimulatedProcess | undefined;
-  /** It left gracefully and is not started again by itself. */
+  /** Whether the node left gracefully, in which case it is not restarted automatically. */
   hasLeft: boolean;
-  /** Its disk takes this much longer. */
+  /** The extra mean latency of the disk, in milliseconds. */
   slowness: number;
-  /** What the options of its next start say of the lease. */
+  /** The lease option for the next start. */
   ownLeaseMs: number;
-  /** The highest feature of the log that the version of its next start reads (model/features.ts). */
+  /** The highest log feature that the software version of the next start can read (model/features.ts). */
   reads: number;
-  /** `--min-voters` of its next start; 0 for none. */
+  /** The `--min-voters` for the next start, or 0 for none. */
   votersMin: number;
-  /** `--deployment` of its next start. */
+  /** The `--deployment` for the next start. */
   deployment: string | undefined;
 }
 
@@ -88,7 +92,7 @@ export class Simulation implements ProcessHost {
   readonly #queue: EventQueue;
   #processes: readonly SimulatedProcess[] | undefined;
   now = 0;
-  /** True while something may go wrong by itself: a core that asks to be stopped is then no surprise. */
+  /** The number of turns that have run. */
   turns = 0;
 
   constructor(options: SimulationOptions, trace: Trace) {
@@ -110,7 +114,7 @@ export class Simulation implements ProcessHost {
     return this.options.turnDelayMs;
   }
 
-  /** With a trace of all packets the cores are checked after every turn, to find the one that broke something. */
+  /** With a verbose trace, the cores are checked after every turn to pinpoint the turn that broke an invariant. */
   get turnsBetweenChecks(): number {
     return this.trace.isVerbose ? 1 : TURNS_BETWEEN_CHECKS;
   }
@@ -119,12 +123,12 @@ export class Simulation implements ProcessHost {
     this.#queue.push(Math.max(this.now, instant), act);
   }
 
-  /** Runs for so long. */
+  /** Runs the simulation for `forMs`. */
   run(forMs: number): void {
     this.runUntil(() => false, forMs);
   }
 
-  /** Runs until `isReached` holds, looking at it every few milliseconds; the time it took, or undefined when it took too long. */
+  /** Runs until `isReached`, which is polled every `everyMs`. Returns the elapsed time, or undefined on timeout. */
   runUntil(isReached: () => boolean, withinMs: number, everyMs = 10): number | undefined {
     const start = this.now;
     const end = start + withinMs;
@@ -141,7 +145,7 @@ export class Simulation implements ProcessHost {
     return isReached() ? this.now - start : undefined;
   }
 
-  // Machines and their processes.
+  // Machines and their processes
 
   addMachine(kind: NodeKind, name?: string): Machine {
     const number = this.machines.length;
@@ -211,7 +215,7 @@ export class Simulation implements ProcessHost {
     this.discovery.join(process);
   }
 
-  /** The machine gets another address while its process runs, as with another lease of DHCP. */
+  /** Changes the machine's address while its process is running, as a new DHCP lease would. */
   move(machine: Machine): void {
     const { process } = machine;
     if (process === undefined) return;
@@ -227,7 +231,10 @@ export class Simulation implements ProcessHost {
     this.request(machine, { kind: 'readdress', gossip, endpoints: new Map(told) });
   }
 
-  /** A node that refuses its data returns with an empty directory (R-1); one whose disk fails or is full is started again. */
+  /**
+   * Opens the data directory. A node that rejects its data comes back with an empty directory (R-1), and a node whose
+   * disk has failed or is full is restarted.
+   */
   #open(machine: Machine): RecoveredLog | undefined {
     const { nodeId, directory } = machine;
     const found = directory.open();
@@ -247,7 +254,7 @@ export class Simulation implements ProcessHost {
   #startAgain(machine: Machine): void {
     const { boots } = machine;
     this.at(this.now + RESTARTED_MS, () => {
-      // Another fault may have started it and stopped it again.
+      // Another fault may have started and stopped the machine in the meantime.
       if (machine.process === undefined && machine.boots === boots) this.start(machine);
     });
   }
@@ -264,7 +271,7 @@ export class Simulation implements ProcessHost {
     for (const other of this.processes()) other.links.onRemoteGone(process);
   }
 
-  /** The orderly stop: asks, waits for the answer (or 15 s), and ends the process. */
+  /** Stops a node gracefully. It sends the request, waits up to 15 s for the response, and ends the process. */
   leave(machine: Machine, then?: (outcome: ClusterOutcome | undefined) => void): void {
     const { process } = machine;
     if (process === undefined) return;
@@ -289,13 +296,16 @@ export class Simulation implements ProcessHost {
     });
   }
 
-  /** Needed after every turn, so it is only computed when a process has started or ended. */
+  /**
+   * Returns the running processes. The list is needed after every turn, so it is recomputed only when a process starts
+   * or exits.
+   */
   processes(): readonly SimulatedProcess[] {
     this.#processes ??= this.machines.flatMap(({ process }) => (process === undefined ? [] : [process]));
     return this.#processes;
   }
 
-  /** Machines with a process that is not on its way out. */
+  /** Returns the machines whose process is running and not leaving. */
   running(): Machine[] {
     return this.machines.filter(({ process, hasLeft }) => process !== undefined && !hasLeft);
   }
@@ -313,7 +323,7 @@ export class Simulation implements ProcessHost {
     this.trace.line(this.now, text);
   }
 
-  // What processes tell.
+  // Callbacks from processes
 
   onEvent(process: SimulatedProcess, event: NodeEvent): void {
     this.trace.mix(event.kind.length, process.machine);
@@ -344,7 +354,9 @@ export class Simulation implements ProcessHost {
     for (const checker of this.checkers) checker.afterTurn?.(this, process);
   }
 
-  /** Only a disk that fails may end a process; whoever looks after it starts it again. */
+  /**
+   * Handles a stop requested by the core. Only a disk failure may stop a process, and a supervisor then restarts it.
+   */
   onStop(process: SimulatedProcess, reason: string, exitCode: number): void {
     const machine = this.machines[process.machine] as Machine;
     if (exitCode === EXIT_DISK_FAILED && machine.directory.hasFailed) {
@@ -359,7 +371,7 @@ export class Simulation implements ProcessHost {
   #configOf(machine: Machine, gossip: Endpoint, clock: SimulatedClock): ClusterConfig {
     const { snapshots, founders } = this.options;
     return {
-      // Every other cluster cuts its log all the time, and all compare their states often.
+      // Every second cluster compacts its log constantly, and all clusters compare their states frequently.
       snapshots: {
         ...DEFAULT_SNAPSHOT_POLICY,
         ...(snapshots && { ...snapshots, bytes: Number.POSITIVE_INFINITY }),
@@ -387,7 +399,7 @@ export class Simulation implements ProcessHost {
       startedAt: clock.monotonic(),
       serf: serfConfig({ swim: { name: machine.nodeId, advertise: gossip } }),
       raft: DEFAULT_RAFT_CONFIG,
-      // Shorter than by default, since faults come much faster than in production.
+      // These times are shorter than the defaults, because faults occur much more often than in production.
       sharding: shardingConfig({
         shardCount: this.options.shards,
         leaseMs: machine.ownLeaseMs,
@@ -400,7 +412,7 @@ export class Simulation implements ProcessHost {
   }
 }
 
-/** The same delays without loss, until faults begin. */
+/** Returns network options with the same delays but no loss, for use before fault injection starts. */
 export function calm(network: NetworkOptions): NetworkOptions {
   return { ...network, loss: 0, duplication: 0, lateness: 0, replay: 0 };
 }
@@ -441,7 +453,7 @@ function detailOf(effect: ClusterEffect): string {
   return 'bytes' in effect ? ` ${effect.bytes.length} bytes` : '';
 }
 
-/** One line for each event that matters to a reader of `--story`. */
+/** Formats an event as one line if it is relevant to the `--story` output. */
 function textOf(event: NodeEvent): string | undefined {
   switch (event.kind) {
     case 'stateChanged':

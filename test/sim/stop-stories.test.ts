@@ -1,4 +1,4 @@
-/** Graceful stops of voters, in simulated clusters of whole nodes. */
+/** Tests graceful stops of voters in simulated clusters of complete nodes. */
 // Command: npm run test:proofs
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';

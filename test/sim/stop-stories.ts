@@ -1,4 +1,4 @@
-/** Graceful stops of voters in declared and undeclared clusters (raft.md 9.6, I-35). */
+/** Scenarios for graceful stops of voters in declared and undeclared clusters (raft.md 9.6, I-35). */
 import assert from 'node:assert/strict';
 import { nodeIdOf } from '../../src/model/ids.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
@@ -8,7 +8,7 @@ import { followerOf, form, leaderOf, leaveTogether, type Scenario, whole } from 
 import type { Machine, Simulation } from './simulation.ts';
 import { mustBecome } from './swarm.ts';
 
-/** Longer than every delay after which the autopilot changes voters. */
+/** A duration that exceeds every delay after which the autopilot changes the voters. */
 const SETTLED_MS = 130_000;
 
 function story(name: string, options: Partial<SimulationOptions>, act: (simulation: Simulation) => void): Scenario {

@@ -1,6 +1,7 @@
 /**
- * Clients of etcd's API: nested transactions, reads of old revisions, compactions, and leases that they hold for a while. The log judges what they are
- * told of keys (history/witness.ts), they themselves what becomes of their leases: none may end early, and in the end none is left.
+ * Clients of the etcd API that use nested transactions, reads at old revisions, compactions, and leases that they hold
+ * for a while. Their key results are checked against the log (history/witness.ts). The clients check their own leases:
+ * none may expire early, and none may remain at the end.
  */
 import { EMPTY_BYTES, utf8 } from '../../src/base/bytes.ts';
 import type { ClusterId } from '../../src/model/ids.ts';
@@ -15,14 +16,14 @@ import { Violation } from './violation.ts';
 const THINK_MS = 400;
 const KEYS = 4;
 const FIRST_NUMBER = 2_000;
-/** Clocks of nodes may be 2 % faster than the time by which a holder counts. */
+/** The fraction of a TTL that is guaranteed, because a node's clock can run 2% faster than the holder's. */
 const CERTAIN_PART = 0.95;
 
 interface Holding {
   readonly id: LeaseId;
   readonly ttlMs: number;
   renewalsLeft: number;
-  /** It cannot have ended before. */
+  /** The earliest time at which the lease can expire. */
   safeUntil: number;
 }
 
@@ -31,7 +32,7 @@ export class StoreClients {
   readonly #record: KvRecord;
   readonly #chance: Chance;
   readonly #clusterId: ClusterId | undefined;
-  /** The newest that anybody was told. */
+  /** The highest revision that any client has received. */
   #revision = 1;
   #lastValue = 0;
   #isOver = false;
@@ -50,7 +51,7 @@ export class StoreClients {
     this.#isOver = true;
   }
 
-  /** Calls `then` once no lease is left: nobody renews them any more. */
+  /** Calls `then` once all leases have expired, after the clients have stopped renewing them. */
   whenNoLeaseIsLeft(then: () => void): void {
     this.#ask({ kind: 'listLeases' }, (answer) => {
       const result = resultIn(answer);
@@ -77,7 +78,7 @@ export class StoreClients {
     });
   }
 
-  /** It holds a value of its own, by which the log knows it. */
+  /** Generates a transaction with a unique value that identifies it in the log. */
   #transaction(depth: number): StoreOperation {
     const inner = (): StoreOperation[] => (depth > 0 && this.#chance.isHit(0.5) ? [this.#transaction(depth - 1)] : []);
     const key = this.#key();
@@ -104,7 +105,7 @@ export class StoreClients {
     return { kind: 'put', key: utf8(key), value: utf8(`e${this.#lastValue}`), prevKv: this.#chance.isHit(0.5) };
   }
 
-  /** `back`: so many revisions ago, 0 for now. */
+  /** Generates a range read from `back` revisions ago, or at the current revision if `back` is 0. */
   #range(back: number): Extract<StoreOperation, { kind: 'range' }> {
     const revision = back === 0 ? 0 : Math.max(0, this.#revision - back);
     const range = { key: utf8(this.#key()), rangeEnd: utf8(`s${KEYS}`) };
@@ -121,7 +122,7 @@ export class StoreClients {
     const askedAt = this.#simulation.now;
     this.#ask({ kind: 'grantLease', id: '0', ttlSeconds }, (answer) => {
       const lease = resultIn(answer);
-      // Nobody knows of a lease whose grant was not heard of: it ends by itself.
+      // If the grant's response was lost, no client knows about the lease, and it expires on its own.
       if (lease?.kind !== 'lease') return this.#later(500, () => this.#takeLease());
       const ttlMs = lease.ttlSeconds * 1_000;
       const renewalsLeft = this.#chance.below(15);
@@ -173,7 +174,7 @@ function resultIn(answer: StoreAnswer | undefined): StoreResult | undefined {
   return answer?.kind === 'done' ? answer.result : undefined;
 }
 
-/** `none`: it was certainly not done. Undefined: nobody knows. */
+/** Returns the reply, `none` if the request definitely had no effect, or undefined if the outcome is unknown. */
 function replyIn(answer: StoreAnswer | undefined): KvReply | 'none' | undefined {
   if (answer === undefined || answer.kind === 'unknown') return undefined;
   if (answer.kind === 'refused') return 'none';

@@ -1,4 +1,7 @@
-/** The distribution of drawn options: of every hundred seeds, at least ten have each important one (testing.md 2). */
+/**
+ * Tests the distribution of generated options. Each important option must occur in at least ten of every hundred seeds
+ * (testing.md 2).
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { drawOptions, type FaultFamily, type SimulationOptions } from './options.ts';
@@ -22,7 +25,7 @@ const STRATA: Readonly<Record<string, (options: SimulationOptions) => boolean>> 
   'ways that carry in one direction': hasOne('oneWay'),
 };
 
-describe('of every hundred seeds, at least ten have', () => {
+describe('at least ten of every hundred seeds have', () => {
   for (const [name, isOne] of Object.entries(STRATA))
     it(name, (t) => {
       const counts = Array.from({ length: HUNDREDS }, (_, hundred) =>

@@ -1,6 +1,7 @@
 /**
- * One seed from beginning to end: form a cluster, inject faults, heal; then stop all nodes gracefully one after the other, start as few as must
- * suffice, start all again. Safety is checked after every turn, what must become true is given a bounded time.
+ * Runs one seed from start to finish. It forms a cluster, injects faults and lets the cluster recover. It then stops
+ * all nodes gracefully one by one, starts the smallest set that must be sufficient, and restarts the rest. Safety is
+ * checked after every turn, and each liveness condition has a time limit.
  */
 import { nodeIdOf } from '../../src/model/ids.ts';
 import { leftOver } from './at-rest.ts';
@@ -14,27 +15,30 @@ import { Trace } from './trace.ts';
 import { Violation } from './violation.ts';
 import { WatchClients } from './watch-clients.ts';
 
-/** How often a condition is checked. */
+/** The interval at which conditions are polled. */
 const LOOK_MS = 50;
-/** From the start of all to one whole cluster, without faults. */
+/** The time limit for forming a complete cluster after all nodes start, without faults. */
 const FORMED_MS = 15_000;
-/** Nodes that were stopping or paused when the faults ended are back within this time. */
+/** The time limit for nodes that were stopping or paused when the faults ended to come back. */
 const AWAY_MS = 40_000;
-/** From the last return to one whole cluster. */
+/** The time limit for a complete cluster after the last node is back. */
 const HEALED_MS = 30_000;
-/** Two rounds of push/pull and the longest suspicion (G-1). */
+/** The time limit for gossip to converge: two push/pull rounds plus the longest suspicion timeout (G-1). */
 const GOSSIP_MS = 90_000;
-/** Voters are made odd and many again in steps that keep a distance (autopilot.ts), dead ones are replaced after two minutes. */
+/**
+ * The time limit for restoring the voters. The autopilot returns to a full, odd number in spaced steps (autopilot.ts),
+ * and replaces dead voters after two minutes.
+ */
 const VOTERS_MS = 400_000;
-/** Until a push/pull has spread the last change. */
+/** The time limit for a push/pull to spread the last change. */
 const REST_MS = 60_000;
-/** Operators that took voters out let them in again. */
+/** The time limit for readmitting the voters that an operator removed. */
 const ADMITTED_MS = 60_000;
-/** Every register of every client is read once more. */
+/** The time limit for the final read of every client's registers. */
 const READ_MS = 10_000;
-/** Calls that are open end first. */
+/** The time limit for the final reads of the log clients, which first wait for the calls in progress. */
 const LOG_READ_MS = 20_000;
-/** Whoever watches sees all that was written. */
+/** The time limit for all watchers to see every write. */
 const WATCHED_MS = 5_000;
 const ALONE_MS = 10_000;
 const AGAIN_MS = 20_000;
@@ -44,21 +48,21 @@ export interface RunReport {
   readonly options: SimulationOptions;
   readonly hash: string;
   readonly simulatedMs: number;
-  /** Processor time; differs between runs of one seed. */
+  /** The CPU time, which varies between runs of the same seed. */
   readonly cpuMs: number;
   readonly events: number;
   readonly faults: ReadonlyMap<string, number>;
   readonly faultsDone: readonly FaultDone[];
-  /** What a schedule of this run has. */
+  /** The faults that a schedule of this run would contain. */
   readonly planned: readonly PlannedFault[];
   readonly formedMs: number | undefined;
   readonly healedMs: number | undefined;
   readonly clients: ClientFigures;
   readonly logClients: LogClientFigures;
-  /** Events of watches that the log bears out. */
+  /** The number of watch events that were verified against the log. */
   readonly watched: number;
   readonly failure: string | undefined;
-  /** Of a failed run: the newest lines. */
+  /** The most recent trace lines of a failed run. */
   readonly story: readonly string[];
   /** The state of every node at the end. */
   readonly standings: readonly string[];
@@ -103,7 +107,7 @@ export function runSeed(seed: number, settings: RunSettings = {}): RunReport {
   };
 }
 
-/** Within so long, or the run has failed. */
+/** Runs until the condition is met, and fails the run if that exceeds the time limit. */
 export function mustBecome(
   simulation: Simulation,
   what: string,
@@ -176,17 +180,20 @@ function live(simulation: Simulation, progress: Progress): void {
   stopAndStart(simulation);
 }
 
-/** Some node is down, stopping or paused. */
+/** Describes a node that is down, stopping or paused, if there is one. */
 function stillAway(simulation: Simulation): string | undefined {
   const away = simulation.machines.find(({ process, hasLeft }) => process === undefined || hasLeft || process.isPaused);
   return away === undefined ? undefined : `${away.nodeId} is away`;
 }
 
-/** Stops all nodes one after the other. An undeclared cluster then runs on the last one alone, a declared one on any majority of its voters. */
+/**
+ * Stops all nodes one by one. An undeclared cluster must then run on the last node alone, and a declared cluster on any
+ * majority of its voters.
+ */
 export function stopAndStart(simulation: Simulation): void {
   const clusterId = simulation.running()[0]?.process?.cluster.clusterId;
   const order = simulation.chance.shuffled(simulation.running());
-  // The last one must be a voter: a non-voter cannot run alone.
+  // The last node must be a voter, because a non-voter cannot run alone.
   const sorted = [...order.filter(({ kind }) => kind !== 'voter'), ...order.filter(({ kind }) => kind === 'voter')];
   for (const machine of sorted) leaveInOrder(simulation, machine);
   const last = sorted.at(-1) as Machine;

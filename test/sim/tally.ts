@@ -1,4 +1,4 @@
-/** Sums over many runs. */
+/** Aggregates the results of many runs. */
 import type { RunReport } from './swarm.ts';
 
 export class Tally {

@@ -1,18 +1,21 @@
-/** A hash over all events of a run, which must be equal for two runs of one seed (I-32), and the newest events as text. */
+/**
+ * Keeps a hash of all events in a run, which must be equal for two runs of the same seed (I-32), and the most recent
+ * events as text.
+ */
 
 const RECENT_MAX = 400;
 
 export class Trace {
   readonly #recent: string[] = [];
   readonly #print: ((line: string) => void) | undefined;
-  /** Prints packets and writes, too. */
+  /** Whether packets and writes are also printed. */
   readonly isVerbose: boolean;
   readonly counts: Map<string, number> = new Map();
   #low = 0x811c9dc5;
   #high = 0x9747b28c;
   events = 0;
 
-  /** `print` hears every line as it comes. */
+  /** `print` receives each line as it is recorded. */
   constructor(print?: (line: string) => void, isVerbose = false) {
     this.#print = print;
     this.isVerbose = isVerbose;
@@ -32,7 +35,9 @@ export class Trace {
     this.#high = Math.imul(this.#high ^ b ^ (this.#low >>> 7), 0x85ebca6b);
   }
 
-  /** Length, head and tail: enough to tell two runs apart, cheap enough for every packet. */
+  /**
+   * Hashes the length and a sample of the bytes, which is enough to distinguish runs and cheap enough for every packet.
+   */
   mixBytes(kind: number, bytes: Uint8Array): void {
     const { length } = bytes;
     let sum = length;

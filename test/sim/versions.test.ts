@@ -1,4 +1,7 @@
-/** Nodes of older and newer versions in one simulated cluster: what the older ones cannot read is in no log that they see. docs/raft.md 13.1. */
+/**
+ * Tests simulated clusters that mix older and newer versions. Older nodes must never receive a log entry that they
+ * cannot read. See docs/raft.md 13.1.
+ */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -9,7 +12,7 @@ import { form, leaderOf, playScenario, split, whole } from './scenarios.ts';
 import type { Machine, Simulation } from './simulation.ts';
 import { mustBecome } from './swarm.ts';
 
-/** Writes a key as a client of etcd does, through that node. */
+/** Writes a key through the given node, as an etcd client would. */
 function put(simulation: Simulation, machine: Machine): StoreAnswer {
   let answer: StoreAnswer | undefined;
   const operation = { kind: 'put', key: utf8('k'), value: utf8('v'), prevKv: false } as const;
@@ -34,14 +37,17 @@ function upgrade(simulation: Simulation, machine: Machine): void {
 const isOn = (simulation: Simulation, machine: Machine): boolean | undefined =>
   simulation.view(machine)?.features?.[0]?.isOn;
 
-/** The old ones never apply an entry that turns a feature on: a real one would stop there. */
+/**
+ * Asserts that an old node never applies an entry that enables a feature, because a real old node would stop at that
+ * entry.
+ */
 function keepsOut(simulation: Simulation, old: Machine, forMs: number): void {
   const took = simulation.runUntil(() => isOn(simulation, old) === true, forMs);
   assert.equal(took, undefined, `${old.nodeId} got an entry that it cannot read`);
 }
 
-describe('a cluster of two versions', () => {
-  it('refuses what the older nodes cannot read, and keeps them out once it has begun', () => {
+describe('a mixed-version cluster', () => {
+  it('rejects requests that older nodes cannot read, and excludes older nodes once the feature is enabled', () => {
     const play = (simulation: Simulation): number => {
       const [first, second, third, follower] = simulation.machines as [Machine, Machine, Machine, Machine];
       for (const old of [second, third, follower]) old.reads = 0;
@@ -87,7 +93,7 @@ describe('a cluster of two versions', () => {
     playScenario({ name: 'two versions', options: { voters: 3, nonVoters: 1, votersWanted: 3 }, play }, 5);
   });
 
-  it('does the same where a standalone etcd keeps the log', () => {
+  it('gates features in the same way when a standalone etcd stores the log', () => {
     const play = (simulation: Simulation): number => {
       const [first, second] = simulation.machines as [Machine, Machine];
       second.reads = 0;
@@ -101,7 +107,7 @@ describe('a cluster of two versions', () => {
     playScenario({ name: 'two versions and etcd', options: { voters: 2, hasEtcd: true }, play }, 5);
   });
 
-  it('forgets a feature that a leader turned on without the others, and goes on with an older node', () => {
+  it('discards a feature that an isolated leader enabled, and continues with an older node', () => {
     const play = (simulation: Simulation): number => {
       form(simulation);
       const alone = leaderOf(simulation);

@@ -1,2 +1,2 @@
-/** A promise was broken: the run ends here, and its seed is the report. */
+/** An invariant violation. It ends the run, which can be reproduced from its seed. */
 export class Violation extends Error {}

@@ -1,6 +1,7 @@
 /**
- * Clients that watch keys at any node, now and then pause, and go on elsewhere when a node ends or is gone, from where they were. All together each must have
- * seen the history of its range as the log has it: every event once, in order, and nothing else (kv-record.ts has the log).
+ * Clients that watch keys on any node and pause occasionally. When their node stops or disappears, they resume on
+ * another node from where they were. Each client must see exactly the history of its range in the log, with every event
+ * once and in order (kv-record.ts provides the log).
  */
 import { fromUtf8, utf8 } from '../../src/base/bytes.ts';
 import type { StoreWatch } from '../../src/api/store-access.ts';
@@ -21,11 +22,11 @@ const RANGES: readonly KeyRange[] = [
   { key: utf8('m1'), rangeEnd: new Uint8Array() },
 ];
 
-/** What a client has seen without a gap. */
+/** A contiguous sequence of events that a client has seen. */
 interface Stretch {
   readonly from: number;
   readonly events: KvEvent[];
-  /** It has everything up to this revision. */
+  /** The revision up to which the client has all events. */
   through: number;
 }
 
@@ -61,7 +62,7 @@ export class WatchClients {
     for (const client of this.#clients) this.#step(client);
   }
 
-  /** All see everything from now on. */
+  /** Stops interrupting the watches, so that all clients catch up. */
   end(): void {
     this.#isOver = true;
     for (const client of this.#clients) {
@@ -70,7 +71,7 @@ export class WatchClients {
     }
   }
 
-  /** Why they are not done; undefined once each has all. */
+  /** Describes a client that is still behind, or returns undefined once all have caught up. */
   lacking(): string | undefined {
     const revision = Math.max(0, ...this.#simulation.processes().map(({ cluster }) => cluster.revision));
     const late = this.#clients.find(({ watch }) => (watch?.progress ?? 0) < revision);
@@ -79,7 +80,7 @@ export class WatchClients {
     return `a watch has reached ${late.watch?.progress} of ${revision}`;
   }
 
-  /** How many events were compared with the log. */
+  /** Compares the events with the log, and returns how many were compared. */
   judge(): number {
     const log = logOf(this.#simulation, this.#clusterId);
     if (log === undefined) return 0;
@@ -114,7 +115,7 @@ export class WatchClients {
     });
   }
 
-  /** At any node, from where the last one ended. */
+  /** Opens a watch on any node, resuming where the previous watch ended. */
   #open(client: Client): void {
     client.watch?.close();
     client.watch = undefined;

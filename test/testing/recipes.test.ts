@@ -1,4 +1,4 @@
-/** Recipes on the nodes of a test cluster, with real and with fake timers. */
+/** Tests recipes on the nodes of a test cluster, with real and fake timers. */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import type { FunkNode } from '../../src/index.ts';
@@ -12,7 +12,7 @@ interface Shop {
   readonly on: (node: FunkNode | undefined) => Coordination;
 }
 
-/** Each node has one coordination, which `setup` receives before the node starts. */
+/** Starts a cluster with one `Coordination` per node, which `setup` receives before the node starts. */
 async function start(
   t: TestContext,
   setup?: (shared: Coordination, node: FunkNode) => unknown,
@@ -34,7 +34,7 @@ async function start(
 
 describe('recipes in a test cluster', () => {
   for (const fault of ['kill', 'pause', 'partition'] as const) {
-    it(`passes a lock on when its holder is hit by ${fault}`, async (t) => {
+    it(`pass a lock on when its holder is hit by ${fault}`, async (t) => {
       const { cluster, on } = await start(t);
       const [, holder, waiter] = cluster.nodes;
       const first = await on(holder).lock('invoice');
@@ -46,7 +46,7 @@ describe('recipes in a test cluster', () => {
     });
   }
 
-  it('moves a singleton, and starts the application again on a restarted node', async (t) => {
+  it('move a singleton, and start the application again on a restarted node', async (t) => {
     const running = new Set<FunkNode>();
     const { cluster } = await start(t, (shared, node) =>
       shared.singleton('mailer', ({ signal }) => {
@@ -60,13 +60,13 @@ describe('recipes in a test cluster', () => {
     assert.deepEqual([running.size, running.has(first)], [1, false]);
   });
 
-  it('opens a barrier for all nodes, although the leader passes it before the others have read it', async (t) => {
+  it('open a barrier for all nodes, even if the leader passes it before the others have read it', async (t) => {
     const { cluster, on } = await start(t);
     const passing = Promise.all(cluster.nodes.map((node) => on(node).barrier('start', 3, { timeoutMs: 500 })));
     await Promise.all([passing, cluster.advance(600)]);
   });
 
-  it('shares queues, counters and watches among the nodes and with kv', async (t) => {
+  it('share queues, counters and watches between the nodes and with kv', async (t) => {
     const { cluster, on } = await start(t);
     const [a, b, c] = cluster.nodes;
     const mirror = await on(c).sync('flags/');
@@ -83,7 +83,7 @@ describe('recipes in a test cluster', () => {
 });
 
 describe('TestCluster.trigger', () => {
-  it('runs each planned time once, also after the node that ran the last one was killed', async (t) => {
+  it('runs each scheduled occurrence once, even after the node that ran the previous one was killed', async (t) => {
     const runs: [string, number][] = [];
     const errors: unknown[] = [];
     const onError = (error: unknown): number => errors.push(error);
@@ -104,7 +104,7 @@ describe('TestCluster.trigger', () => {
     assert.deepEqual(errors, []);
   });
 
-  it('lets a schedule run untriggered only after a whole period, wherever in the period the test starts', async (t) => {
+  it('lets a schedule fire on its own only after a full period, regardless of when the test starts', async (t) => {
     t.mock.method(Date, 'now', () => Date.UTC(2030, 0, 1, 0, 0, 9, 900));
     const runs: string[] = [];
     const { cluster } = await start(
@@ -130,7 +130,7 @@ describe('TestCluster.trigger', () => {
     );
   });
 
-  it('rejects when the cluster is stopped while the job never ends', async (t) => {
+  it('rejects if the cluster is stopped while the job is hanging', async (t) => {
     const cluster = await startCluster({ size: 1, nodeOptions: { shards: 1 } });
     t.after(() => cluster.stop());
     coordination(cluster.leader, { namespace: 'shop' }).schedule('report', '0 3 * * *', async () => {
@@ -158,7 +158,7 @@ describe('TestCluster.trigger', () => {
 });
 
 describe('a test cluster with fake timers', () => {
-  it('uses no global timer, and ignores the global clocks', async (t) => {
+  it('uses no global timers, and ignores the global clocks', async (t) => {
     const called: string[] = [];
     for (const name of ['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask'] as const)
       t.mock.method(globalThis, name, () => assert.fail(`${called.push(name) && name} was called`));

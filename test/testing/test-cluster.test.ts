@@ -1,4 +1,4 @@
-/** The nodes of a test cluster, and the faults that a test can cause. */
+/** Tests the nodes of a test cluster, and the faults that a test can inject. */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,7 +14,7 @@ async function start(t: TestContext, options: TestClusterOptions = {}): Promise<
   return cluster;
 }
 
-/** The number of shards that each node serves. Fails if two nodes serve the same one. */
+/** Returns the number of shards that each node serves. Fails if two nodes serve the same shard. */
 function countServed({ nodes }: TestCluster): number[] {
   const served = nodes.map((node) =>
     Array.from({ length: SHARDS }, (_, shard) => shard).filter((one) => node.owns(one)),
@@ -28,7 +28,7 @@ function nodeAt({ nodes }: TestCluster, index: number): FunkNode {
 }
 
 describe('startCluster', () => {
-  it('resolves with three ready FunkNodes that have the production number of shards, and opens no socket', async (t) => {
+  it('resolves with three ready FunkNodes that have the production number of shards, and opens no sockets', async (t) => {
     const cluster = await start(t, { nodeOptions: {} });
     assert.deepEqual(
       cluster.nodes.map((node) => [node instanceof FunkNode, node.id, node.state, node.shards.count, node.dataDir]),
@@ -57,7 +57,7 @@ describe('startCluster', () => {
     assert.deepEqual(countServed(cluster), [20, 20, 20]);
   });
 
-  it('takes options for each node, including every role', async (t) => {
+  it('accepts per-node options, including every role', async (t) => {
     const roles = ['non-voter', 'voter', 'non-member'] as const;
     const cluster = await start(t, { nodeOptions: (index) => ({ shards: SHARDS, role: roles[index] }) });
     assert.deepEqual(countServed(cluster), [30, 30, 0]);
@@ -66,7 +66,7 @@ describe('startCluster', () => {
     assert.deepEqual(countServed(cluster), [30, 30, 0]);
   });
 
-  it('keeps two clusters in one process apart', async (t) => {
+  it('isolates two clusters in the same process', async (t) => {
     const [one, other] = await Promise.all([start(t, { size: 1 }), start(t, { size: 2 })]);
     await one.leader.kv.put('a', 'b');
     assert.equal(await other.leader.kv.get('a'), undefined);
@@ -94,7 +94,7 @@ describe('startCluster', () => {
 });
 
 describe('TestCluster', () => {
-  it('kill moves the shards without onRelease and raises their tokens; restart keeps id and data', async (t) => {
+  it('kill moves the shards without onRelease and raises their tokens, and restart keeps the ID and data', async (t) => {
     const released: string[] = [];
     const cluster = await start(t, { setup: (node) => ({ onRelease: async () => void released.push(node.id) }) });
     const victim = cluster.leader;
@@ -125,7 +125,7 @@ describe('TestCluster', () => {
     assert.deepEqual(countServed(cluster), [20, 20, 20]);
   });
 
-  it('pause freezes a node and the calls to it until resume', async (t) => {
+  it('pause freezes a node and its calls until resume', async (t) => {
     const cluster = await start(t);
     const node = nodeAt(cluster, 1);
     const seen: string[] = [];
@@ -140,7 +140,7 @@ describe('TestCluster', () => {
     assert.deepEqual(countServed(cluster), [20, 20, 20]);
   });
 
-  it('partition stops the minority, whose writes fail, until heal', async (t) => {
+  it('partition stops the minority and fails its writes until heal', async (t) => {
     const cluster = await start(t);
     const node = cluster.leader;
     await cluster.partition(node);
@@ -174,14 +174,14 @@ describe('TestCluster', () => {
     assert.deepEqual([countServed(cluster), received], [[20, 20, 20, 0], Array(15).fill('node-3')]);
   });
 
-  it('resolves only when a node that stops next would hand over its shards', async (t) => {
+  it('resolves only once a node that stops next would hand over its shards', async (t) => {
     const released: number[] = [];
     const cluster = await start(t, { setup: () => ({ onRelease: async ({ length }) => void released.push(length) }) });
     await nodeAt(cluster, 1).stop();
     assert.deepEqual([countServed(cluster), released], [[30, 0, 30], [20]]);
   });
 
-  it('settles when the application has removed or drained a node, and with the preferred leader', async (t) => {
+  it('settles with the preferred leader, and after the application has removed or drained a node', async (t) => {
     const cluster = await start(t, {
       nodeOptions: (index) => ({ shards: SHARDS, leaderPriority: index === 1 ? 1 : 0 }),
     });
@@ -215,7 +215,7 @@ describe('TestCluster', () => {
   });
 });
 
-describe('arguments of a test cluster', () => {
+describe('argument validation in a test cluster', () => {
   it('rejects bad options, and names them', async () => {
     const cases: readonly (readonly [unknown, RegExp])[] = [
       [3, /options must be an object, not 3/],
@@ -240,7 +240,7 @@ describe('arguments of a test cluster', () => {
     for (const [options, message] of cases) await assert.rejects(startCluster(options as TestClusterOptions), message);
   });
 
-  it('lets add and restart be repeated after setup has thrown', async (t) => {
+  it('allows add and restart to be retried after setup has thrown', async (t) => {
     let isBroken = false;
     const cluster = await start(t, { size: 1, setup: () => void (isBroken && assert.fail('my mistake')) });
     const node = nodeAt(cluster, 0);

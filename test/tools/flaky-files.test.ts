@@ -13,11 +13,11 @@ const scratch: string = tempDir('runner');
 interface Outcome {
   readonly status: number | null;
   readonly output: string;
-  /** How often each test file ran. */
+  /** The number of times that each test file ran. */
   readonly runs: Readonly<Record<string, number>>;
 }
 
-/** `failures` says how many times `test/e2e/NAME.test.ts` fails before it passes. */
+/** Runs a sample project. `failures` specifies how many times each `test/e2e/NAME.test.ts` fails before it passes. */
 function runProject(flakyList: string, failures: Readonly<Record<string, number>>): Outcome {
   const root = tempDir('project', scratch);
   for (const path of ['run.js', 'budget.js', 'support', 'tools'])
@@ -49,7 +49,7 @@ function runProject(flakyList: string, failures: Readonly<Record<string, number>
   return { status, output: stdout + stderr, runs: Object.fromEntries(runs) };
 }
 
-describe('retries of the test runner', () => {
+describe("the test runner's retry logic", () => {
   const LISTED = '# A comment.\n\ntest/e2e/listed.test.ts # a port may be taken\n';
 
   it('fails the run when an unlisted file fails once', () => {

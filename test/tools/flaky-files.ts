@@ -1,6 +1,9 @@
 /** Parses `test/flaky.txt`, the list of test files that the runner may retry. */
 
-/** Returns the suspected cause by file name. Throws if a line gives no cause, or names a file twice or one that is not in `testFiles`. */
+/**
+ * Returns the suspected cause by file name. Throws if a line has no cause, repeats a file, or names a file that is not
+ * in `testFiles`.
+ */
 export function parseFlakyFiles(text: string, testFiles: readonly string[]): ReadonlyMap<string, string> {
   const causes = new Map<string, string>();
   for (const [index, line] of text.split('\n').entries()) {

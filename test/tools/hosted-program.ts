@@ -1,6 +1,6 @@
 /**
- * A program of ours for tests that call it many times: what a run does, prints and ends with, without the second of processor time that a process of its
- * own costs. What signals, pipes and the end of a process have to do with is for real processes.
+ * Runs one of our programs repeatedly in a shared process. Tests can check each run's effects, output and exit code
+ * without the second of CPU time that a new process costs. Use real processes to test signals, pipes and process exit.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -25,13 +25,13 @@ export class HostedProgram {
   #host: ChildProcess | undefined;
   #last: Promise<unknown> = Promise.resolve();
 
-  /** It starts with its first run, and does not keep the process of the test alive. */
+  /** The host process starts on the first run, and does not keep the test process alive. */
   constructor(program: string, environment: NodeJS.ProcessEnv = process.env) {
     this.#program = program;
     this.#environment = environment;
   }
 
-  /** One after the other. */
+  /** Runs the program after all earlier runs have finished. */
   run(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Ended> {
     const ended = this.#last.then(() => this.#runNow({ args, env }));
     this.#last = ended.catch(() => undefined);
@@ -58,7 +58,7 @@ export class HostedProgram {
         host.send(run);
       });
     } catch (error) {
-      // Its answer may still come, and is not to be taken for that of the next run, which has a host of its own.
+      // Replace the host, so that a late response is not mistaken for the result of the next run.
       this.#host = undefined;
       host.kill('SIGKILL');
       throw error;

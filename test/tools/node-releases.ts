@@ -1,11 +1,16 @@
-/** Other releases of Node.js for Linux, from npm's `node-linux-*` packages. Each is downloaded once, into `funknode/node` of the user's cache directory. */
+/**
+ * Provides other Node.js releases for Linux from npm's `node-linux-*` packages. Each is downloaded once, into
+ * `funknode/node` in the user's cache directory.
+ */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { npmOnline } from './network-isolation.ts';
 
-/** Returns the path of the binary, in a directory that holds nothing else. `version` is exact, such as `20.9.0`. */
+/**
+ * Returns the path of the binary, in a directory that contains nothing else. `version` must be exact, such as `20.9.0`.
+ */
 export function nodeBinary(version: string, arch: string = process.arch): string {
   const cache = process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache');
   const folder = join(cache, 'funknode', 'node', `${version}-${arch}`);

@@ -1,4 +1,4 @@
-/** Writes docs/options.md from the table of options: `npm run docs`. A test holds the page to it. */
+/** Generates docs/options.md from the option table (`npm run docs`). A test checks that the page is up to date. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -68,7 +68,7 @@ export function optionsPage(): string {
   return HEAD + sections.join('') + otherNames() + TAIL;
 }
 
-/** All aliases, in the order of the alphabet. */
+/** Lists all aliases in alphabetical order. */
 function otherNames(): string {
   const names = OPTION_KEYS.flatMap((key) =>
     (optionMeta(key).aliases ?? []).map(({ name, gives }): [string, string] => {

@@ -1,11 +1,11 @@
-/** For tests that need something which macOS or Windows lacks. On Linux, nothing is skipped. */
+/** Helpers that skip tests which need a feature that macOS or Windows lacks. Nothing is skipped on Linux. */
 import { networkInterfaces } from 'node:os';
 
 export function skipOnWindows(need: string): string | false {
   return process.platform === 'win32' && `Windows has no ${need}`;
 }
 
-/** For what Windows has and Wine 8 does not. Wine sets this variable in every process. */
+/** Skips a test that needs a Windows feature that Wine 8 lacks. Wine sets `WINECONFIGDIR` in every process. */
 export function skipUnderWine(need: string): string | false {
   return process.platform === 'win32' && process.env['WINECONFIGDIR'] !== undefined && `Wine has no ${need}`;
 }
@@ -20,7 +20,7 @@ export function skipWithoutLoopback(...addresses: readonly string[]): string | f
   return missing.length > 0 && `lo0 has no alias ${missing.join(', ')}`;
 }
 
-/** The permission bits that a file or directory reports after it was created with `mode`. */
+/** Returns the permission bits that a file or directory reports after it was created with `mode`. */
 export function reportedMode(mode: number): number {
   return process.platform === 'win32' ? 0o666 : mode;
 }

@@ -1,4 +1,4 @@
-/** Finds the options of the public API in the shipped declaration files, with the compiler's own view of their JSDoc. */
+/** Finds the options of the public API in the shipped declaration files, and reads their JSDoc through the compiler. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import {
@@ -16,7 +16,7 @@ import { ROOT } from './source-tree.ts';
 export interface PublicOption {
   /** The source file that declares it; undefined if a mapped type creates it without a declaration. */
   readonly file: string | undefined;
-  /** The type, or the path of parameters and properties that leads to it. */
+  /** The type that contains the option, or the path of parameters and properties that leads to it. */
   readonly owner: string;
   readonly name: string;
   readonly isOptional: boolean;
@@ -29,10 +29,15 @@ const OTHER_OPTIONS_TYPES: readonly string[] = [
   ...['ClusterCredentials', 'MethodRoute', 'PermitRequest', 'ResolveContext', 'RoleChange', 'ShardNumbering'],
   ...['ShardRequest', 'ShardSettingsChange', 'ShardWhatIf', 'StoreAddress', 'UserChange'],
 ];
-/** Parameters whose type has no name. The compiler calls a destructured one `__0`. */
+/**
+ * Matches the names of options parameters whose type is anonymous. The compiler names a destructured parameter `__0`.
+ */
 const OPTIONS_PARAMETER = /^(?:options|own|permit|query|__\d+)$/;
 
-/** The properties of every options type in the signatures of the entry points, and of the classes and interfaces that those lead to. */
+/**
+ * Returns the properties of every options type in the signatures of the entry points, and of the classes and interfaces
+ * that are reachable from them.
+ */
 export function readPublicOptions(): PublicOption[] {
   const { exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { exports: object };
   const files = Object.keys(exports)
@@ -82,7 +87,7 @@ class OptionSearch {
     if (symbol.flags & SymbolFlags.Type) this.#visit(checker.getDeclaredTypeOfSymbol(symbol), symbol.name, false);
   }
 
-  /** `isPassed`: users pass values of this type as options. */
+  /** `isPassed` is true if users pass values of this type as options. */
   #visit(type: Type | undefined, path: string, isPassed: boolean): void {
     if (type === undefined) return;
     const checker = this.#checker;
@@ -140,7 +145,7 @@ class OptionSearch {
   }
 }
 
-/** Undefined for generated declarations and those of other packages. */
+/** Returns the source file of a declaration file, or undefined if it is generated or belongs to another package. */
 function sourceOf(path: string): string | undefined {
   const module = /\/dist\/lib\/(src\/(?!gen\/).*)\.d\.cts$/.exec(posix.normalize(path))?.[1];
   return module && `${module}.ts`;

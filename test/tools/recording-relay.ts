@@ -1,4 +1,4 @@
-/** A wire between a client and a server that keeps what goes over it, as a capture of the network would. */
+/** A relay between a client and a server that records all traffic, like a packet capture. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import type { Endpoint } from '../../src/model/endpoint.ts';
@@ -27,7 +27,7 @@ export class RecordingRelay implements Disposable {
     return { host: '127.0.0.1', port: (this.#server.address() as AddressInfo).port };
   }
 
-  /** All bytes of both directions. */
+  /** All bytes sent in either direction. */
   get seen(): Buffer {
     return Buffer.concat(this.#seen);
   }

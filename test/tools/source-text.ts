@@ -1,25 +1,31 @@
-/** Reads TypeScript just well enough to judge it: which characters are code, and what is imported from where. */
+/**
+ * A minimal TypeScript scanner for convention checks. It determines which characters are code, and which modules are
+ * imported.
+ */
 
 export interface Import {
   readonly line: number;
   readonly from: string;
   readonly isType: boolean;
-  /** `import()`: loaded when the code gets there. */
+  /** Whether this is a dynamic `import()`, which is loaded only when it is executed. */
   readonly isDynamic: boolean;
 }
 
 type Mode = 'code' | 'line-comment' | 'block-comment' | 'string' | 'template' | 'regex';
 
-/** A slash after one of these begins a regular expression; after anything else it divides. */
+/** A slash after one of these tokens starts a regular expression. After anything else, it is a division. */
 const BEFORE_REGEX = /(?:^|[(,=:[!&|?{};+\-*%<>~^]|\b(?:return|typeof|case|in|of|do|else|void|delete|throw|await))\s*$/;
 
-/** The text with comments and the inside of literals made blank. Lines keep their numbers and columns. */
+/**
+ * Returns the text with comments and the contents of literals replaced by spaces. Line and column numbers are
+ * preserved.
+ */
 export function codeOnly(text: string): string {
   let out = '';
   let mode: Mode = 'code';
   let quote = '';
   let inClass = false;
-  /** One entry per open `${`: how many plain braces are open inside it. */
+  /** The number of open plain braces inside each open `${`. */
   const holes: number[] = [];
   for (let i = 0; i < text.length; i++) {
     const char = text[i] as string;
@@ -80,7 +86,7 @@ export function codeOnly(text: string): string {
   return out;
 }
 
-/** Every static and dynamic import and re-export that names its module by a literal. */
+/** Returns every static import, dynamic import and re-export whose module name is a literal. */
 export function importsOf(text: string): Import[] {
   const code = codeOnly(text);
   const found: Import[] = [];
@@ -94,7 +100,7 @@ export function importsOf(text: string): Import[] {
   return found;
 }
 
-/** 1 for the first line. */
+/** Returns the 1-based line number of an offset. */
 export function lineAt(text: string, offset: number): number {
   let line = 1;
   for (let at = text.indexOf('\n'); at !== -1 && at < offset; at = text.indexOf('\n', at + 1)) line++;

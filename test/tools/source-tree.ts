@@ -1,4 +1,4 @@
-/** The tracked files of this repository and where each belongs. */
+/** Lists the tracked files of this repository, and resolves their imports. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
@@ -6,22 +6,22 @@ import { fileURLToPath } from 'node:url';
 
 const IGNORED = /^(?:\.git|node_modules|dist|coverage|.*\.tgz)$/;
 
-/** The checkout, found from the built file as well as from the source. */
+/** The root of the checkout, which is found from both the built file and the source. */
 export const ROOT: string = checkoutRoot(dirname(fileURLToPath(import.meta.url)));
 
 export interface SourceFile {
-  /** From the checkout's root, with slashes. */
+  /** The path relative to the root of the checkout, with forward slashes. */
   readonly path: string;
   readonly text: string;
 }
 
-/** What git tracks, and what it would track if it were added. */
+/** Returns the files that git tracks, plus untracked files that are not ignored. */
 export function trackedPaths(): string[] {
   const hasGit = existsSync(join(ROOT, '.git')) && spawnSync('git', ['--version']).error === undefined;
   return (hasGit ? listWithGit() : listWithoutGit('')).sort();
 }
 
-/** For an unpacked archive, or a machine without git. It leaves out what `.gitignore` names. */
+/** Lists the files in an unpacked archive or on a machine without git, skipping the entries named in `.gitignore`. */
 function listWithoutGit(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { withFileTypes: true })
     .filter(({ name }) => !IGNORED.test(name))
@@ -41,12 +41,15 @@ export function readTracked(path: string): SourceFile {
   return { path, text: readFileSync(join(ROOT, path), 'utf8') };
 }
 
-/** `../x.ts` as written in `importer`, from the checkout's root; undefined for a package or a `node:` module. */
+/**
+ * Resolves an import such as `../x.ts` in `importer` to a path from the root of the checkout. Returns undefined for a
+ * package or a `node:` module.
+ */
 export function resolveRelative(importer: string, from: string): string | undefined {
   return from.startsWith('.') ? posix.normalize(posix.join(posix.dirname(importer), from)) : undefined;
 }
 
-/** `@scope/name` or `name` of a bare import. */
+/** Returns the package name of a bare import, as `@scope/name` or `name`. */
 export function packageOf(from: string): string {
   return from
     .split('/')

@@ -1,11 +1,11 @@
-/** Line charts as SVG text: enough for the figures in docs/, readable on light and dark pages. */
+/** Renders line charts as SVG for the figures in docs/. They are readable on both light and dark backgrounds. */
 
 export interface Series {
   readonly name: string;
   readonly points: readonly (readonly [x: number, y: number])[];
-  /** `theory` is drawn dashed, `measured` with a dot at each point. */
+  /** `theory` is drawn as a dashed line, and `measured` has a dot at each point. */
   readonly style: 'theory' | 'measured';
-  /** Index into the palette: a measurement and its theory share one. */
+  /** An index into the palette. A measurement and its theoretical curve share a color. */
   readonly colour: number;
 }
 
@@ -14,7 +14,7 @@ export interface Plot {
   readonly x: string;
   readonly y: string;
   readonly xScale?: 'linear' | 'log';
-  /** Top of the y axis; by default what the points need. */
+  /** The maximum of the y axis. By default, it is chosen to fit the points. */
   readonly yMax?: number;
   readonly series: readonly Series[];
 }
@@ -89,7 +89,7 @@ function label(x: number, y: number, text: string, anchor: 'start' | 'middle' | 
   return `<text x="${x.toFixed(1)}" y="${y.toFixed(1)}" text-anchor="${anchor}" fill="#444444">${escape(text)}</text>`;
 }
 
-/** Round numbers from `low` to `high`, up to `most`. */
+/** Returns round tick values for the range from `low` to `high`, up to `most`. */
 function ticksTo(low: number, high: number, most: number): number[] {
   const step = niceCeiling((high - low) / TICKS);
   const ticks: number[] = [];
@@ -97,7 +97,7 @@ function ticksTo(low: number, high: number, most: number): number[] {
   return ticks;
 }
 
-/** The next of 1, 2, 2.5, 5 times a power of ten. */
+/** Rounds up to 1, 2, 2.5 or 5 times a power of ten. */
 function niceCeiling(value: number): number {
   if (value <= 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));

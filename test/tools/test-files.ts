@@ -1,7 +1,8 @@
 /**
- * Which command runs a test file. Files in the folders below start processes and belong to `npm run test:real`; a line
- * `// Command: npm run test:proofs` (or `test:real`, or `npm test`) in a file says otherwise; all others belong to `npm test`. Those of them that
- * ask `test/budget.ts` for their numbers are run again in full by `npm run test:proofs`.
+ * Determines which command runs each test file. Files in the directories listed below start processes, and belong to
+ * `npm run test:real`. All other files belong to `npm test`. A file can override this with the line
+ * `// Command: npm run test:proofs` (or `test:real`, or `npm test`). Files in `npm test` that take their iteration
+ * counts from `test/budget.ts` are run again in full by `npm run test:proofs`.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,10 +14,10 @@ const COMMAND_LINE = /^\/\/ Command: npm (?:run )?test(?::(proofs|real))?$/m;
 const ASKS_BUDGET = /^import .* from '(?:\.\.?\/)+budget\.ts';$/m;
 
 export interface TestFile {
-  /** `test/core/raft/log.test.ts` */
+  /** The path of the file, such as `test/core/raft/log.test.ts`. */
   readonly name: string;
   readonly part: 'quick' | 'proofs' | 'real';
-  /** Of a quick file: `npm test` runs it with smaller numbers than `npm run test:proofs`. */
+  /** Whether `npm test` runs this quick file with smaller counts than `npm run test:proofs` does. */
   readonly isSampled: boolean;
 }
 

@@ -1,6 +1,7 @@
 /**
- * The runner has the process of each test file load this. Its last output is the processor time that it took, with that of processes which it started and
- * waited for where the system tells it. In `npm test` fast-check draws the same cases in every run.
+ * The runner preloads this module in the process of each test file. The process's last output is its CPU time, which
+ * includes child processes that it waited for if the system reports them. In `npm test`, the module also makes
+ * fast-check generate the same cases in every run.
  */
 import { readFileSync, writeSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
@@ -10,23 +11,23 @@ import { SELECTION } from '../budget.ts';
 import { ROOT } from './source-tree.ts';
 import { testFile } from './test-files.ts';
 
-/** The option of Node.js that loads this file. */
+/** The Node.js option that loads this file. */
 export const PRELOAD: string = `--import=${import.meta.url}`;
 export const PROCESSOR_TIME: RegExp = /^processor_ms (\d+)$/m;
-/** The unit of `/proc`. */
+/** The duration of a clock tick, which is the unit of times in `/proc`. */
 const TICK_MS = 10;
 const QUICK_SEED = 1;
-/** Of proofs that run beside tests of real processes: these measure time and have priority. */
+/** The nice value for proofs that run alongside real-process tests, which are timing-sensitive and have priority. */
 const NICE = 10;
 
 function childrenMs(): number {
   try {
     const stat = readFileSync('/proc/self/stat', 'utf8');
-    // Behind the name, which is in parentheses, the first field is number 3; 16 and 17 are the time of children.
+    // The first field after the parenthesized name is field 3. Fields 16 and 17 hold the CPU time of child processes.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     return (Number(fields[13]) + Number(fields[14])) * TICK_MS;
   } catch {
-    return 0; // Not Linux.
+    return 0; // `/proc` exists only on Linux.
   }
 }
 
@@ -49,7 +50,7 @@ async function prepare(file: string): Promise<void> {
 
 const options: string = process.env['NODE_OPTIONS'] ?? '';
 if (isMainThread && options.includes(PRELOAD)) {
-  // Programs that the tests start are not to load it.
+  // Programs that the tests start must not load this module.
   process.env['NODE_OPTIONS'] = options.replace(PRELOAD, '').trim();
   await prepare(process.argv[1] ?? '');
 }

@@ -28,8 +28,8 @@ function reasonOf(bytes: Uint8Array, guard: GossipGuard): string {
   return failures[0]?.reason ?? `${messages.length} messages`;
 }
 
-describe('a sealed message', () => {
-  it('is sealed and opened as memberlist does it: both versions, all key sizes, with and without additional data', (t) => {
+describe('an encrypted message', () => {
+  it('is encrypted and decrypted as in memberlist, for both versions and all key sizes, with and without additional data', (t) => {
     interface Row {
       readonly aad: string;
       readonly key: string;
@@ -51,7 +51,7 @@ describe('a sealed message', () => {
     tellVectors(t, 'crypto', `${list.length} sealed and opened byte for byte`);
   });
 
-  it('opens under any key of the ring, and under no other key or other additional data', () => {
+  it('decrypts with any key in the keyring, but not with another key or different additional data', () => {
     const sealed = seal(NACK, { key: KEY, nonce: new Uint8Array(12), additionalData: utf8('a') });
     assert.ok('plain' in open(sealed, [OTHER, KEY], utf8('a')));
     for (const [keys, additionalData] of [
@@ -64,7 +64,7 @@ describe('a sealed message', () => {
     }
   });
 
-  it('that is too short, or of a version that nobody has, is refused before a key is tried', () => {
+  it('is rejected before any key is tried if it is too short or has an unknown version', () => {
     for (const [bytes, detail] of [
       [new Uint8Array(0), 'nothing to decrypt'],
       [new Uint8Array(44), 'payload is too small to decrypt: 44'],
@@ -76,26 +76,26 @@ describe('a sealed message', () => {
     }
   });
 
-  it('has a key of 16, 24 or 32 bytes', () => {
+  it('requires a key of 16, 24 or 32 bytes', () => {
     for (let size = 0; size <= 40; size++) {
       const problem = [16, 24, 32].includes(size) ? undefined : 'key size must be 16, 24 or 32 bytes';
       assert.equal(keyProblem(new Uint8Array(size)), problem);
     }
   });
 
-  it('never bears the nonce of another one', () => {
+  it('never reuses a nonce', () => {
     const random = new SeededRandom(1);
     const seen = new Set(Array.from({ length: 5_000 }, () => hex(drawNonce(random))));
     assert.equal(seen.size, 5_000);
   });
 });
 
-describe('the guard around packets', () => {
+describe('the packet guard', () => {
   const sealing: GossipGuard = { ...NO_GUARD, keys: [KEY] };
   const labelling: GossipGuard = { ...NO_GUARD, label: utf8('blue') };
   const both: GossipGuard = { ...sealing, ...labelling, keys: [KEY] };
 
-  it('costs as many bytes as it says', () => {
+  it('adds exactly the overhead that it reports', () => {
     for (const guard of [NO_GUARD, sealing, labelling, both, { ...both, verifyOutgoing: false }]) {
       const packet = guardPacket(NACK, guard, new SeededRandom(3));
       assert.equal(packet.length, NACK.length + guardOverheadBytes(guard));
@@ -103,7 +103,7 @@ describe('the guard around packets', () => {
     assert.equal(guardOverheadBytes(both), 29 + 2 + 4);
   });
 
-  it('is taken off by who has the same, and by nobody else', () => {
+  it('can be removed only by a receiver with a matching key and label', () => {
     const random = new SeededRandom(3);
     const table: readonly (readonly [GossipGuard, GossipGuard, string])[] = [
       [sealing, sealing, '1 messages'],
@@ -116,7 +116,8 @@ describe('the guard around packets', () => {
       [both, both, '1 messages'],
       [both, sealing, 'labelled'],
       [sealing, both, 'unlabelled'],
-      // The transport took the label off: who sealed for the same label is understood, who sealed for none is not.
+      // The transport has stripped the label, so a packet encrypted with the same label is accepted, and one encrypted
+      // without a label is not.
       [NO_GUARD, { ...labelling, skipInboundLabelCheck: true }, '1 messages'],
       [labelling, { ...labelling, skipInboundLabelCheck: true }, 'labelled'],
       [sealing, { ...both, skipInboundLabelCheck: true }, 'noKeyFits'],
@@ -127,7 +128,7 @@ describe('the guard around packets', () => {
     assert.equal(reasonOf(unlabelled, { ...both, skipInboundLabelCheck: true }), '1 messages');
   });
 
-  it('changes over in three steps, at each of which neighbours understand each other', () => {
+  it('can be enabled in three steps, with nodes at adjacent steps able to communicate', () => {
     const steps: readonly GossipGuard[] = [
       NO_GUARD,
       { ...sealing, verifyIncoming: false, verifyOutgoing: false },
@@ -142,13 +143,13 @@ describe('the guard around packets', () => {
     assert.equal(reasonOf(guardPacket(NACK, steps[1] as GossipGuard, new SeededRandom(9)), sealing), 'notEncrypted');
   });
 
-  it('with a label that is empty or cut off is refused', () => {
+  it('rejects an empty or truncated label', () => {
     assert.equal(reasonOf(fromHex('f400'), labelling), 'badLabel');
     assert.equal(reasonOf(fromHex('f4'), labelling), 'badLabel');
     assert.equal(reasonOf(fromHex('f404626c75'), labelling), 'badLabel');
   });
 
-  it('finds out any change of a sealed packet, and mutated ones cost no exception', () => {
+  it('detects any modification of an encrypted packet, and never throws for mutated ones', () => {
     const seeds = ['udp-encrypted.json', 'labels-new-memberlist.json'].flatMap((file) =>
       vectors<{ readonly vectors: readonly { id: string; scenario?: string; hex?: string }[] }>(file).vectors.flatMap(
         ({ id, scenario, hex: wire }) => {
@@ -170,7 +171,8 @@ describe('the guard around packets', () => {
         const bytes = whole.slice(0, cut < whole.length ? cut : undefined);
         for (const [at, flip] of edits)
           if (bytes.length > 0) bytes[at % bytes.length] = (bytes[at % bytes.length] ?? 0) ^ flip;
-        // memberlist does not seal the version byte: version 1 read as 0 loses what looks like padding at its end.
+        // memberlist does not authenticate the version byte, so a version 1 message read as version 0 loses trailing
+        // bytes that look like padding.
         const changed = [...bytes.keys()].filter((at) => bytes[at] !== whole[at]);
         const isOtherVersion = changed.length === 1 && [0, 1].includes(bytes[changed[0] ?? 0] ?? 9);
         if (bytes.length === whole.length && isOtherVersion) return;
@@ -185,11 +187,11 @@ describe('the guard around packets', () => {
   });
 });
 
-describe('the guard around streams', () => {
+describe('the stream guard', () => {
   const guard: GossipGuard = { ...NO_GUARD, keys: [KEY], label: utf8('blue') };
   const message = encodeStreamUser(utf8('reliable'));
 
-  it('labels what is dialled, not the answer, and seals both with the label', () => {
+  it('labels the request but not the response, and encrypts both with the label', () => {
     const random = new SeededRandom(5);
     const request = guardStream(message, guard, 'dialled', random);
     const answer = guardStream(message, guard, 'accepted', random);
@@ -205,7 +207,7 @@ describe('the guard around streams', () => {
     assert.equal(refused.kind === 'failed' && refused.failure.reason, 'unlabelled');
   });
 
-  it('tells who has no key from who should have used one', () => {
+  it('distinguishes a receiver that has no key from a sender that did not encrypt', () => {
     const sealed = guardStream(message, { ...guard, label: NO_GUARD.label }, 'dialled', new SeededRandom(5));
     const reason = (bytes: Uint8Array, own: GossipGuard): string => {
       const progress = new GuardedStream(own, 'accepted').push(bytes);
@@ -217,7 +219,7 @@ describe('the guard around streams', () => {
     assert.equal(reason(sealed, { ...NO_GUARD, keys: [KEY], verifyIncoming: false }), 'message');
   });
 
-  it('does not wait for more than 20 MiB, and holds what came and no more', () => {
+  it('rejects messages over 20 MiB, and buffers only the bytes that have arrived', () => {
     const plainLabel: GossipGuard = { ...guard, label: NO_GUARD.label };
     const tooMuch = new GuardedStream(plainLabel, 'accepted').push(fromHex('0a01400001'));
     assert.equal(tooMuch.kind === 'failed' && tooMuch.failure.reason, 'tooLarge');
@@ -234,7 +236,7 @@ describe('the guard around streams', () => {
     assert.equal(hollow.kind === 'failed' && hollow.failure.reason, 'empty');
   });
 
-  it('of mutated bytes gives no exception in any pieces', () => {
+  it('never throws for mutated bytes, however they are split', () => {
     const random = new SeededRandom(8);
     const wire = guardStream(message, guard, 'dialled', random);
     const mutation = fc.record({
@@ -256,8 +258,8 @@ describe('the guard around streams', () => {
   });
 });
 
-describe('keys as text', () => {
-  it('are standard base64 with padding, as Go writes it', () => {
+describe('keys in text form', () => {
+  it('use standard base64 with padding, as in Go', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
         const text = encodeBase64(bytes);

@@ -5,7 +5,7 @@ import { decoded } from '../../src/wire/decoded.ts';
 import { FrameCodec } from '../../src/wire/peer/frame-codec.ts';
 import { decodePeerFrame, encodePeerFrame, type PeerFrame } from '../../src/wire/peer/peer-message.ts';
 
-/** The ids differ in their first character only, so all have one hash. */
+/** Builds a sample frame. The IDs differ only in their first character, so they all have the same hash. */
 function frameOf(i: number): PeerFrame {
   return {
     clusterId: i % 7 === 6 ? undefined : (`${(i >> 2) % 2}${'c'.repeat(21)}` as ClusterId),
@@ -15,8 +15,8 @@ function frameOf(i: number): PeerFrame {
   };
 }
 
-describe('a codec that remembers envelopes', () => {
-  it('writes and reads as one that does not, and leaves earlier frames as they were', () => {
+describe('a frame codec that caches envelopes', () => {
+  it('matches the uncached codec, and does not modify earlier frames', () => {
     const codec = new FrameCodec();
     const frames = Array.from({ length: 200 }, (_, i) => frameOf(i));
     const written = frames.map((frame) => codec.encode(frame));
@@ -27,7 +27,7 @@ describe('a codec that remembers envelopes', () => {
     );
   });
 
-  it('takes no changed or shortened frame for a known one', () => {
+  it('does not mistake a modified or truncated frame for a cached one', () => {
     const codec = new FrameCodec();
     const whole = encodePeerFrame(frameOf(1));
     for (const [at, byte] of whole.entries())

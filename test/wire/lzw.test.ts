@@ -22,7 +22,7 @@ function sha256(bytes: Uint8Array): string {
   return createHash('sha256').update(bytes).digest('hex');
 }
 
-/** The vectors describe large inputs by name; see the file's own description. */
+/** Returns a vector's input. Large inputs are specified by a generator name, as described in the vector file. */
 function inputOf(vector: LzwVector): Uint8Array | undefined {
   if (vector.input_hex !== undefined) return fromHex(vector.input_hex);
   const match = /^(lcg|zeros)\((\d+)\)$/.exec(vector.input_generator ?? '');
@@ -39,8 +39,9 @@ function inputOf(vector: LzwVector): Uint8Array | undefined {
 
 describe('LZW', () => {
   for (const vector of pairs) {
-    it(`gives Go's bytes and takes them back: ${vector.name}`, () => {
-      // Where neither bytes nor generator are given, the output must decompress to the digest.
+    it(`produces the same bytes as Go, and decompresses them: ${vector.name}`, () => {
+      // If the vector has neither input bytes nor a generator, its output must decompress to data with the given
+      // digest.
       const input = inputOf(vector) ?? lzwDecompress(fromHex(vector.output_hex ?? ''), 16 * MEBIBYTE);
       assert.equal(sha256(input), vector.input_sha256);
       const output = lzwCompress(input);
@@ -50,11 +51,11 @@ describe('LZW', () => {
     });
   }
 
-  it('leaves its row in the table of vectors', (t) => {
+  it('reports its row in the vector summary', (t) => {
     tellVectors(t, 'lzw', `${pairs.length} read, ${pairs.length} written byte for byte`);
   });
 
-  it('takes back whatever it made', () => {
+  it('round-trips arbitrary input', () => {
     const repetitive = fc
       .tuple(fc.uint8Array({ minLength: 1, maxLength: 40 }), fc.nat(400))
       .map(([piece, times]) => Uint8Array.from(Array.from({ length: times }, () => [...piece]).flat()));
@@ -66,7 +67,7 @@ describe('LZW', () => {
     );
   });
 
-  it('refuses a stream without the end code', () => {
+  it('rejects a stream without the end code', () => {
     const whole = lzwCompress(new TextEncoder().encode('suspect, suspect, suspect'));
     assert.throws(() => lzwDecompress(whole.subarray(0, -2), MEBIBYTE), DecodeError);
     assert.throws(() => lzwDecompress(new Uint8Array(0), MEBIBYTE), DecodeError);
@@ -79,7 +80,7 @@ describe('LZW', () => {
     assert.equal(lzwDecompress(bomb, MEBIBYTE).length, MEBIBYTE);
   });
 
-  it('ends on any bytes, in a value or a DecodeError', () => {
+  it('returns a value or throws a DecodeError for arbitrary bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         try {

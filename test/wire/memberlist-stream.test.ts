@@ -38,7 +38,7 @@ function decodeWhole(bytes: Uint8Array, decoder: Decoder = new StreamDecoder()):
   return decoder.push(bytes);
 }
 
-/** One byte at a time; the message must be complete with the last byte and not before. */
+/** Decodes one byte at a time. The message must be complete with the last byte, and not before. */
 function decodeByByte(bytes: Uint8Array, decoder: Decoder = new StreamDecoder()): StreamProgress {
   for (let i = 0; i < bytes.length - 1; i++) {
     const progress = decoder.push(bytes.subarray(i, i + 1));
@@ -62,19 +62,25 @@ function encodeAgain(message: StreamMessage): Uint8Array {
   }
 }
 
-/** As memberlist does it on a stream: always, even when it grows. */
+/** Compresses unconditionally, even if the message grows, as memberlist does on streams. */
 function compressed(message: Uint8Array): Uint8Array {
   return encodeCompress({ algorithm: 0, buffer: lzwCompress(message) });
 }
 
-/** Of each file: messages read, rebuilt byte for byte, and how many of those bore a label, were sealed, were refused as they should. */
+/**
+ * The number of messages in each file that were decoded, rebuilt byte for byte, labeled, encrypted and correctly
+ * rejected.
+ */
 const counts: Record<string, { read: number; rebuilt: number; labelled: number; sealed: number; refused: number }> = {};
 
 interface Check {
   readonly guard?: GossipGuard;
-  /** Whose bytes these are: of who accepted the stream, or of who dialled it. */
+  /** The side that reads these bytes: the one that accepted the stream or the one that dialed it. */
   readonly side?: Side;
-  /** Integers as we do not write them: only the layers around the message are built again. */
+  /**
+   * Whether the message uses an integer encoding that we do not write, in which case only the surrounding layers are
+   * rebuilt.
+   */
   readonly newCodec?: boolean;
   readonly refusal?: string;
 }
@@ -112,7 +118,7 @@ function checkStream(
   if (isSealed || newCodec !== true) row.rebuilt += 1;
 }
 
-/** The label as it came, the message anew, sealed under its own nonce by the key that opens it. */
+/** Rebuilds a stream with its original label and a re-encoded message, encrypted with the original nonce and key. */
 function rebuildStream(bytes: Uint8Array, guard: GossipGuard, message: (plain: Uint8Array) => Uint8Array): Uint8Array {
   const labelled = readLabel(bytes);
   assert.ok(!('reason' in labelled));
@@ -140,15 +146,15 @@ function sampleNodes(count: number): NodeRecord[] {
   }));
 }
 
-describe('streams of real peers', () => {
+describe('streams captured from real peers', () => {
   for (const file of ['tcp-push-pull', 'tcp-ping', 'labels-new-memberlist'] as const) {
-    it(`are read in any pieces and written byte for byte: ${file}`, () => {
+    it(`are decoded in chunks of any size and re-encoded byte for byte: ${file}`, () => {
       const { vectors: list } = vectors<{ readonly vectors: readonly TcpVector[] }>(`${file}.json`);
       for (const vector of list) {
         if (vector.transport === 'udp') continue;
         const guard = scenarioGuard(vector.scenario ?? (vector.id.split('-')[0] as string));
         const newCodec = file === 'labels-new-memberlist';
-        // A node without the key tries to join: it is refused, in a sealed answer.
+        // A node without the key tries to join, and is rejected with an encrypted response.
         const refusal = vector.id === 'enc2-tcp-2' ? { refusal: 'notEncrypted' } : {};
         checkStream(file, vector.request_hex, { guard, newCodec, ...refusal });
         checkStream(file, vector.response_hex, { guard, newCodec, side: 'dialled' });
@@ -156,7 +162,7 @@ describe('streams of real peers', () => {
     });
   }
 
-  it('are read in any pieces and written byte for byte: bound to any address, and error answers', () => {
+  it('are decoded in chunks of any size and re-encoded byte for byte: wildcard bind address and error responses', () => {
     const file = vectors<{
       readonly request_hex: string;
       readonly response_hex: string;
@@ -170,7 +176,7 @@ describe('streams of real peers', () => {
     }
   });
 
-  it('are counted', (t) => {
+  it('are counted in the vector summary', (t) => {
     for (const [file, { read, rebuilt, sealed, labelled, refused }] of Object.entries(counts)) {
       const layers = `${sealed} of them sealed, ${labelled} labelled`;
       tellVectors(t, file, `${read} read, ${layers}; ${rebuilt} rebuilt byte for byte; ${refused} refused`);
@@ -182,7 +188,7 @@ describe('streams of real peers', () => {
 });
 
 describe('a stream', () => {
-  it('of a large push/pull is read in pieces of any size', () => {
+  it('with a large push/pull is decoded in chunks of any size', () => {
     const message = encodePushPull({ join: true, nodes: sampleNodes(500), userState: new Uint8Array(70_000).fill(7) });
     for (const wire of [message, compressIfShorter(message)]) {
       for (const size of [1, 1_000, 65_536]) {
@@ -196,14 +202,14 @@ describe('a stream', () => {
     }
   });
 
-  it('keeps addresses of sixteen bytes as they came', () => {
+  it('preserves 16-byte addresses unchanged', () => {
     const { response_hex: wire } = vectors<{ readonly response_hex: string }>('tcp-any-address.json');
     const progress = decodeWhole(fromHex(wire));
     assert.ok(progress.kind === 'message' && progress.message.kind === 'pushPull');
     assert.equal(hex(progress.message.nodes[0]?.address ?? new Uint8Array(0)), '00000000000000000000ffff0a580001');
   });
 
-  it('that promises too much is refused before it is believed', () => {
+  it('that declares invalid or excessive sizes is rejected up front', () => {
     const header = (nodes: number, userState: number): Uint8Array => {
       const writer = new MsgpackWriter().u8(6).mapHeader(3).text('Join').bool(false);
       return writer.text('Nodes').int(nodes).text('UserStateLen').int(userState).finish();
@@ -220,7 +226,7 @@ describe('a stream', () => {
     assert.equal(decodeWhole(header(1_048_576, 0)).kind, 'more');
   });
 
-  it('whose record never ends is refused after 64 KiB', () => {
+  it('with an unterminated record is rejected after 64 KiB', () => {
     const decoder = new StreamDecoder();
     decoder.push(fromHex('00de7fff'));
     let progress: StreamProgress = { kind: 'more' };
@@ -233,7 +239,7 @@ describe('a stream', () => {
     assert.ok(sent < 70_000);
   });
 
-  it('that is compressed twice, cut off inside, or a bomb, is refused', () => {
+  it('is rejected if it is compressed twice, is truncated inside the compression, or is a decompression bomb', () => {
     const ping = encodePing({
       kind: 'ping',
       node: 'n1',
@@ -250,7 +256,7 @@ describe('a stream', () => {
     assert.equal(decodeByByte(unsorted.finish()).kind, 'message');
   });
 
-  it('of mutated bytes gives a message, a failure or a wish for more, never an exception', () => {
+  it('of mutated bytes yields a message, a failure or a request for more data, but never throws', () => {
     const seeds = [
       ...vectors<{ readonly vectors: readonly TcpVector[] }>('tcp-push-pull.json').vectors,
       ...vectors<{ readonly vectors: readonly TcpVector[] }>('tcp-ping.json').vectors,
@@ -267,7 +273,7 @@ describe('a stream', () => {
     fc.assert(
       fc.property(mutation, ({ seed, edits, near, piece }) => {
         const bytes = concatBytes([seeds[seed] as Uint8Array]);
-        // Half of the edits hit the first bytes, where lengths and types are.
+        // Half of the edits target the first bytes, which hold lengths and types.
         for (const [at, value] of edits) bytes[at % (near ? Math.min(80, bytes.length) : bytes.length)] = value;
         const decoder = new StreamDecoder();
         for (let at = 0; at < bytes.length; at += piece) decoder.push(bytes.subarray(at, at + piece));

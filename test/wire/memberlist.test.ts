@@ -48,7 +48,7 @@ interface UdpVector {
 
 const NO_SOURCE = { sourceAddress: undefined, sourcePort: 0, sourceNode: '' };
 
-/** Takes a packet apart and builds it again, layer by layer, with our own encoders; what is sealed, under its own nonce. */
+/** Decodes a packet and rebuilds it layer by layer with our encoders. An encrypted packet reuses its original nonce. */
 function rebuild(bytes: Uint8Array, guard: GossipGuard = NO_GUARD): Uint8Array {
   if (guard.label.length > 0) {
     const labelled = readLabel(bytes);
@@ -89,7 +89,7 @@ function rebuildPlain(bytes: Uint8Array): Uint8Array {
   return makeCompound(parts);
 }
 
-/** Leaves of a vector's own decoding, in order. */
+/** Returns the leaf messages of a vector's reference decoding, in order. */
 function leaves(decoded: Decoded): Decoded[] {
   if (decoded.inner !== undefined) return leaves(decoded.inner);
   if (decoded.parts !== undefined) return decoded.parts.flatMap(leaves);
@@ -131,7 +131,7 @@ function assertFields(message: DatagramMessage, expected: Decoded): void {
   }
 }
 
-/** How many packets of each kind were read and rebuilt; printed at the end. */
+/** The number of packets of each kind that were decoded and rebuilt, which is printed at the end. */
 const table: Record<string, { packets: number; messages: number; rebuilt: number }> = {};
 
 function checkPacket(file: string, vector: UdpVector, guard: GossipGuard = NO_GUARD): void {
@@ -150,16 +150,16 @@ function checkPacket(file: string, vector: UdpVector, guard: GossipGuard = NO_GU
   for (const [i, message] of messages.entries()) assertFields(message, expected[i] as Decoded);
 }
 
-describe('datagrams of real peers', () => {
+describe('datagrams captured from real peers', () => {
   for (const file of ['udp-plain', 'udp-compressed', 'udp-proto2-conflict', 'acks-coordinates'] as const) {
-    it(`are read and written byte for byte: ${file}`, () => {
+    it(`round-trip byte for byte: ${file}`, () => {
       const { vectors: list } = vectors<{ readonly vectors: readonly UdpVector[] }>(`${file}.json`);
       assert.ok(list.length > 0);
       for (const vector of list) checkPacket(file, vector);
     });
   }
 
-  it('are read and written byte for byte: the whole corpus', () => {
+  it('round-trip byte for byte: the whole corpus', () => {
     type Row = readonly [t: number, from: string, to: string, hex: string, kind: string];
     const { scenarios } = vectors<{ readonly scenarios: Record<string, { readonly rows: readonly Row[] }> }>(
       'corpus-udp.json',
@@ -170,7 +170,7 @@ describe('datagrams of real peers', () => {
     }
   });
 
-  it('are read and written byte for byte: around a failure', () => {
+  it('round-trip byte for byte: traffic during a node failure', () => {
     type Row = readonly [t: number, transport: string, from: string, to: string, summary: string, hex: string];
     const { rows } = vectors<{ readonly rows: readonly Row[] }>('timeline-failure.json');
     for (const [, transport, , , summary, packet] of rows) {
@@ -178,7 +178,7 @@ describe('datagrams of real peers', () => {
     }
   });
 
-  it('are read and written byte for byte: the newest memberlist, labelled and encrypted ones too', () => {
+  it('round-trip byte for byte: the latest memberlist, including labeled and encrypted packets', () => {
     type Row = UdpVector & { readonly id: string; readonly transport: string };
     const { vectors: list } = vectors<{ readonly vectors: readonly Row[] }>('labels-new-memberlist.json');
     for (const vector of list) {
@@ -187,14 +187,14 @@ describe('datagrams of real peers', () => {
     }
   });
 
-  it('are read and written byte for byte: encrypted ones', () => {
+  it('round-trip byte for byte: encrypted packets', () => {
     type Row = UdpVector & { readonly scenario: string };
     const { vectors: list } = vectors<{ readonly vectors: readonly Row[] }>('udp-encrypted.json');
     assert.equal(list.length, 64);
     for (const vector of list) checkPacket('udp-encrypted', vector, scenarioGuard(vector.scenario));
   });
 
-  it('with a key, or with a label, are refused by who has another or none', () => {
+  it("are rejected if the receiver's key or label is different or missing", () => {
     type Row = UdpVector & { readonly id: string; readonly scenario?: string; readonly transport?: string };
     const read = (file: string): readonly Row[] => vectors<{ readonly vectors: readonly Row[] }>(file).vectors;
     const stranger: GossipGuard = { ...NO_GUARD, keys: [new Uint8Array(16)] };
@@ -202,7 +202,8 @@ describe('datagrams of real peers', () => {
       const bytes = fromHex(vector.hex);
       const { messages, failures } = decodePacket(bytes, stranger);
       assert.deepEqual([messages.length, failures.map(({ reason }) => reason)], [0, ['noKeyFits']]);
-      // Nothing marks a sealed packet: version 1 is also the type of an indirect ping, and one nonce in 128 begins like an empty one.
+      // Encrypted packets have no marker. Version 1 is also the type byte of an indirect ping, and one nonce in 128
+      // starts like an empty one.
       for (const message of decodePacket(bytes).messages)
         assert.ok(message.kind === 'indirectPing' && message.node === '');
     }
@@ -217,7 +218,7 @@ describe('datagrams of real peers', () => {
     }
   });
 
-  it('are counted', (t) => {
+  it('are counted in the vector summary', (t) => {
     for (const [file, { packets, messages, rebuilt }] of Object.entries(table)) {
       tellVectors(t, file, `${packets} packets, ${messages} messages, ${rebuilt} rebuilt byte for byte`);
     }
@@ -237,13 +238,13 @@ describe('generated messages', () => {
 
   const messages = list.filter(({ name }) => !name.startsWith('push_') && name !== 'user_msg_header');
 
-  it('leave their row in the table of vectors', (t) => {
+  it('are counted in the vector summary', (t) => {
     const rest = `${list.length - messages.length} parts of streams, whole in tcp-push-pull`;
     tellVectors(t, 'messages-generated', `${messages.length} read and written byte for byte; ${rest}`);
   });
 
   for (const { name, hex: wire, hex_new_codec: newer, decoded } of messages) {
-    it(`reads and writes ${name}`, () => {
+    it(`round-trip: ${name}`, () => {
       const bytes = fromHex(wire);
       if (name === 'err') {
         assert.equal(hex(encodeErr({ kind: 'err', error: String(decoded.fields?.['Error']) })), wire);
@@ -252,22 +253,22 @@ describe('generated messages', () => {
       const message = decodeDatagramMessage(bytes);
       assertFields(message, decoded);
       assert.equal(hex(encodeDatagramMessage(message)), wire);
-      // Other values in places; what matters are the signed integers of the newer codec.
+      // Some values differ in the newer codec's vector, so check only that its signed integers are accepted.
       if (newer !== undefined) assert.equal(decodeDatagramMessage(fromHex(newer)).kind, message.kind);
     });
   }
 });
 
 describe('a packet', () => {
-  it('that a real node answered to is read, one that it dropped is not', (t) => {
+  it('is decoded if a real node responded to it, and rejected if a real node dropped it', (t) => {
     let agreed = 0;
     interface Case {
       readonly case: string;
       readonly packet_hex: string;
       readonly answered: boolean;
     }
-    // We are more tolerant of bin, and less of structs in array form, which no peer sends (serf-wire.md 2.2); and we read
-    // 128 parts and more rightly.
+    // Our decoder differs in these cases. It accepts bin, rejects structs in array form, which no peer sends
+    // (serf-wire.md 2.2), and correctly decodes compound messages with 128 or more parts.
     const ours = new Set(['node bin8 (should fail)', 'key bin8 (fail?)', 'struct as array', 'wrong node']);
     for (const one of vectors<{ readonly vectors: readonly Case[] }>('tolerance.json').vectors) {
       const pings = decodePacket(fromHex(one.packet_hex)).messages.filter((message) => message.kind === 'ping');
@@ -280,7 +281,7 @@ describe('a packet', () => {
     tellVectors(t, 'tolerance', `${agreed} taken or dropped as by a real node`);
   });
 
-  it('with a compound of up to 127 parts is written as memberlist does', (t) => {
+  it('with a compound message of up to 127 parts is encoded as in memberlist', (t) => {
     interface Compound {
       readonly count: number;
       readonly hex: string;
@@ -324,7 +325,7 @@ describe('a packet', () => {
     assert.deepEqual(packets[1], nack, 'a single message stays bare');
   });
 
-  it('that is cut short still gives its whole parts', () => {
+  it('that is truncated still yields its complete parts', () => {
     const compound = makeCompound([1, 2, 3].map((sequence) => encodeNack({ kind: 'nack', sequence })));
     const { messages, failures } = decodePacket(compound.subarray(0, -1));
     assert.equal(messages.length, 2);
@@ -334,7 +335,7 @@ describe('a packet', () => {
     );
   });
 
-  it('may nest compound and compression, but not without end, and has its checksum outside only', () => {
+  it('may nest compound and compressed messages to a limited depth, with a checksum only on the outermost layer', () => {
     let packet: Uint8Array = encodeNack({ kind: 'nack', sequence: 9 });
     for (let depth = 0; depth < 4; depth++) packet = makeCompound([packet]);
     assert.equal(decodePacket(packet).messages.length, 1);
@@ -347,7 +348,7 @@ describe('a packet', () => {
     assert.equal(decodePacket(checked).failures[0]?.reason, 'badChecksum');
   });
 
-  it('cannot multiply: messages, failures and decompressed bytes of one datagram are bounded', () => {
+  it('expands to a bounded number of messages, failures and decompressed bytes', () => {
     const many = makeCompound(Array.from({ length: 127 }, () => Uint8Array.of(99)));
     const more = makeCompound(Array.from({ length: 100 }, () => many));
     const unpacked = decodePacket(more);
@@ -358,14 +359,14 @@ describe('a packet', () => {
     assert.equal(decodePacket(makeCompound([zeros, zeros])).failures.at(-1)?.reason, 'badCompression');
   });
 
-  it('without anything in it is a failure, not a crash', () => {
+  it('that is empty causes a failure, not a crash', () => {
     assert.equal(decodePacket(new Uint8Array(0)).failures[0]?.reason, 'empty');
     assert.equal(decodePacket(Uint8Array.of(TYPE_COMPOUND)).failures[0]?.reason, 'truncatedCompound');
     const hollow = encodeCompress({ algorithm: 0, buffer: lzwCompress(new Uint8Array(0)) });
     assert.equal(decodePacket(hollow).failures[0]?.reason, 'badCompression');
   });
 
-  it('of mutated bytes gives messages and failures, never an exception, and in bounded size', () => {
+  it('of mutated bytes yields a bounded number of messages and failures, and never throws', () => {
     const seeds = [...vectors<{ readonly vectors: readonly UdpVector[] }>('udp-plain.json').vectors]
       .concat(vectors<{ readonly vectors: readonly UdpVector[] }>('udp-compressed.json').vectors)
       .map((vector) => fromHex(vector.hex));
@@ -378,7 +379,7 @@ describe('a packet', () => {
     fc.assert(
       fc.property(mutation, ({ seed, strip, edits, cut }) => {
         const whole = seeds[seed] as Uint8Array;
-        // Behind the checksum, or edits would reach no further than it.
+        // Strip the checksum, which would otherwise reject every edit before the message is decoded.
         const bytes = whole.slice(strip && whole[0] === TYPE_CRC ? 5 : 0);
         for (const [at, value] of edits) bytes[at % bytes.length] = value;
         const { messages, failures } = decodePacket(cut < bytes.length ? bytes.subarray(0, cut) : bytes);
@@ -391,7 +392,7 @@ describe('a packet', () => {
 });
 
 describe('addresses', () => {
-  it('read as IPv4 in both forms and are written in four bytes', () => {
+  it('are decoded as IPv4 from both the 4-byte and 16-byte forms, and encoded in four bytes', () => {
     const four = Uint8Array.of(10, 88, 0, 1);
     const sixteen = concatBytes([fromHex('00000000000000000000ffff'), four]);
     assert.equal(hostOfAddress(four), '10.88.0.1');
@@ -399,7 +400,7 @@ describe('addresses', () => {
     assert.deepEqual(addressOfHost('10.88.0.1'), four);
   });
 
-  it('of IPv6 are written as RFC 5952 says', () => {
+  it('are formatted according to RFC 5952 for IPv6', () => {
     for (const [wire, text] of [
       ['20010db8000000000000000000000001', '2001:db8::1'],
       ['00000000000000000000000000000000', '::'],
@@ -414,7 +415,7 @@ describe('addresses', () => {
     assert.equal(hex(addressOfHost('::ffff:10.0.0.1') ?? new Uint8Array(0)), '00000000000000000000ffff0a000001');
   });
 
-  it('come back from their text', () => {
+  it('round-trip through their text form', () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (bytes) => {
         const host = hostOfAddress(bytes) as string;
@@ -424,7 +425,7 @@ describe('addresses', () => {
     );
   });
 
-  it('of other lengths or shapes are none', () => {
+  it('are rejected if their length or format is invalid', () => {
     assert.equal(hostOfAddress(new Uint8Array(5)), undefined);
     for (const text of ['', 'localhost', '1.2.3', '1.2.3.256', '1:2:3', ':::', '1::2::3', '12345::', '::1.2.3.4.5']) {
       assert.equal(addressOfHost(text), undefined, text);
@@ -433,19 +434,19 @@ describe('addresses', () => {
 });
 
 describe('small messages', () => {
-  it('leave out source fields that are empty', () => {
+  it('omit empty source fields', () => {
     const ping = encodePing({ kind: 'ping', node: 'beta', sequence: 42, ...NO_SOURCE });
     assert.equal(hex(ping), '0082a44e6f6465a462657461a55365714e6f2a');
   });
 
-  it('tell an empty payload from none', () => {
+  it('distinguish an empty payload from a missing one', () => {
     assert.notDeepEqual(
       encodeAck({ kind: 'ack', sequence: 1, payload: undefined }),
       encodeAck({ kind: 'ack', sequence: 1, payload: new Uint8Array(0) }),
     );
   });
 
-  it('have the checksum of zlib', () => {
+  it('use the same CRC-32 as zlib', () => {
     assert.equal(crc32(utf8('123456789')), 0xcbf43926);
   });
 });

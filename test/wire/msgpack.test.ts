@@ -16,7 +16,7 @@ interface Primitive {
 
 const primitives = vectors<{ readonly vectors: readonly Primitive[] }>('msgpack.json').vectors;
 
-/** Writes what the vector's own words say. */
+/** Encodes the value that the vector's description specifies. */
 function writeDescribed({ name, value }: Primitive): Uint8Array | undefined {
   const out = new MsgpackWriter(1);
   const integer = /^(?:un)?signed (-?\d+)$/.exec(value)?.[1];
@@ -64,7 +64,7 @@ function writeDescribed({ name, value }: Primitive): Uint8Array | undefined {
 }
 
 describe('msgpack', () => {
-  it('writes every primitive as real gossip peers do', (t) => {
+  it('encodes every primitive in the same way as real gossip peers', (t) => {
     let written = 0;
     for (const vector of primitives) {
       const bytes = writeDescribed(vector);
@@ -76,7 +76,7 @@ describe('msgpack', () => {
     assert.ok(written >= primitives.length - 4, `${written} of ${primitives.length} vectors were written`);
   });
 
-  it('reads both codecs and both dialects to the same value, and skips exactly what it reads', () => {
+  it('decodes both codecs and both dialects to the same value, and skips exactly the bytes that it would decode', () => {
     for (const vector of primitives) {
       const wanted = new MsgpackReader(fromHex(vector.wire_hex)).value();
       for (const bytes of [vector.wire_hex, vector.wire_hex_new_codec, vector.rpc_hex]) {
@@ -93,7 +93,7 @@ describe('msgpack', () => {
     }
   });
 
-  it('gives back any value it wrote, and asks for more bytes at every cut', () => {
+  it('round-trips any value, and requests more bytes wherever the input is truncated', () => {
     const leaf = fc.oneof(
       fc.integer(),
       fc.maxSafeInteger(),
@@ -119,7 +119,7 @@ describe('msgpack', () => {
     );
   });
 
-  it('reads structs with keys in any order, unknown keys, nil fields, str8, bin and wide integers', () => {
+  it('decodes structs with keys in any order, unknown keys, nil fields, str8, bin and wide integers', () => {
     interface Shape {
       readonly Name: string;
       readonly Port: number;
@@ -143,14 +143,14 @@ describe('msgpack', () => {
     assert.deepEqual(read('81a95f5f70726f746f5f5f01'), zero, 'a key named like a property of Object is unknown');
   });
 
-  it('refuses 64-bit numbers above 2^53 - 1 in typed fields, and passes them on as bigint elsewhere', () => {
+  it('rejects 64-bit numbers above 2^53 - 1 in typed fields, and returns them as bigint elsewhere', () => {
     assert.equal(new MsgpackReader(fromHex('cf001fffffffffffff')).u64(), Number.MAX_SAFE_INTEGER);
     assert.throws(() => new MsgpackReader(fromHex('cf0020000000000000')).u64(), DecodeError);
     assert.throws(() => new MsgpackReader(fromHex('d38000000000000000')).i64(), DecodeError);
     assert.equal(new MsgpackReader(fromHex('cf0020000000000000')).value(), 1n << 53n);
   });
 
-  it('never trusts a length: too long is an error at once, not a wait for bytes', () => {
+  it('rejects an excessive length immediately instead of waiting for more bytes', () => {
     const isFinal = (error: unknown): boolean => error instanceof DecodeError && !(error instanceof NeedMoreBytes);
     assert.throws(() => new MsgpackReader(fromHex('dbffffffff00')).bytes(), isFinal);
     assert.throws(() => new MsgpackReader(fromHex('c9ffffffff00')).skip(), isFinal);
@@ -161,7 +161,7 @@ describe('msgpack', () => {
     assert.throws(() => new MsgpackReader(fromHex('91'.repeat(100_000))).skip(), NeedMoreBytes);
   });
 
-  it('ends every mutated input in a value or a DecodeError', () => {
+  it('returns a value or throws a DecodeError for every mutated input', () => {
     const whole = primitives.map((vector) => fromHex(vector.wire_hex)).filter((bytes) => bytes.length < 300);
     fc.assert(
       fc.property(

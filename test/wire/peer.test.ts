@@ -1,4 +1,7 @@
-/** Messages between nodes and commands of the log: every value is decoded as it was encoded, and damaged bytes only cause a DecodeError. */
+/**
+ * Tests the encoding of peer messages and log commands. Every value must round-trip, and corrupt bytes must cause
+ * nothing worse than a DecodeError.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -179,7 +182,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   record({ kind: fc.constant('harmless' as const), type: fc.integer({ min: 192, max: 255 }), bytes }),
 );
 
-/** One to four bytes changed, cut off, or added. */
+/** Returns a copy with one to four bytes changed, or one that is truncated or extended. */
 function mutate(random: SeededRandom, original: Uint8Array): Uint8Array {
   const kind = randomBelow(random, 4);
   if (kind === 0) return original.slice(0, randomBelow(random, original.length));
@@ -190,7 +193,9 @@ function mutate(random: SeededRandom, original: Uint8Array): Uint8Array {
   return mutated;
 }
 
-/** Decodes mutated samples; anything thrown but a DecodeError is a failure. How many were refused. */
+/**
+ * Decodes mutated samples, and returns how many were rejected. Any exception other than a DecodeError fails the test.
+ */
 function refusals(samples: readonly Uint8Array[], decode: (bytes: Uint8Array) => unknown): number {
   const random = new SeededRandom(20);
   let refused = 0;
@@ -207,20 +212,20 @@ function refusals(samples: readonly Uint8Array[], decode: (bytes: Uint8Array) =>
 }
 
 describe('peer frames', () => {
-  it('come back as they went', () => {
+  it('round-trip', () => {
     fc.assert(
       fc.property(frame, (one) => assert.deepEqual(decodePeerFrame(encodePeerFrame(one)), one)),
       { numRuns: 1_000 },
     );
   });
 
-  it('of another version are refused', () => {
+  it('are rejected if they have a different version', () => {
     const other = encodePeerFrame(fc.sample(frame, { numRuns: 1, seed: 1 })[0] as PeerFrame);
     other[0] = 2;
     assert.throws(() => decodePeerFrame(other), DecodeError);
   });
 
-  it('with anything behind them are refused', () => {
+  it('are rejected if they have trailing bytes', () => {
     fc.assert(
       fc.property(frame, (one) => {
         const long = Uint8Array.from([...encodePeerFrame(one), 0]);
@@ -229,12 +234,12 @@ describe('peer frames', () => {
     );
   });
 
-  it(`${MUTATIONS} times mutated do no more than fail to decode`, () => {
+  it(`throw only DecodeError across ${MUTATIONS} mutations`, () => {
     const samples = fc.sample(frame, { numRuns: 200, seed: 7 }).map(encodePeerFrame);
     assert.ok(refusals(samples, decodePeerFrame) > MUTATIONS / 10);
   });
 
-  it('claim no more entries than they have room for', () => {
+  it('are rejected if they declare more entries than they can contain', () => {
     const huge: PeerFrame = {
       clusterId: undefined,
       from: 'a@0000000000000000' as MemberId,
@@ -248,14 +253,14 @@ describe('peer frames', () => {
 });
 
 describe('commands', () => {
-  it('come back as they went', () => {
+  it('round-trip', () => {
     fc.assert(
       fc.property(command, (one) => assert.deepEqual(decodeCommand(encodeCommand(one)), one)),
       { numRuns: 1_000 },
     );
   });
 
-  it('keep their numbers for ever', () => {
+  it('have stable type numbers', () => {
     const first = (one: Command): number | undefined => encodeCommand(one)[0];
     const who = 'a@0000000000000000' as MemberId;
     assert.deepEqual(
@@ -277,13 +282,13 @@ describe('commands', () => {
     );
   });
 
-  it(`${MUTATIONS} times mutated do no more than fail to decode`, () => {
+  it(`throw only DecodeError across ${MUTATIONS} mutations`, () => {
     const samples = fc.sample(command, { numRuns: 200, seed: 8 }).map(encodeCommand);
     refusals(samples, decodeCommand);
   });
 });
 
-describe('frames of one turn', () => {
+describe('frame batches', () => {
   const frame = (n: number): Uint8Array =>
     encodePeerFrame({
       clusterId: undefined,
@@ -292,7 +297,7 @@ describe('frames of one turn', () => {
       message: { kind: 'follow', appliedIndex: n as LogIndex, reads: 0 },
     });
 
-  it('come back in their order from one message, and one alone is its own message', () => {
+  it('round-trip in order, and send a single frame unwrapped', () => {
     const one = frame(7);
     assert.equal(encodePeerBatch([one]), one);
     assert.deepEqual(splitPeerBatch(one), [one]);
@@ -300,7 +305,7 @@ describe('frames of one turn', () => {
     assert.deepEqual(splitPeerBatch(encodePeerBatch(sent)), sent);
   });
 
-  it('that are cut off, or more than the limit, end in one that nobody can read; whatever else comes is bounded', () => {
+  it('end with an undecodable frame if truncated or over the limit, and stay bounded for any input', () => {
     const message = encodePeerBatch([frame(1), frame(2)]);
     assert.deepEqual(splitPeerBatch(message.subarray(0, message.length - 1)), [frame(1), new Uint8Array(0)]);
     const many = new Uint8Array(1_000_000).fill(0);

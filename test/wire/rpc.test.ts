@@ -1,4 +1,6 @@
-/** The agent's RPC against captured exchanges of a real agent and its command line. serf-wire.md 20. */
+/**
+ * Tests the Serf agent RPC encoding against exchanges captured between a real agent and its CLI. See serf-wire.md 20.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -33,20 +35,20 @@ function bytesOf(value: unknown): Uint8Array {
   return value === null || value === undefined ? new Uint8Array(0) : fromHex((value as Bin).bin);
 }
 
-/** What we read, in the words of the capture: bytes as hex, maps as objects, lists as they are. */
+/** Converts a decoded value to the capture's format, with bytes as hex, maps as objects and lists unchanged. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return { bin: hex(value) };
   if (value instanceof Map) return Object.fromEntries(value);
   return value;
 }
 
-/** The capture says null where our reading says empty. */
+/** Converts null in the capture to the empty value that our decoder returns. */
 function emptied(value: unknown, like: unknown): unknown {
   if (value !== null) return value;
   return Array.isArray(like) ? [] : like instanceof Map ? {} : { bin: '' };
 }
 
-/** The body as our encoder takes it. */
+/** Converts a captured body to the input of our encoder. */
 function bodyOf(captured: Readonly<Record<string, unknown>>): RpcBody | undefined {
   const text = (key: string): string => String(captured[key]);
   const number = (key: string): number => Number(captured[key]);
@@ -96,8 +98,8 @@ function bodyOf(captured: Readonly<Record<string, unknown>>): RpcBody | undefine
   return undefined;
 }
 
-describe('the agent’s RPC on the wire', () => {
-  it('reads every request that a real client sent, field by field', (t) => {
+describe('the Serf agent RPC codec', () => {
+  it('decodes every field of every request that a real client sent', (t) => {
     const seen = new Set<string>();
     for (const { hex: text, objects } of requests) {
       let bytes = fromHex(text);
@@ -116,7 +118,7 @@ describe('the agent’s RPC on the wire', () => {
         const fields = Object.entries(request.body);
         const body = objects[at] as Readonly<Record<string, unknown>>;
         for (const [key, value] of fields) {
-          // What the stock client of that time did not know yet stays at its zero value.
+          // Fields that the captured version of the client did not have keep their zero value.
           if (key in body) assert.deepEqual(plain(value), emptied(body[key], value), `${header.Command}.${key}`);
         }
         if (fields.length > 0) at += 1;
@@ -127,7 +129,7 @@ describe('the agent’s RPC on the wire', () => {
     assert.equal(seen.size, 21, `commands in the capture: ${[...seen].join(' ')}`);
   });
 
-  it('writes every answer of a real agent byte for byte', (t) => {
+  it('encodes every response of a real agent byte for byte', (t) => {
     const counts = new Map<string, number>();
     for (const { hex: text, objects } of answers) {
       const parts: Uint8Array[] = [];
@@ -157,7 +159,7 @@ describe('the agent’s RPC on the wire', () => {
     ]);
   });
 
-  it('waits for the rest of a request that is cut off anywhere', () => {
+  it('waits for the rest of a request that is truncated at any point', () => {
     for (const { hex: text } of requests) {
       const bytes = fromHex(text);
       const whole = readRpcRequest(bytes);
@@ -167,7 +169,7 @@ describe('the agent’s RPC on the wire', () => {
     }
   });
 
-  it('takes any bytes without throwing, mutated requests above all', () => {
+  it('never throws for arbitrary bytes, including mutated requests', () => {
     const originals = requests.map(({ hex: text }) => fromHex(text));
     const mutated = fc
       .tuple(fc.constantFrom(...originals), fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 }))))
@@ -188,7 +190,7 @@ describe('the agent’s RPC on the wire', () => {
     assert.deepEqual([...kinds].sort(), ['incomplete', 'malformed', 'request', 'unknownCommand']);
   });
 
-  it('keeps text and bytes apart, at every length of theirs', () => {
+  it('distinguishes strings from bytes at every length', () => {
     for (const size of [0, 31, 32, 255, 256, 65_535, 65_536]) {
       const payload = new Uint8Array(size).fill(0x61);
       const name = 'n'.repeat(size);

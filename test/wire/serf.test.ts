@@ -38,7 +38,7 @@ function stateVectors(): readonly string[] {
   return [...new Set([...text.matchAll(/"user_state_hex":"([0-9a-f]+)"/g)].map((match) => match[1] as string))];
 }
 
-/** Decodes and encodes again with the codec that the type byte belongs to. */
+/** Decodes and re-encodes a message with the codec for its type byte. */
 function roundTrip(bytes: Uint8Array, type: number): Uint8Array {
   if (type === SERF_TYPE.pushPull) {
     const state = decodePushPull(bytes);
@@ -54,11 +54,11 @@ function roundTrip(bytes: Uint8Array, type: number): Uint8Array {
 }
 
 describe('Serf messages', () => {
-  it('come back byte for byte, all that real agents sent and every edge value of their encoder', (t) => {
+  it('round-trip byte for byte, for all captured messages and every edge case of the real encoder', (t) => {
     const kinds = new Set<number>();
     const written = { captured: 0, generated: 0 };
     for (const vector of all) {
-      // Filters and tags have tables of their own; they are no messages.
+      // Filters and tags are not messages, and are tested separately.
       if (vector.decoded.fields === undefined && vector.decoded.type !== SERF_TYPE.relay) continue;
       kinds.add(vector.decoded.type);
       assert.equal(hex(roundTrip(fromHex(vector.hex), vector.decoded.type)), vector.hex, vector.id ?? vector.name);
@@ -71,7 +71,7 @@ describe('Serf messages', () => {
     assert.deepEqual([...kinds].sort(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
   });
 
-  it('yield the fields that an independent decoder saw', () => {
+  it('decode to the same fields as with an independent decoder', () => {
     for (const vector of all) {
       const { type, fields } = vector.decoded;
       if (type !== SERF_TYPE.query || !('LTime' in (fields ?? {}))) continue;
@@ -95,7 +95,7 @@ describe('Serf messages', () => {
     }
   });
 
-  it('read payloads inside queries and responses, and relays keep what they carry', () => {
+  it('have decodable payloads in queries and responses, and relays preserve their contents', () => {
     let payloads = 0;
     for (const vector of captured) {
       const message = decodeSerfMessage(fromHex(vector.hex));
@@ -111,7 +111,7 @@ describe('Serf messages', () => {
     assert.ok(payloads >= 8);
   });
 
-  it('refuse Lamport times that would leave our clocks no room, and unknown types', () => {
+  it('are rejected if their type is unknown or their Lamport time could overflow our clocks', () => {
     const intent = (time: number): SerfMessage => ({ kind: 'joinIntent', lamportTime: time, node: 'a' });
     assert.equal(decodeSerfMessage(encodeSerfMessage(intent(LAMPORT_TIME_MAX))).kind, 'joinIntent');
     assert.equal(decodeSerfMessage(encodeSerfMessage(intent(LAMPORT_TIME_MAX + 1))).kind, 'undecodable');
@@ -123,7 +123,7 @@ describe('Serf messages', () => {
 });
 
 describe('Serf push/pull state', () => {
-  it('comes back byte for byte from every exchange of real agents', () => {
+  it('round-trips byte for byte for every exchange between real agents', () => {
     const states = stateVectors();
     assert.ok(states.length >= 5, `${states.length} states`);
     for (const state of states) {
@@ -132,7 +132,7 @@ describe('Serf push/pull state', () => {
     }
   });
 
-  it('needs no empty slots and no order of names', () => {
+  it('does not require empty event slots or sorted names', () => {
     const decoded = decodePushPull(
       encodePushPull({
         kind: 'pushPull',
@@ -151,7 +151,7 @@ describe('Serf push/pull state', () => {
 });
 
 describe('Serf tags', () => {
-  it('have the bytes of real agents, and equal tags have equal bytes', () => {
+  it('are encoded as by real agents, and equal tags produce equal bytes', () => {
     const metas = generated.filter((vector) => vector.name?.startsWith('tags_meta'));
     assert.equal(metas.length, 2);
     for (const { hex: meta } of metas) assert.equal(hex(encodeTags(decodeTags(fromHex(meta)) ?? new Map())), meta);
@@ -179,7 +179,7 @@ describe('Serf tags', () => {
     );
   });
 
-  it('of a protocol 2 peer are its role, and an empty meta is an empty role', () => {
+  it('consist of just the role for a protocol 2 peer, where empty metadata means an empty role', () => {
     assert.deepEqual(decodeTags(new TextEncoder().encode('db')), new Map([['role', 'db']]));
     assert.deepEqual(decodeTags(new Uint8Array(0)), new Map([['role', '']]));
     assert.equal(decodeTags(fromHex('ff01')), undefined);
@@ -187,7 +187,7 @@ describe('Serf tags', () => {
 });
 
 describe('Serf filters', () => {
-  it('come back byte for byte', () => {
+  it('round-trip byte for byte', () => {
     for (const { name, hex: bytes } of generated) {
       if (!name?.startsWith('filter_')) continue;
       const filter = decodeFilter(fromHex(bytes));
@@ -197,8 +197,8 @@ describe('Serf filters', () => {
   });
 });
 
-describe('hostile bytes', () => {
-  it('end in a value at every door, 20,000 mutations of real messages', () => {
+describe('malformed Serf messages', () => {
+  it('never make any decoder throw, across 20,000 mutations of real messages', () => {
     const whole = [...all.map((vector) => vector.hex), ...stateVectors().slice(0, 5)]
       .map(fromHex)
       .filter((b) => b.length > 0);
@@ -222,7 +222,7 @@ describe('hostile bytes', () => {
     );
   });
 
-  it('cannot make a small message claim a large one', () => {
+  it('are rejected if a small message declares a huge size', () => {
     const bomb = new MsgpackWriter()
       .u8(SERF_TYPE.pushPull)
       .mapHeader(1)

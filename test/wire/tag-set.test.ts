@@ -1,4 +1,7 @@
-/** Sets of tags that are too large for gossip: which tags gossip still carries, the digest of a set, and the checks of a received set. */
+/**
+ * Tests tag sets that are too large for gossip: which tags are still gossiped, the digest of a set, and the validation
+ * of a received set.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -36,15 +39,15 @@ function carriedOf(tags: ReadonlyMap<string, string>): ReadonlyMap<string, strin
   return decodeTags(gossipedTags(tags).meta) as ReadonlyMap<string, string>;
 }
 
-describe('Tags that fit into the meta', () => {
-  it('are carried as they are, and nothing names them', () => {
+describe('tags that fit in the gossip metadata', () => {
+  it('are gossiped unchanged, without a digest', () => {
     const tags = new Map(OWN);
     const { meta, digest } = gossipedTags(tags);
     assert.equal(digest, undefined);
     assert.deepEqual(meta, encodeTags(tags));
   });
 
-  it('do so up to the last byte', () => {
+  it('can use the metadata up to its last byte', () => {
     const room = META_SIZE_MAX - encodeTags(new Map([['a', 'x'.repeat(100)]])).length + 100;
     const whole = new Map([['a', 'x'.repeat(room)]]);
     assert.equal(encodeTags(whole).length, META_SIZE_MAX);
@@ -53,15 +56,15 @@ describe('Tags that fit into the meta', () => {
   });
 });
 
-describe('Tags that outgrow the meta', () => {
-  it('leave the well-known ones in gossip, whatever the others are called', () => {
+describe('tags that exceed the gossip metadata', () => {
+  it("keep the well-known tags in gossip, regardless of the other tags' names", () => {
     const tags = new Map([...many(100), ...OWN, ['a.first', 'x'.repeat(200)] as const]);
     const carried = carriedOf(tags);
     for (const [name, value] of OWN) assert.equal(carried.get(name), value, name);
     assert.equal(carried.get(TAG_SET), digestOf(encodeTags(tags)).text);
   });
 
-  it('are carried in a fixed order: the well-known, other endpoints, then by name', () => {
+  it('are gossiped in a fixed order: well-known tags, other endpoints, and then the rest by name', () => {
     const tags = new Map([...many(100, 20), ...OWN, ['ep.zebra', '10.0.0.1:1'] as const, ['zone', 'a'] as const]);
     const carried = new Set(carriedOf(tags).keys());
     assert.ok(carried.has('ep.zebra') && carried.has('zone'));
@@ -72,7 +75,7 @@ describe('Tags that outgrow the meta', () => {
     assert.deepEqual(META_ORDER.slice(0, 5), ['meta.serviceName', 'ep.raft', 'fn.stamp', 'fn.role', 'fn.cid']);
   });
 
-  it('never make the meta too large, and the same tags make the same meta', () => {
+  it('never overflow the metadata, and always produce the same metadata for the same tags', () => {
     const tag = fc.tuple(
       fc.string({ maxLength: 40, unit: 'grapheme' }),
       fc.string({ maxLength: 300, unit: 'grapheme' }),
@@ -92,7 +95,7 @@ describe('Tags that outgrow the meta', () => {
     );
   });
 
-  it('are refused past the limit, with the tag and by how much', () => {
+  it('are rejected above the limit, with the offending tag and the excess size', () => {
     const tags = new Map([['a', 'x'.repeat(700)], ...many(3, 10), ['z', 'y'.repeat(600)]] as [string, string][]);
     const size = encodeTags(tags).length;
     assert.equal(checkTags(tags, size), undefined);
@@ -108,13 +111,13 @@ describe('Tags that outgrow the meta', () => {
   });
 });
 
-describe('A set of tags', () => {
+describe('a tag set', () => {
   const tags = new Map([...OWN, ...many(100)]);
   const set = encodeTags(tags);
   const digest = digestOf(set);
   const carried = carriedOf(tags);
 
-  it('is named by its size and hash, in one form', () => {
+  it('is identified by a canonical digest of its size and hash', () => {
     assert.deepEqual(parseDigest(digest.text), digest);
     for (const text of [
       '',
@@ -127,7 +130,7 @@ describe('A set of tags', () => {
       assert.equal(parseDigest(text), undefined, text);
   });
 
-  it('is believed when it is what was named, and says what gossip says', () => {
+  it('is accepted only if it matches its digest and the gossiped tags', () => {
     assert.deepEqual(verifyTagSet(set, digest, carried), decodeTags(set));
     const other = set.slice();
     other[other.length - 1] = 0x77;
@@ -139,7 +142,7 @@ describe('A set of tags', () => {
     assert.match(String(verifyTagSet(nested, digestOf(nested), new Map())), /contains the tag fn\.tags itself/);
   });
 
-  it('has one form only', () => {
+  it('has a single canonical encoding', () => {
     assert.deepEqual(readTagSet(set), decodeTags(set));
     const twice = Uint8Array.of(0xff, 0x82, 0xa1, 0x61, 0xa1, 0x31, 0xa1, 0x61, 0xa1, 0x32);
     const unordered = Uint8Array.of(0xff, 0x82, 0xa1, 0x62, 0xa1, 0x31, 0xa1, 0x61, 0xa1, 0x32);
@@ -150,7 +153,7 @@ describe('A set of tags', () => {
     assert.equal(readTagSet(mark)?.get('bom'), '\ufeffx');
   });
 
-  it('is asked for and answered, and nothing of Serf is taken for either', () => {
+  it('has request and response messages that cannot be confused with Serf messages', () => {
     const request = { kind: 'tagSetRequest', node: 'n1', digest: digest.text } as const;
     assert.deepEqual(decodeTagSetMessage(encodeTagSetMessage(request)), request);
     for (const held of [set, undefined]) {

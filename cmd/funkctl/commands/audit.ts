@@ -1,4 +1,4 @@
-/** `funkctl audit`: the newest requests that a node has allowed or refused. */
+/** `funkctl audit`: lists the most recent requests that a node has allowed or denied. */
 import { withNode } from '../connection.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import type { GlobalOptions } from '../options.ts';

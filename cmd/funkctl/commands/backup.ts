@@ -1,4 +1,4 @@
-/** `funkctl backup`: saves the replicated state, as one node has it, to a file with checksums. */
+/** `funkctl backup`: saves one node's copy of the replicated state to a checksummed file. */
 import { type BackupFile, storeBackup } from '../../../src/offline.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';

@@ -1,4 +1,7 @@
-/** `funkctl certificate`: the credential of the user as files that other programs take, by the names that cert-manager gives them. */
+/**
+ * `funkctl certificate`: exports the user's credential as files for other programs, using the same file names as
+ * cert-manager.
+ */
 import { join } from 'node:path';
 import { endOf } from '../../../src/client/login.ts';
 import { makeDirectoryDurablySync, writeDurablySync } from '../../../src/io/storage/durable-files.ts';
@@ -10,7 +13,7 @@ import type { GlobalOptions } from '../options.ts';
 import { printJson, printLine } from '../output.ts';
 
 export async function writeCertificate(folder: string, options: GlobalOptions): Promise<void> {
-  // The connection renews the certificate when it is time.
+  // Connecting renews the certificate if renewal is due.
   const shown = await withNode(options, async (client) => {
     await client.whoAmI();
     return client.credentials;

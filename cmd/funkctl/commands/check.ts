@@ -1,4 +1,4 @@
-/** `funkctl check`: whether all is well in a cluster, for monitoring. It asks every node. */
+/** `funkctl check`: queries every node and reports the health of the cluster to a monitoring system. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClusterMember, connectManagement, type ManagementClient } from '../../../src/client.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
@@ -20,13 +20,13 @@ import { abbreviated } from '../../../src/model/text/printed-text.ts';
 
 export type CheckFormat = 'text' | 'json' | 'prometheus';
 
-/** Nodes that are asked at the same time. */
+/** The number of nodes that are queried concurrently. */
 const AT_ONCE = 32;
 const ASK_MS = 3_000;
-/** Shards that move, or a leader that is elected, are no news: what is still so after this time is. */
+/** Shard moves and leader elections are routine, so a problem is reported only if it persists after this delay. */
 const SETTLING_MS = 2_000;
 
-/** Ends the program with 0, 1, 2 or 3. */
+/** Runs the checks. The exit code is 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). */
 export async function checkCluster(thresholds: Thresholds, format: CheckFormat, options: GlobalOptions): Promise<void> {
   const look = async (client: ManagementClient): Promise<readonly Finding[]> =>
     findingsIn(await readCluster(client), thresholds);
@@ -60,7 +60,7 @@ async function readCluster(client: ManagementClient): Promise<ClusterReading> {
   return { members, nodes, owners: map?.owners ?? [] };
 }
 
-/** Undefined when it does not answer. */
+/** Returns undefined if the node does not respond. */
 async function readNode(
   { managementAddress }: ClusterMember,
   { credentials }: ManagementClient,
@@ -78,17 +78,21 @@ async function readNode(
   }
 }
 
-/** One line for the overview of a monitoring, with numbers after the bar, and a line for each finding. */
+/**
+ * Formats a summary line for a monitoring system, with performance data after the `|`, followed by one line per
+ * finding.
+ */
 export function plainLines(grade: Grade, findings: readonly Finding[]): readonly string[] {
   const bad = findings.filter((finding) => finding.grade !== 'ok');
-  // The performance data `voters` is the number of voters that can fail, so the summary always explains it.
+  // The `voters` value in the performance data is the number of voters that can fail, so the summary always explains
+  // it.
   const voters = findings.find(({ name }) => name === 'voters');
   const healthy = voters === undefined ? 'healthy' : `healthy; ${voters.text}`;
   const summary = bad.length === 0 ? healthy : bad.map(({ name, text }) => `${name}: ${text}`).join('; ');
   const numbers = findings.flatMap(({ name, value }) => (value === undefined ? [] : [`${name}=${value}`]));
   const lines = findings.map((finding) => `${finding.grade.toUpperCase().padEnd(8)} ${finding.name}: ${finding.text}`);
   const data = numbers.length === 0 ? '' : ` | ${numbers.join(' ')}`;
-  // Monitoring systems read what follows a bar as numbers, so a bar in a member's name must not start them.
+  // Monitoring systems parse everything after a `|` as performance data, so a `|` in a member's name must be escaped.
   const escapeBars = (text: string): string => text.replaceAll('|', '\\x7c');
   return [`FUNKNODE ${grade.toUpperCase()} - ${escapeBars(summary)}${data}`, ...lines.map(escapeBars)];
 }

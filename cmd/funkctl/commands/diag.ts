@@ -1,4 +1,4 @@
-/** `funkctl diag`: everything that mDNS finds within five seconds. */
+/** `funkctl diag`: lists all services that mDNS finds within five seconds. */
 import type { GlobalOptions } from '../options.ts';
 import { look } from '../mdns.ts';
 import { printable, printJson, printTable } from '../output.ts';

@@ -1,4 +1,7 @@
-/** `funkctl drain` and `undrain`: moves all shards off a node, so that it can be stopped without interruption, and back. */
+/**
+ * `funkctl drain` moves all shards off a node, so that it can be stopped without interrupting service.
+ * `funkctl undrain` reverses this.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ManagementClient } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
@@ -7,7 +10,7 @@ import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 const LOOK_MS = 250;
 
-/** Default: the connected node. Prints to stderr how many shards are left. */
+/** Drains a node, by default the connected one, and prints the number of remaining shards to stderr. */
 export async function drainNode(node: string | undefined, options: GlobalOptions): Promise<void> {
   const drained = await withNode(options, async (client) => {
     const name = node ?? (await client.status()).status.nodeId;
@@ -32,13 +35,16 @@ export async function undrainNode(node: string | undefined, options: GlobalOptio
   printLine(`Node ${printable(undrained)} can own shards again`);
 }
 
-/** A line whenever the number of shards has changed, until the drain is over. A refusal comes before the first. */
+/**
+ * Prints a line whenever the number of shards changes, until the drain ends. If the drain is rejected, the error
+ * arrives before the first line.
+ */
 async function printProgress(client: ManagementClient, node: string, over: AbortSignal): Promise<void> {
   let printed = 0;
   while (!over.aborted) {
     await sleep(LOOK_MS, undefined, { signal: over }).catch(() => undefined);
     if (over.aborted) return;
-    // If the shard map cannot be read, the error of the drain itself says why.
+    // If the shard map cannot be read, the drain request itself reports the cause.
     const map = await client.shardMap({ ownersOnly: true }).then(
       (answer) => answer.map,
       () => null,

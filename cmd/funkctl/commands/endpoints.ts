@@ -1,13 +1,13 @@
-/** `funkctl endpoints`: the endpoints that nodes publish, in one of four formats. */
+/** `funkctl endpoints`: lists the endpoints that nodes publish, in one of four formats. */
 import type { ClusterEndpoint } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printTable } from '../output.ts';
 
 export interface EndpointsOptions extends GlobalOptions {
-  /** Part of the endpoint name. */
+  /** A substring of the endpoint name. */
   readonly filter: string;
-  /** Service name of the nodes. */
+  /** Restricts the list to nodes with this service name. */
   readonly service?: string;
   readonly showInactive: boolean;
   readonly format: string;

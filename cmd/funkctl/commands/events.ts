@@ -1,4 +1,4 @@
-/** `funkctl events`: what a node has seen happen in its cluster. */
+/** `funkctl events`: lists the cluster events that a node has observed. */
 import type { EventFilter } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
@@ -21,7 +21,7 @@ export async function showEvents(question: EventFilter, options: GlobalOptions):
   printTable([['TIME', 'KIND', `EVENT (SEEN BY ${printable(answer.nodeId)})`], ...rows]);
 }
 
-/** Local time, as in the text log of a node: `2026-03-01 14:05:09`. */
+/** Formats a date in local time, as in a node's text log: `2026-03-01 14:05:09`. */
 function timeText(at: Date): string {
   const two = (value: number): string => String(value).padStart(2, '0');
   const day = `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())}`;

@@ -1,4 +1,4 @@
-/** `funkctl get member`: the members as Easegress lists its own. */
+/** `funkctl get member`: lists the members in the format that Easegress uses. */
 import type { ClusterMember } from '../../../src/client.ts';
 import { TAG_ROLE } from '../../../src/model/tags.ts';
 import { withNode } from '../connection.ts';
@@ -16,7 +16,7 @@ export async function getResource(kind: string, name: string | undefined, option
       `get ${printable(kind)}: only "get member" is supported; to read a key, use "funkctl kv get KEY"`,
     );
   const answer = await withNode(options, (client) => client.members());
-  // Others only gossip: seeds, services, Serf agents.
+  // Skip members that only take part in gossip, such as seeds, services and Serf agents.
   const nodes = answer.members.filter((member) => isNode(member) && (name ?? member.name) === member.name);
   if (name !== undefined && nodes.length === 0)
     throw new ExitError(
@@ -44,7 +44,7 @@ function rowOf(member: ClusterMember): Cell[] {
   ];
 }
 
-/** `Standby`: it has no vote. */
+/** Formats the STATE column, in which `Standby` means that the node has no vote. */
 function stateOf({ role, serfState }: ClusterMember): Cell {
   if (serfState === '') return { text: 'unknown', color: 'red' };
   if (serfState === 'failed' || serfState === 'left') return { text: serfState, color: 'red' };

@@ -1,4 +1,4 @@
-/** `funkctl join`: makes a node join gossip addresses. */
+/** `funkctl join`: makes a node join the members at the given gossip addresses. */
 import { CallRefusedError, type ManagementClient } from '../../../src/client.ts';
 import { noEndpoint, parseEndpoint } from '../../../src/model/endpoint.ts';
 import { withNode } from '../connection.ts';
@@ -19,8 +19,8 @@ export async function joinAddresses(addresses: readonly string[], options: Globa
 }
 
 /**
- * Resolves with a text for each address that did not answer, rejects when none did. Each has a call of its own: the answer to a call with several
- * addresses has only the number of those that answered.
+ * Resolves with an error message for each address that did not respond, and rejects if none responded. Each address
+ * gets its own call, because a call with several addresses returns only the number that responded.
  */
 async function join(client: ManagementClient, addresses: readonly string[]): Promise<readonly string[]> {
   const results = await Promise.allSettled(addresses.map((address) => client.join([address])));
@@ -36,7 +36,7 @@ async function join(client: ManagementClient, addresses: readonly string[]): Pro
   return failures;
 }
 
-/** Its message begins with the address. */
+/** Returns true for a join failure, whose message already starts with the address. */
 function isJoinFailure(error: Error): boolean {
   return error instanceof CallRefusedError && error.reason === 'FUNK_JOIN_FAILED';
 }

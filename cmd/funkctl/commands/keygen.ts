@@ -1,8 +1,8 @@
-/** `funkctl keygen`: a new key for `--encrypt`, a keyring file or `funkctl keys install`. */
+/** `funkctl keygen`: generates a key for `--encrypt`, a keyring file or `funkctl keys install`. */
 import { randomBytes } from 'node:crypto';
 import { printJson, printLine } from '../output.ts';
 
-/** AES-256, the same as `serf keygen`. */
+/** The key size for AES-256, which `serf keygen` also uses. */
 const KEY_BYTES = 32;
 
 export function printNewKey(asJson: boolean): void {

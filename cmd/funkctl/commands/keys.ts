@@ -19,11 +19,11 @@ export async function manageKeys(
 ): Promise<void> {
   const query = key === undefined ? {} : { key };
   const { answer, silent } = await withNode(options, async (client) => {
-    // A member that does not answer may be listed as failed soon after.
+    // List the members first, because one that does not respond may be marked as failed soon afterward.
     const { members } = await client.members({ status: 'alive' });
     const result = await client.keys(operation, query);
     const isComplete = result.responses >= result.members;
-    // The keys have been changed: without these names, too, the answer is printed.
+    // The keys have already changed, so print the result even if the unresponsive members cannot be identified.
     return { answer: result, silent: isComplete ? [] : await silentOf(client, members).catch(() => []) };
   });
   if (options.json) printJson(answer);
@@ -35,7 +35,7 @@ export async function manageKeys(
     printLine(`${DONE[operation]} on ${answer.responses} of ${answer.members} nodes`);
 }
 
-/** As in Serf, a failure or a missing answer of one member is an error. */
+/** Returns an error message if any member failed or did not respond, which Serf also treats as an error. */
 function problemOf({ members, responses, failures }: KeysAnswer, silent: readonly string[]): string | undefined {
   if (responses >= members) return failures === 0 ? undefined : `${failures} of ${members} nodes reported failure`;
   const failed = failures === 0 ? '' : `, ${failures} of them with a failure`;
@@ -44,7 +44,10 @@ function problemOf({ members, responses, failures }: KeysAnswer, silent: readonl
   return `${responses} of ${members} nodes responded${failed}${whom}. ${advice}`;
 }
 
-/** The answer has only the number of members that are missing: those that do not answer a ping either are named. */
+/**
+ * Returns the names of the members that do not respond to a ping. The response to a key operation only says how many
+ * members are missing.
+ */
 async function silentOf(client: ManagementClient, members: readonly ClusterMember[]): Promise<readonly string[]> {
   const silent = new Set(members.map(({ name }) => name));
   for await (const name of acksOf(client)) silent.delete(name);

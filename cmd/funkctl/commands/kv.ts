@@ -1,4 +1,7 @@
-/** `funkctl kv`: the key-value store. Values are printed as text; `--json` also has them in base64. */
+/**
+ * `funkctl kv`: reads and writes the key-value store. Values are printed as text, and `--json` also includes them in
+ * base64.
+ */
 import { connectKv, type KeyValue, type KvClient, type KvKeys } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from '../exit-codes.ts';
@@ -50,7 +53,7 @@ export async function deleteKeys(key: string, { prefix }: GetFlags, options: Glo
   printLine(`${deleted} deleted`);
 }
 
-/** Exit code 1 if the key was not as expected, 4 if it is unknown whether it was written. */
+/** Exits with code 1 if the comparison fails, or with code 4 if the outcome of the write is unknown. */
 export async function compareAndSet(
   key: string,
   value: string,
@@ -88,7 +91,7 @@ function keysOf(key: string, isPrefix: boolean | undefined): KvKeys {
   return isPrefix === true ? { prefix: key } : key;
 }
 
-/** `-` reads stdin. */
+/** Returns the argument, or the content of stdin if the argument is `-`. */
 async function valueOf(text: string): Promise<string | Uint8Array> {
   if (text !== '-') return text;
   const pieces: Uint8Array[] = [];
@@ -96,7 +99,7 @@ async function valueOf(text: string): Promise<string | Uint8Array> {
   return Buffer.concat(pieces);
 }
 
-/** Keys and values as text and in base64. */
+/** Converts an entry for JSON output, with its key and value both as text and in base64. */
 function shown({ key, value, ...revisions }: KeyValue): Readonly<Record<string, unknown>> {
   return {
     key: textOf(key),

@@ -1,4 +1,4 @@
-/** `funkctl login` and `logout`: a credential for a secured cluster, on this machine. */
+/** `funkctl login` and `logout`: store and delete this machine's credential for a secured cluster. */
 import { existsSync } from 'node:fs';
 import {
   type Credential,
@@ -17,9 +17,9 @@ import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine } from '../output.ts';
 import { askedFor, readSecretInput } from '../secret-input.ts';
 
-/** Duration of an mDNS search. */
+/** The duration of an mDNS search. */
 const LOOK_MS = 1_000;
-/** Nodes found by mDNS that are tried. */
+/** The maximum number of nodes found by mDNS to try. */
 const NODES_MAX = 32;
 
 export async function login(given: string | undefined, options: GlobalOptions): Promise<void> {
@@ -56,7 +56,10 @@ export function logout({ clusterName, json }: GlobalOptions): void {
   printLine(`Logged out ${printable(user)} from cluster ${printable(credential.clusterName)} and deleted ${path}.`);
 }
 
-/** Without `--endpoint`, from a node of this machine or one that mDNS finds. The token is shown only to a node of the cluster that gave it. */
+/**
+ * Exchanges the token for a credential. Without `--endpoint`, it tries nodes on this machine and then nodes found by
+ * mDNS. The token is sent only to a node of the cluster that issued it.
+ */
 async function credentialBy(token: string, options: GlobalOptions): Promise<Credential> {
   const signal = AbortSignal.timeout(options.timeoutMs);
   if (options.endpoint !== undefined) return await logIn(options.endpoint, token, { signal });
@@ -76,7 +79,7 @@ async function* nodesNearby(options: GlobalOptions): AsyncGenerator<Endpoint> {
   if (!options.zeroconf) return;
   const { look } = await import('../mdns.ts');
   const found = await look(options, { forMs: LOOK_MS, wanted: 'everything', until: 'timeout' }).catch(() => []);
-  // Their names are `<cluster>_<kind>_<id>`.
+  // Instance names have the form `<cluster>_<kind>_<id>`.
   const nodes = found.filter(({ instance }) => instance.includes('_mgmt_'));
   for (const { endpoint } of nodes.slice(0, NODES_MAX)) yield endpoint;
 }
@@ -87,7 +90,7 @@ async function tokenOf(given: string | undefined): Promise<string> {
   if (given.trim().toLowerCase().startsWith('fnk1-')) return given;
   const text = readUserFile(given, { bytesMax: SECRET_BYTES_MAX });
   if (typeof text === 'string') return text.trim();
-  // A value that names no file may be a secret, so it is not printed.
+  // A value that is not the name of a file may be a secret, so it is not printed.
   throw new ExitError(
     EXIT_USAGE,
     existsSync(given)

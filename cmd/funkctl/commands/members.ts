@@ -1,4 +1,4 @@
-/** `funkctl members`: all members with role, age, state and last heartbeat. */
+/** `funkctl members`: lists all members with their role, age, state and last heartbeat. */
 import type { ClusterMember } from '../../../src/client.ts';
 import { TAG_ROLE } from '../../../src/model/tags.ts';
 import { memberState } from '../member-state.ts';
@@ -9,11 +9,11 @@ import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import { type Cell, printable, printJson, printNotice, printTable } from '../output.ts';
 
 export interface MembersOptions extends GlobalOptions {
-  /** Also shows gossip addresses and tags. */
+  /** Whether to also show gossip addresses and tags. */
   readonly tags?: boolean;
   readonly name?: string;
   readonly status?: string;
-  /** `tag=regex` */
+  /** Filters of the form `tag=regex`. */
   readonly tag: readonly string[];
 }
 
@@ -34,13 +34,16 @@ export async function showMembers(options: MembersOptions): Promise<void> {
   saySpare(answer.members);
 }
 
-/** By their kind they could vote, and the number of voters is odd: of two nodes one votes. */
+/**
+ * Lists the spares, which have the `voter` role but no vote because the number of voters is kept odd. With two nodes,
+ * for example, only one votes.
+ */
 function saySpare(members: readonly ClusterMember[]): void {
   const spare = members.filter(
     ({ role, tags, serfState, isRemoved }) =>
       role === 'NonVoter' && tags[TAG_ROLE] === 'voter' && serfState === 'alive' && !isRemoved,
   );
-  // Where nobody votes yet, there is no cluster that they could wait for.
+  // If there are no voters yet, there is no cluster for the spares to wait for.
   if (spare.length === 0 || !members.some(({ role }) => role === 'Leader' || role === 'Follower')) return;
   const names = spare.map(({ name }) => printable(name)).join(', ');
   printNotice(
@@ -52,7 +55,7 @@ function rowOf(member: ClusterMember): Cell[] {
   return [
     printable(member.name),
     member.role,
-    // Raft members that gossip does not know have no age.
+    // Raft members that are unknown to gossip have no age.
     member.serfState === '' ? '-' : formatDuration(member.ageMs),
     member.isRemoved ? { text: 'removed', color: 'yellow' } : stateText(memberState(member)),
     member.managementAddress === '' ? '-' : printable(member.managementAddress),
@@ -61,7 +64,7 @@ function rowOf(member: ClusterMember): Cell[] {
 }
 
 function stateText(state: string): Cell {
-  // Gossip has forgotten it, or has not heard of it since the start of the node that answers.
+  // Gossip has forgotten the member, or has not seen it since the responding node started.
   if (state === '') return { text: 'unknown', color: 'red' };
   return state === 'failed'
     ? { text: state, color: 'red' }

@@ -1,4 +1,7 @@
-/** `funkctl node rm`: removes a node from the cluster, also one that is dead, unknown to gossip, or the one that is asked. */
+/**
+ * `funkctl node rm`: removes a node from the cluster, even if it is dead, unknown to gossip, or the node that receives
+ * the request.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CallRefusedError, type ManagementClient } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
@@ -22,7 +25,7 @@ async function remove(client: ManagementClient, node: string): Promise<string> {
     const { status } = await client.status().catch(() => {
       throw error;
     });
-    // The others have closed its connections before it had their answer.
+    // The node was removed, but its peers closed their connections before it received the response.
     if (status.nodeId === node && status.isRemoved) return status.leaderId;
     const isRefused = error instanceof CallRefusedError && error.reason === 'FUNK_REFUSED';
     if (!isRefused || status.leaderId !== node) throw error;
@@ -32,7 +35,7 @@ async function remove(client: ManagementClient, node: string): Promise<string> {
   }
 }
 
-/** The nodes hear a little later who leads now. */
+/** Retries the removal until the nodes have learned who the new leader is. */
 async function byTheNext(client: ManagementClient, node: string): Promise<string> {
   for (const until = Date.now() + PATIENCE_MS; ; await sleep(ASK_EVERY_MS)) {
     try {

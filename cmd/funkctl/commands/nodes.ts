@@ -1,4 +1,4 @@
-/** `funkctl nodes`: the nodes as the leader sees them, in the format of clusterfunk. */
+/** `funkctl nodes`: lists the nodes as the leader sees them, in clusterfunk's format. */
 import { CallRefusedError } from '../../../src/client.ts';
 import { memberState } from '../member-state.ts';
 import { withNode } from '../connection.ts';
@@ -22,7 +22,7 @@ export async function showNodes(options: GlobalOptions): Promise<void> {
     ...nodes.map((node) => [node.leader ? '*' : ' ', printable(node.nodeId), node.raftState, memberState(node)]),
   ]);
   printLine('');
-  // In the words of clusterfunk.
+  // `Staging` is clusterfunk's term, so explain it.
   if (nodes.some(({ raftState }) => raftState === 'Staging'))
     printNotice(
       'Staging: waiting to become a voter. The number of voters is kept odd, so another node must join or a voter must leave first.',

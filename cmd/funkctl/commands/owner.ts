@@ -1,11 +1,11 @@
-/** `funkctl owner`: which node owns the shard of a key. */
+/** `funkctl owner`: shows which node owns the shard of a key. */
 import { shardOfString } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printPairs } from '../output.ts';
 
-/** Finds the shard by `shardOfString`, the default of services. */
+/** Maps the key to a shard with `shardOfString`, which services use by default. */
 export async function showOwner(key: string, options: GlobalOptions): Promise<void> {
   const { nodeId, map } = await withNode(options, (client) => client.shardMap());
   if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; run `funkctl status` for the reason');

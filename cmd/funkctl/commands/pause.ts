@@ -1,4 +1,7 @@
-/** `funkctl pause` and `resume`: while a pause lasts, only those shards and votes move that must. */
+/**
+ * `funkctl pause` and `resume`: suspend and resume voluntary moves. During a pause, shards and votes move only when
+ * necessary.
+ */
 import type { NodeStatus } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
@@ -51,7 +54,7 @@ async function listPauses(options: GlobalOptions): Promise<void> {
   ]);
 }
 
-/** For `funkctl status`. */
+/** Formats the pauses for `funkctl status`. */
 export function pausesText(pauses: Pauses): string {
   return pauses
     .map(

@@ -1,4 +1,4 @@
-/** `funkctl query`: sends a query and prints acks and responses as they come. */
+/** `funkctl query`: sends a query and prints acks and responses as they arrive. */
 import { withNode } from '../connection.ts';
 import { EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import { type GlobalOptions, tagFilter } from '../options.ts';
@@ -43,7 +43,7 @@ export async function askMembers(query: QueryArguments, options: GlobalOptions):
   });
 }
 
-/** Further lines of a response are indented, so that they cannot pass for the response of another member. */
+/** Indents the continuation lines of a response, so that they cannot be mistaken for another member's response. */
 function printResponse(from: string, text: string): void {
   const [first, ...rest] = text.replace(/\r?\n$/, '').split(/\r?\n/);
   printLine(`Response from '${from}': ${first}`);

@@ -1,4 +1,7 @@
-/** `funkctl reachability`: pings all members by the Serf query `_serf_ping`, and compares the answers with the member list. Exit code 0 if they agree. */
+/**
+ * `funkctl reachability`: pings all members with the Serf query `_serf_ping` and compares the acks with the member
+ * list. It exits with code 0 if they match.
+ */
 import type { ManagementClient } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
@@ -17,7 +20,7 @@ interface Reached {
 }
 
 export interface ReachabilityOptions extends GlobalOptions {
-  /** Also prints each answer and the times. */
+  /** Whether to also print each ack and the timings. */
   readonly verbose: boolean;
 }
 
@@ -59,7 +62,7 @@ async function ask(client: ManagementClient, { json, verbose }: ReachabilityOpti
   };
 }
 
-/** Names of the members that answer a ping, as the answers come. */
+/** Pings all members and yields their names as their acks arrive. */
 export async function* acksOf(client: ManagementClient): AsyncGenerator<string, void, undefined> {
   for await (const message of client.query({ name: '_serf_ping', wantsAck: true }))
     if (message.kind === 'ack') yield message.from;

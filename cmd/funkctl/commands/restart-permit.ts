@@ -13,11 +13,14 @@ export interface PermitFlags {
   readonly holder?: string;
   readonly node?: string;
   readonly leaseMs?: number;
-  /** Undefined: do not wait. */
+  /** How long to wait for the permit. If undefined, the command does not wait. */
   readonly waitMs?: number;
 }
 
-/** With `waitMs`, tries again every second for that long, and prints the reason to stderr. */
+/**
+ * Acquires the permit. With `waitMs`, it retries every second for that long and prints the reason for waiting to
+ * stderr.
+ */
 export async function takePermit(flags: PermitFlags, options: GlobalOptions): Promise<void> {
   const { waitMs, ...permit } = flags;
   const until = performance.now() + (waitMs ?? 0);
@@ -28,7 +31,7 @@ export async function takePermit(flags: PermitFlags, options: GlobalOptions): Pr
       if (options.json) return printJson({ ...taken, taken: true });
       return printLine(`${printable(taken.holder)} may restart node ${printable(taken.nodeId)}`);
     } catch (error) {
-      // A change of the leader is no reason to give up.
+      // Keep retrying across a leader change.
       if (waitMs === undefined || !isRetryable(error)) throw error;
       const { message } = error;
       if (performance.now() + TRY_AGAIN_MS > until)

@@ -1,4 +1,6 @@
-/** `funkctl certificate rotate-ca`: another certificate authority for the cluster, step by step, each when all living nodes are ready. */
+/**
+ * `funkctl certificate rotate-ca`: rotates the cluster's CA in phases. Each phase starts when all live nodes are ready.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CallRefusedError, type ManagementClient, UnreachableError } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
@@ -9,7 +11,7 @@ import { printable, printJson, printLine } from '../output.ts';
 type Answer = Awaited<ReturnType<ManagementClient['rotateCa']>>;
 
 const ASK_EVERY_MS = 300;
-/** For each phase. Nodes need a second. */
+/** The timeout for each phase. Nodes normally need about a second. */
 const PATIENCE_MS = 60_000;
 const PASSING: readonly string[] = [
   'FUNK_NO_LEADER',
@@ -32,7 +34,7 @@ const LATER: readonly string[] = [
   'When all credentials are renewed, remove the old CA: funkctl certificate rotate-ca --drop-old',
 ];
 
-/** Each step has a connection of its own, which renews the credential of who runs this. */
+/** Rotates the CA. Each step opens a new connection, which renews the credential of the user who runs the command. */
 export async function rotateAuthority(dropsFormer: boolean, options: GlobalOptions): Promise<void> {
   const say = (text: string): void => {
     if (!options.json) printLine(text);
@@ -42,7 +44,7 @@ export async function rotateAuthority(dropsFormer: boolean, options: GlobalOptio
     const { phase, exchange, waitingFor } = answer;
     if (waitingFor.length > 0 && Date.now() - since > PATIENCE_MS) throw notReady(answer);
     if (waitingFor.length > 0) await sleep(ASK_EVERY_MS);
-    // The credential must be of the new authority before the former one ends.
+    // The user's credential must be reissued by the new CA before the old CA is dropped.
     else if (phase === 'signing') await withNode(options, (client) => client.whoAmI());
     const next = await step({ exchange, dropsFormer: dropsFormer && phase === 'signing' }, options);
     if (next.phase !== phase) {
@@ -61,7 +63,7 @@ function isOver({ phase, waitingFor }: Answer, dropsFormer: boolean): boolean {
   return waitingFor.length === 0 && phase === (dropsFormer ? 'ended' : 'signing');
 }
 
-/** Repeated while the cluster elects a leader: a step that was done already changes nothing. */
+/** Performs one step, and retries while the cluster elects a leader. This is safe because steps are idempotent. */
 async function step(given: Parameters<ManagementClient['rotateCa']>[0], options: GlobalOptions): Promise<Answer> {
   const hasBegun = given?.exchange !== undefined;
   for (const until = Date.now() + PATIENCE_MS; ; await sleep(ASK_EVERY_MS)) {

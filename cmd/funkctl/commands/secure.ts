@@ -1,4 +1,4 @@
-/** `funkctl secure`: the last step when a running cluster is secured. */
+/** `funkctl secure`: performs the last step of securing a running cluster. */
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printJson, printLine } from '../output.ts';

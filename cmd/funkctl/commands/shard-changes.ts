@@ -42,7 +42,7 @@ export interface ResizeFlags {
   readonly abort?: boolean;
 }
 
-/** The same as `WORKER_QUARANTINE_MS` in `core/sharding`. */
+/** Must match `WORKER_QUARANTINE_MS` in `core/sharding`. */
 const WORKER_QUARANTINE_DEFAULT_MS = 3_600_000;
 
 export function setChange(flags: SetFlags): ShardSettingsChange {
@@ -59,7 +59,7 @@ export function setChange(flags: SetFlags): ShardSettingsChange {
   return someChange(change);
 }
 
-/** For `plan`, which may have no change at all. */
+/** Builds the settings change for `plan`, which may be empty. */
 export function plannedChange(flags: PlanFlags): ShardSettingsChange {
   const { withReplicas: replicas, withMoveCap: moveCap } = flags;
   return {
@@ -93,7 +93,7 @@ export function resizeChange(count: string | undefined, { done, abort }: ResizeF
   return { resize: { kind: done === true ? 'done' : 'abort' } };
 }
 
-/** A whole number of at most nine digits. */
+/** Parses a non-negative integer of at most nine digits. */
 export function parseCount(text: string, what: string): number {
   if (!/^\d{1,9}$/.test(text)) throw usage(`${what} is ${text}; expected a whole number`);
   return Number(text);
@@ -122,7 +122,7 @@ function ruleOf(text: string, flag: string): { readonly from: number; readonly t
   return { ...rangeOf(shards, flag), node };
 }
 
-/** `7`, or `0-99`. */
+/** Parses a shard such as `7`, or a range such as `0-99`. */
 function rangeOf(text: string, flag: string): { readonly from: number; readonly to: number } {
   const match = /^(\d{1,9})(?:-(\d{1,9}))?$/.exec(text);
   if (match === null) throw usage(`${flag}: "${text}" is not a shard such as 7 or a range such as 0-99`);

@@ -1,4 +1,4 @@
-/** `funkctl shards set`, `unset`, `resize` and `settings`: the settings of the shard distribution. */
+/** `funkctl shards set`, `unset`, `resize` and `settings`: change and show the shard distribution settings. */
 import type { ShardSettingsAnswer, ShardSettingsChange } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
@@ -28,10 +28,10 @@ export async function configureShards(change: ShardSettingsChange, options: Glob
   printSettings(settings);
 }
 
-/** Nodes for which something is set, not those for which something is removed. */
+/** Returns the nodes for which the change adds a setting, ignoring those for which it removes one. */
 function nodesIn({ nodeWeights = [], pin = [], avoid = [], exclude = [] }: ShardSettingsChange): string[] {
   const weighted = nodeWeights.filter(({ weight }) => weight !== undefined);
-  // `zone=a` is no id.
+  // A selector such as `zone=a` is not a node ID.
   const named = avoid.filter(({ node }) => !node.includes('='));
   return [...new Set([...[...weighted, ...pin, ...named].map(({ node }) => node), ...exclude])];
 }

@@ -1,10 +1,10 @@
-/** `funkctl shards plan`: a dry run of a change of nodes or settings. */
+/** `funkctl shards plan`: shows the effect of a change to the nodes or settings as a dry run. */
 import type { ShardPlan, ShardSettingsChange } from '../../../src/client.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printTable } from '../output.ts';
 
-/** Further moves are summed up in one line. */
+/** Moves beyond this number are summarized in one line. */
 const MOVES_SHOWN = 20;
 
 export interface PlanRequest {

@@ -1,4 +1,4 @@
-/** `funkctl shards` and `funkctl shards show`: shards of each node, and the owner of one shard. */
+/** `funkctl shards` shows the number of shards per node, and `funkctl shards show` shows the owner of one shard. */
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -25,7 +25,7 @@ export async function showShards(options: GlobalOptions): Promise<void> {
   printLine(`Reporting node: ${printable(nodeId)}    Total shards: ${shardCount}${change}`);
 }
 
-/** `count`: during a resize, whether `shard` is one of the old or the new shards. */
+/** During a resize, `count` selects whether `shard` refers to the old or the new shards. */
 export async function showShard(shard: number, count: number | undefined, options: GlobalOptions): Promise<void> {
   const { nodeId, map } = await withNode(options, (client) => client.shardMap());
   if (map === null) throw new ExitError(EXIT_REFUSED, NO_MAP);

@@ -1,4 +1,4 @@
-/** `funkctl status`: the state of a node and its cluster. */
+/** `funkctl status`: shows the state of a node and its cluster. */
 import type { NodeStatus } from '../../../src/client.ts';
 import { waitingText } from '../../../src/model/text/waiting-text.ts';
 import { withNode } from '../connection.ts';
@@ -40,7 +40,7 @@ function pairsOf(status: NodeStatus): [string, string][] {
     ...sizePairs(status),
     ['Shards', shardsText(status)],
     ...drainedPairs(status),
-    // A feature that is off only because nothing has needed it yet is not worth a line.
+    // Omit features that are off only because nothing has needed them yet.
     ...status.features
       .filter(({ isOn, lagging }) => isOn || lagging.length > 0)
       .map((feature): [string, string] => ['Feature', featureText(feature)]),
@@ -87,13 +87,13 @@ function createdText(createdMs: number): string {
   return `${new Date(createdMs).toUTCString()} (${formatLongDuration(Date.now() - createdMs)} ago)`;
 }
 
-/** How many voters may still fail before the majority is lost; without a majority, how many are missing. */
+/** Describes how many more voters can fail before the quorum is lost, or how many are missing if it is already lost. */
 function votersText({ voterCount: count, votersDown: down, waiting }: NodeStatus, raftCount: number): string {
   if (waiting?.reason === 'quorum') return `${count}: ${waiting.nodes.length} missing, no majority`;
   const spare = Math.max(0, Math.floor((count - 1) / 2) - down);
   const more = down === 0 ? '' : `${down} ${down === 1 ? 'is' : 'are'} down, and `;
   const further = down === 0 ? '' : spare === 0 ? 'further ' : ' more';
-  // Two nodes have one voter: with two, each would stop the other by its death.
+  // A two-node cluster has only one voter, because with two voters the failure of either would stop the cluster.
   const cure =
     count === 1 && down === 0 && raftCount > 1 ? '; add a third node to get 3 voters, of which one can fail' : '';
   return `${count}: ${more}${spare === 0 ? `no ${further}failure can be tolerated` : `${spare}${further} can fail`}${cure}`;
@@ -117,7 +117,10 @@ function shardsText(status: NodeStatus): string {
   return `${status.shardCount}, ${status.shardsOwned} here${status.shardsOwned === 0 ? '' : lease}`;
 }
 
-/** Nodes of older versions hold back a feature, and are kept out of the cluster once it is on. */
+/**
+ * Describes a feature's status. Nodes that run older versions keep it disabled, and cannot join the cluster once it is
+ * enabled.
+ */
 function featureText({ name, since, isOn, lagging }: NodeStatus['features'][number]): string {
   const nodes = lagging.map(printable).join(', ');
   const upgrade = `upgraded to version ${since} or newer: ${nodes}`;
@@ -133,7 +136,7 @@ function waitingPair({ isRemoved }: NodeStatus, waiting: NonNullable<NodeStatus[
   return isRemoved ? ['Removed', printable(waiting.advice)] : ['Waiting for', waitedFor(waiting)];
 }
 
-/** As the node logs it, without the words of the label. */
+/** Returns the text that the node logs, without the prefix that the row's label already provides. */
 function waitedFor(waiting: NonNullable<NodeStatus['waiting']>): string {
   const text = waitingText(waiting, waiting.forMs);
   return printable(text.replace(/^waiting for /, '').replace(/^waiting /, 'members '));

@@ -1,4 +1,4 @@
-/** `funkctl step-down`: the leader transfers leadership. */
+/** `funkctl step-down`: makes the leader transfer leadership. */
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine } from '../output.ts';

@@ -1,4 +1,4 @@
-/** `funkctl token`: texts with which nodes join a secured cluster, and people log in. */
+/** `funkctl token`: manages the tokens with which nodes join, and users log in to, a secured cluster. */
 import type { CreatedToken, ManagementClient, NodeStatus, CreateTokenOptions } from '../../../src/client.ts';
 import { joinOptions } from '../../../src/config/join-options.ts';
 import { programCommand } from '../../../src/config/program-command.ts';
@@ -21,7 +21,7 @@ export interface TokenFlags {
 }
 
 const HOUR_MS = 3_600_000;
-/** Longer times are shown in days. */
+/** Longer durations are shown in days. */
 const HOURS_SHOWN_MAX = 72;
 const FOR_VOTERS: TokenFlags = { role: [], once: false };
 
@@ -43,7 +43,7 @@ export async function listTokens(options: GlobalOptions): Promise<void> {
   printTable([['ID', 'FOR', 'EXPIRES IN', 'USES'], ...rows]);
 }
 
-/** Takes the token itself, too: who wants to end one may have nothing else. */
+/** Revokes a token. It accepts the token itself as well as its ID, because the user may have only the token. */
 export async function revokeToken(idOrToken: string, options: GlobalOptions): Promise<void> {
   const id = /^fnk1-[^-]+-([^-]+)-/i.exec(idOrToken)?.[1]?.toLowerCase() ?? idOrToken;
   if (id === '') throw new ExitError(EXIT_USAGE, 'specify a token or its ID; "funkctl token list" shows the IDs');
@@ -62,13 +62,13 @@ export async function rotateTokens(options: GlobalOptions): Promise<void> {
 
 interface MadeToken {
   readonly created: CreatedToken;
-  /** Undefined without an answer. */
+  /** The node's status, or undefined if the status request failed. */
   readonly status: NodeStatus | undefined;
 }
 
 async function make(client: ManagementClient, question: CreateTokenOptions): Promise<MadeToken> {
   const created = await client.createToken(question);
-  // The token is shown this once: it is printed also without the address.
+  // The token is shown only once, so print it even if the node's address cannot be fetched.
   const answer = await client.status().catch(() => undefined);
   return { created, status: answer?.status };
 }
@@ -92,7 +92,7 @@ function questionOf({ nodeRole, user, permission, role, lastsMs, once: isForOneU
   return { ...times, user, roles };
 }
 
-/** The token alone goes to stdout, so that scripts can take it from there. */
+/** Prints only the token to stdout, so that scripts can capture it. */
 function print({ created, status }: MadeToken, options: GlobalOptions): void {
   if (options.json) return printJson(created);
   printLine(created.token);

@@ -1,4 +1,7 @@
-/** `funkctl top`: the first view of the console in a terminal, until Ctrl-C or q. Elsewhere it prints the present state once. */
+/**
+ * `funkctl top`: shows the console's overview in a terminal until the user presses Ctrl-C or q. If stdout is not a
+ * terminal, it prints the current state once.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { findingsOf } from '../../../src/model/verdict.ts';
@@ -7,12 +10,12 @@ import type { GlobalOptions } from '../options.ts';
 import { printJson } from '../output.ts';
 import { TopState } from '../top-screen.ts';
 
-/** Ages go on while nothing changes. */
+/** The redraw interval, which keeps the displayed ages current while nothing changes. */
 const DRAW_MS = 1_000;
-/** Changes come in bursts. */
+/** The delay between a change and the redraw, so that a burst of changes is drawn once. */
 const DRAW_SOON_MS = 100;
 const AGAIN_MS = 500;
-/** Another screen, without a cursor; and back. */
+/** Escape sequences that switch to the alternate screen and hide the cursor, and that switch back. */
 const BEGIN_SCREEN = '\u001b[?1049h\u001b[?25l';
 const END_SCREEN = '\u001b[?25h\u001b[?1049l';
 const HOME = '\u001b[H';
@@ -30,7 +33,7 @@ export async function showTop(options: GlobalOptions): Promise<void> {
   });
   const facts = state.facts(Date.now());
   if (options.json) return printJson(facts === undefined ? {} : { findings: findingsOf(facts), facts });
-  // The lines are escaped already, and may have colours.
+  // The lines are already escaped and may contain color codes.
   process.stdout.write(`${state.lines(Date.now(), { rows: Number.POSITIVE_INFINITY, columns: 100 }).join('\n')}\n`);
 }
 
@@ -48,7 +51,7 @@ class TopScreen {
   async run(): Promise<void> {
     const end = (): void => this.#aborter.abort();
     const onKey = (key: Buffer): void => {
-      // In this mode the terminal does not turn Ctrl-C into a signal.
+      // In raw mode, the terminal does not turn Ctrl-C into a signal.
       if (['q', '\u0003', '\u001b'].includes(key.toString())) end();
     };
     const redraw = (): void => this.#draw();
@@ -70,7 +73,7 @@ class TopScreen {
     }
   }
 
-  /** Goes on with another node when one is gone. */
+  /** Watches the cluster, and switches to another node when the current one becomes unavailable. */
   async #follow(): Promise<void> {
     const { signal } = this.#aborter;
     const given = this.#options;
@@ -84,12 +87,12 @@ class TopScreen {
         this.#problem = 'the node closed the connection';
       } catch (error) {
         if (signal.aborted) return;
-        // At the start there is no other node to ask.
+        // Until the first state has arrived, there is no other node to fall back to.
         if (this.#state.facts(Date.now()) === undefined) throw error;
         this.#problem = errorMessage(error);
       }
       this.#draw();
-      await sleep(AGAIN_MS, undefined, { signal }).catch(() => undefined); // ended meanwhile
+      await sleep(AGAIN_MS, undefined, { signal }).catch(() => undefined); // The wait was aborted.
     }
   }
 
@@ -110,7 +113,7 @@ class TopScreen {
     this.#soon = undefined;
     const { rows = 24, columns = 80 } = process.stdout;
     const lines = this.#state.lines(Date.now(), { rows, columns }, this.#problem).slice(0, rows - 1);
-    // Line by line over the old ones: to clear the screen first would flicker.
+    // Overwrite the old lines one by one, because clearing the screen first would cause flicker.
     process.stdout.write(`${HOME}${lines.map((line) => `${line}${CLEAR_LINE}`).join('\r\n')}${CLEAR_BELOW}`);
   }
 }

@@ -1,4 +1,4 @@
-/** `funkctl user` and `funkctl role`: who may do what. */
+/** `funkctl user` and `funkctl role`: manage users, roles and their permissions. */
 import type { RoleChange, UserChange } from '../../../src/client.ts';
 import { MANAGEMENT_ROLES, type ManagementRight } from '../../../src/model/access.ts';
 import { withNode } from '../connection.ts';

@@ -6,7 +6,7 @@ import type { GlobalOptions } from '../options.ts';
 import { printJson, printLine } from '../output.ts';
 
 export interface WatchOptions extends GlobalOptions {
-  /** With JSON, includes owner and epoch of every shard. */
+  /** Whether the JSON output includes the owner and epoch of every shard. */
   readonly full?: boolean;
 }
 
@@ -24,14 +24,14 @@ export async function watchNode(options: WatchOptions): Promise<void> {
       }
     });
   } catch (error) {
-    // An interrupt is the normal end.
+    // An interrupt is the normal way to stop watching.
     if (!aborter.signal.aborted) throw error;
   } finally {
     process.off('SIGINT', onInterrupt).off('SIGTERM', onInterrupt);
   }
 }
 
-/** Drops the long lists unless `--full` is given. */
+/** Omits the per-shard lists unless `--full` is given. */
 function withoutShards(change: WatchChange, options: WatchOptions): object {
   if (change.kind !== 'shardMap') return change;
   const { ownerOf, epochs, standbys, packed: _, ...rest } = change.shardMap;

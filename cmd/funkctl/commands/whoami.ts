@@ -1,4 +1,4 @@
-/** `funkctl whoami`: whom the cluster takes the caller for, why, what it may do, and until when. */
+/** `funkctl whoami`: shows the caller's identity, credential and permissions, and when the credential expires. */
 import { endOf } from '../../../src/client/login.ts';
 import { withNode } from '../connection.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
@@ -10,7 +10,7 @@ export async function showCaller(options: GlobalOptions): Promise<void> {
   if (options.json) return printJson(answer);
   const { isEnforced, user, nodeId, shown, rights, roles, keys } = answer;
   const certificate = shown === 'certificate' ? credentials?.certificate : undefined;
-  // The cluster tells the end of tokens alone.
+  // The cluster reports the expiry time only for tokens.
   const endsInMs = certificate === undefined ? answer.endsInMs : endOf({ certificate }).endsAt - Date.now();
   if (!isEnforced) return printLine('This cluster is not secured: anyone who can reach its ports has full access.');
   const ends = endsInMs === 0 ? '' : `, which expires in ${formatDuration(endsInMs)}`;

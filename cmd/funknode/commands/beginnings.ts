@@ -1,4 +1,7 @@
-/** `funknode backup`, `restore` and `recover force-new-cluster`: backups of the replicated state, and new clusters made from them. raft.md 14, R-4, R-5. */
+/**
+ * `funknode backup`, `restore` and `recover force-new-cluster`: back up the replicated state and create new clusters
+ * from it. See raft.md 14, R-4 and R-5.
+ */
 import type { Command } from 'commander';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import {
@@ -22,7 +25,7 @@ import { readUserFile } from '../../../src/io/user-file.ts';
 import { EXIT_DONE, EXIT_USAGE } from '../exit-codes.ts';
 import { printLine, printNotice } from '../../terminal.ts';
 
-/** The largest number of voters. */
+/** The maximum number of voters. */
 const PEERS_MAX = 7;
 const PEERS_BYTES_MAX = 65_536;
 
@@ -83,7 +86,7 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     });
 }
 
-/** Resolves with the exit code. */
+/** Runs `recover force-new-cluster`, and resolves with the exit code. */
 export async function forceAfter(folder: string, flags: ForceOptions): Promise<number> {
   const { yes, peers, from } = flags;
   const tokenFloor = parseTokenFloor(flags.tokenFloor);
@@ -174,7 +177,7 @@ function outcomeLines(outcome: Outcome, folder: string): string[] {
   ];
 }
 
-/** `["n1", "n3"]`. */
+/** Reads a JSON list of node IDs, such as `["n1", "n3"]`. */
 function readPeers(path: string): NodeId[] {
   const problem = `${path}: expected a JSON list of 1 to ${PEERS_MAX} node ids, such as ["n1", "n3"]`;
   const text = readUserFile(path, { bytesMax: PEERS_BYTES_MAX });

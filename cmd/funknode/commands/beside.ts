@@ -1,14 +1,17 @@
-/** What the program does around and beside its node, by options that the library does not have. */
+/** Runs the tasks that accompany the program's node. They are enabled by options that the library does not have. */
 import type { FunkNode } from '../../../src/index.ts';
 import type { NodeConfig } from '../../../src/config/node-config.ts';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
 import type { Log } from '../logging.ts';
 import { programOption, type Settings } from '../settings.ts';
 
-/** Called when the node runs; the function that it returns is called before the node stops. */
+/** Called once the node is running. The returned function is called before the node stops. */
 export type Beside = (node: FunkNode, log: Log) => () => void;
 
-/** Runs the node, unless the options ask for something else. Resolves with the exit code. @throws {ConfigError} */
+/**
+ * Runs the node, unless the options request another action. Resolves with the exit code.
+ * @throws {ConfigError}
+ */
 export async function runBeside(
   settings: Settings,
   config: NodeConfig,
@@ -18,7 +21,8 @@ export async function runBeside(
     const { askForUpgrade } = await import('./upgrade.ts');
     return await askForUpgrade(config);
   }
-  // The listener is never removed: without one, a signal during the start or a second signal would kill the process.
+  // The listener is never removed, because without one, a signal during startup or a second signal would kill the
+  // process.
   const upgradeAsked = new Promise<void>((resolve) => process.on('SIGUSR2', () => resolve()));
   if (programOption(settings, 'forceNewCluster')) {
     const { forceOnce } = await import('./forced-start.ts');
@@ -38,7 +42,7 @@ export async function runBeside(
 
 type Task = (node: FunkNode, log: Log, signal: AbortSignal) => Promise<void>;
 
-/** Parses the files before the node starts, because parsing a large one would hold up its heartbeats. */
+/** Parses the files before the node starts, because parsing a large file would delay its heartbeats. */
 async function prepareObjects(settings: Settings): Promise<Task | undefined> {
   const paths = programOption(settings, 'initialObjectConfigFiles');
   const dumpEveryMs = programOption(settings, 'objectsDumpInterval');

@@ -13,7 +13,7 @@ interface Row {
   readonly place: string | undefined;
 }
 
-/** @throws {ConfigError} when a node could not start with these settings. */
+/** @throws {ConfigError} if a node could not start with these settings. */
 export function configText(settings: Settings, asJson: boolean): string {
   const config = resolveSettings(settings);
   const rows = inOrder(settings).map(([key, setting]): Row => {
@@ -49,7 +49,7 @@ function tableOf(rows: readonly Row[]): string {
     .join('');
 }
 
-/** For JSON: maps as objects, endpoints as `host:port`. */
+/** Converts a value for JSON output. Maps become objects, and endpoints become `host:port`. */
 function plain(value: unknown): unknown {
   if (value instanceof Map) return Object.fromEntries(value);
   if (Array.isArray(value))
@@ -72,7 +72,7 @@ function shownValue(key: OptionKey, value: unknown, config: NodeConfig): string 
   );
 }
 
-/** The value that applies when a setting is not set. */
+/** Describes the value that applies when a setting is not set. */
 function effective(key: OptionKey, config: NodeConfig): string {
   if (key === 'interface') return `${config.interface.address} (${config.interface.chosenBy})`;
   if (key === 'dataDir') return config.inMemory ? '-' : `${config.dataRoot}/funknode/${config.clusterName}/<n>`;

@@ -1,4 +1,7 @@
-/** `--force-new-cluster`: when most voters are lost for good, this one goes on alone, with its data, as the only voter of a new cluster. */
+/**
+ * `--force-new-cluster`: after a majority of the voters is permanently lost, makes this node the only voter of a new
+ * cluster that keeps its data.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,13 +14,16 @@ import { forceNewCluster, forceNewClusterInEtcd, inspectDirectory } from '../../
 import { printNotice } from '../../terminal.ts';
 import { formatExactDuration } from '../../../src/model/text/durations.ts';
 
-/** In the data directory: it was done, and is not done again. */
+/** A marker file in the data directory that prevents the option from being applied twice. */
 const DONE_FILE = 'FORCED';
-/** 10 s, and longer on a busy machine. A living voter is found by gossip long before. */
+/** Polling takes 10 s in total, or longer on a busy machine. Gossip finds a live voter much sooner. */
 const LOOKS = 100;
 const LOOK_MS = 100;
 
-/** Does nothing when it was done before, or there is nothing to force. @throws {ConfigError} while another voter answers. */
+/**
+ * Forces a new cluster, unless that was already done or there is no cluster data.
+ * @throws {ConfigError} if another voter is still responding.
+ */
 export async function forceOnce(config: NodeConfig, floor?: string): Promise<void> {
   const { dataDir, etcd } = config;
   const tokenFloor = floor === undefined ? undefined : new Date(floor);
@@ -39,7 +45,8 @@ export async function forceOnce(config: NodeConfig, floor?: string): Promise<voi
   }
   const { nodeId, configuration } = inspectDirectory(dataDir);
   const others = configuration.voters.map(nodeIdOf).filter((voter) => voter !== nodeId);
-  // A single voter is forced as well: its directory may be an old copy, which would issue the same tokens again.
+  // Force a new cluster even for a single voter, because its directory may be an old copy that would issue the same
+  // tokens again.
   const answering = others.length === 0 ? undefined : await firstToAnswer(config, others);
   if (answering !== undefined)
     throw new ConfigError([
@@ -72,7 +79,10 @@ function markDone(dataDir: string): void {
   writeDurablySync(join(dataDir, DONE_FILE), `${new Date().toISOString()}\n`);
 }
 
-/** Gossips as the node that it is, so that keys and certificates are the right ones. */
+/**
+ * Returns the first of `voters` that gossip finds alive. It starts this node with its real configuration, so that it
+ * uses the correct keys and certificates.
+ */
 async function firstToAnswer(config: NodeConfig, voters: readonly string[]): Promise<string | undefined> {
   say(`looking for the other voters for ${formatExactDuration(LOOKS * LOOK_MS)}: ${voters.join(', ')}`);
   const node = new FunkNode({ ...config, thread: 'caller' });

@@ -1,6 +1,6 @@
 /**
- * `funknode wal`, `snap`, `recover`, `backup` and `restore`: commands for the data directory of a stopped node. Only `restore` and the two commands with
- * `--yes` write there. raft.md 11.7, 14.
+ * `funknode wal`, `snap`, `recover`, `backup` and `restore`: commands that operate on the data directory of a stopped
+ * node. Only `restore` and the two commands that require `--yes` write to it. See raft.md 11.7 and 14.
  */
 import { existsSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
@@ -37,7 +37,7 @@ import { abbreviated } from '../../../src/model/text/printed-text.ts';
 import { printJson, printLine, printNotice, printProblem } from '../../terminal.ts';
 
 const EXIT_DAMAGED = 65;
-/** Bytes of the data of an entry that are printed. */
+/** The number of bytes of an entry's data to print. */
 const DATA_SHOWN = 24;
 
 /** A summary of R-1, R-2 and R-4 in recovery.md. */
@@ -145,7 +145,7 @@ interface Options {
   readonly yes?: boolean;
 }
 
-/** A missing folder would otherwise count as an empty, valid log. */
+/** Throws if the directory is missing, which would otherwise look like an empty, valid log. */
 function refuseMissing(folder: string): void {
   if (!existsSync(folder)) throw new ConfigError([`directory ${folder} does not exist`]);
 }
@@ -183,7 +183,10 @@ function* batchLines({ offset, header, records }: BatchDump): Generator<string> 
   else for (const record of records) yield `    ${JSON.stringify(shown(record))}`;
 }
 
-/** Adds the meaning of entries; other bytes are printed in hexadecimal, long ones shortened. */
+/**
+ * Prepares a record for printing. It adds the decoded meaning of entries, prints other bytes in hexadecimal, and
+ * truncates long values.
+ */
 function shown(record: LogRecord): unknown {
   const means = record.kind === 'entry' ? describeEntry(record.entry) : undefined;
   return JSON.parse(

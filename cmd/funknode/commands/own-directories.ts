@@ -1,4 +1,4 @@
-/** The data directories that `funknode` chooses by itself: `<state home>/funknode/<cluster name>/<n>`. */
+/** Finds the data directories that `funknode` chooses automatically: `<state home>/funknode/<cluster name>/<n>`. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ConfigError } from '../../../src/config/config-error.ts';
@@ -6,7 +6,10 @@ import { ConfigError } from '../../../src/config/config-error.ts';
 export const WHERE_DATA_IS =
   'a node prints its data directory at startup, as "data"; the system service uses /var/lib/funknode/data';
 
-/** That of the only voter of a secured cluster below `stateHome`. Throws {@link ConfigError} when there is none, or several. */
+/**
+ * Returns the data directory of the only voter of a secured cluster under `stateHome`. Throws {@link ConfigError}
+ * unless there is exactly one.
+ */
 export function onlyVoterDirectory(stateHome: string): string {
   const base = join(stateHome, 'funknode');
   const found = directoriesBelow(stateHome).filter((folder) => existsSync(join(folder, 'tls', 'authority.pem')));
@@ -19,7 +22,7 @@ export function onlyVoterDirectory(stateHome: string): string {
   throw new ConfigError([`${what}; specify a voter's data directory: ${WHERE_DATA_IS}`]);
 }
 
-/** Of all clusters. `stateHome`: as for {@link onlyVoterDirectory}. */
+/** Returns the data directories of all clusters under `stateHome`. See also {@link onlyVoterDirectory}. */
 export function directoriesBelow(stateHome: string): readonly string[] {
   return foldersIn(join(stateHome, 'funknode')).flatMap(foldersIn);
 }
@@ -28,7 +31,7 @@ function foldersIn(folder: string): readonly string[] {
   return namesIn(folder).map((name) => join(folder, name));
 }
 
-/** None where nothing is, or nothing that this user may read. */
+/** Returns an empty list if the directory does not exist or is not readable by this user. */
 function namesIn(folder: string): readonly string[] {
   try {
     return readdirSync(folder).sort();

@@ -1,4 +1,4 @@
-/** `funknode run`: starts a node, logs what happens to it, and leaves the cluster on a stop signal. */
+/** `funknode run`: starts a node, logs its events, and leaves the cluster on a stop signal. */
 import { FunkNode } from '../../../src/index.ts';
 import { configWarnings, type NodeConfig } from '../../../src/config/node-config.ts';
 import { TAG_EP_SERF, TAG_PLAIN } from '../../../src/model/tags.ts';
@@ -14,16 +14,16 @@ import { isHangUp, listenForStop } from '../signals.ts';
 import { EXIT_FAILED } from '../../../src/model/exit-codes.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 
-/** One or two are enough. After more, the banner is printed without endpoints. */
+/** One or two event loop turns are normally enough. After this many, the banner is printed without endpoints. */
 const TURNS_MAX = 100;
 
 export interface RunFacts {
   readonly version: string;
   readonly config: NodeConfig;
   readonly warnings: readonly string[];
-  /** For a reload. Throws ConfigError. */
+  /** Reads the settings again for a reload. Throws ConfigError if they are invalid. */
   readonly readSettings?: (warn: (warning: string) => void) => NodeConfig;
-  /** Called when the node runs; the function that it returns is called before the node stops. */
+  /** Called once the node is running. The returned function is called before the node stops. */
   readonly onRunning?: (node: FunkNode, log: Log) => () => void;
 }
 
@@ -43,7 +43,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
   crashLoudly(log);
   growHeapWhenBusy();
   for (const warning of warnings) log.say('warn', 'setting', warning);
-  // Nothing else runs in this process, so a thread of its own would only cost memory.
+  // Nothing else runs in this process, so a separate thread for the node would only waste memory.
   const logger = noticingSecured(log, (credential) => {
     const gossip = node.view().endpoints.get(TAG_EP_SERF);
     const isTerminal = process.stdout.isTTY && process.stderr.isTTY;
@@ -57,7 +57,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
   };
   const node: FunkNode = new FunkNode(inThread(config), { logger, onReload });
   process.on('SIGHUP', () => {
-    // Also sent when the terminal of the program is closed, which `listenForStop` sees.
+    // SIGHUP is also sent when the program's terminal closes. `listenForStop` handles that case.
     if (!isHangUp()) node.reload().catch((error: unknown) => log.say('error', 'reload', String(error)));
   });
   using narrator = new Narrator(node, log);
@@ -69,15 +69,15 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
   narrator.start();
   let endShow: () => void = () => undefined;
   try {
-    // A stop signal may come before the start is complete.
+    // A stop signal may arrive before startup is complete.
     const started = node.start();
     const first = await Promise.race([started.then(() => undefined), stopAsked, ended]);
-    // A failed start ends with an event `stopped`, too; its error has the reason.
+    // A failed start also emits a `stopped` event. Await the start to get the error with the cause.
     if (typeof first === 'number') await started;
     if (first === undefined) {
       await hasPublished(node);
       log.nameNode(node.id);
-      // Only now the address of the node is final.
+      // The node's address is not final until this point.
       const isSecured = isSecuredNode(node);
       for (const warning of configWarnings(node.config, { isSecured })) log.say('warn', 'warning', warning);
       showBanner(log, { version, config: node.config, view: node.view(), dataDir: node.dataDir, isSecured });
@@ -106,14 +106,14 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
   }
 }
 
-/** The view has the endpoints of the node one or two turns of the event loop after the start. */
+/** Waits until the view contains the node's endpoints, which takes one or two event loop turns after the start. */
 async function hasPublished(node: FunkNode): Promise<void> {
   for (let turn = 0; turn < TURNS_MAX && node.view().endpoints.size === 0; turn++) {
     await new Promise((resolve) => setImmediate(resolve));
   }
 }
 
-/** It refuses connections without TLS. */
+/** Returns true if the node rejects connections without TLS. */
 function isSecuredNode(node: FunkNode): boolean {
   return node.view().members.some(({ name, tags }) => name === node.id && tags.get(TAG_PLAIN) === 'refused');
 }
@@ -124,8 +124,8 @@ function showBanner(log: Log, facts: Parameters<typeof bannerText>[0]): void {
 }
 
 /**
- * Entry points contain their own errors, and the loop handles those of the core. An error that arrives here has interrupted unknown work, so it is
- * logged and the process exits without leaving the cluster.
+ * Logs uncaught errors and exits without leaving the cluster. Entry points catch their own errors and the loop handles
+ * the core's, so an error that gets this far has interrupted unknown work.
  */
 function crashLoudly(log: Log): void {
   const crash = (error: unknown): void => {

@@ -1,4 +1,4 @@
-/** `funknode seed`: a node that only gossips, so that others can join through it. */
+/** `funknode seed`: runs a node that only takes part in gossip, so that other nodes can join through it. */
 import { ConfigError } from '../../../src/config/node-config.ts';
 import { seedConfig, seedProblems } from '../../../src/config/service-node.ts';
 import { LiveView } from '../live-view.ts';
@@ -12,7 +12,10 @@ export interface SeedFacts {
   readonly showAllNodes: boolean;
 }
 
-/** Resolves with the exit code. @throws {ConfigError} */
+/**
+ * Runs the seed, and resolves with the exit code.
+ * @throws {ConfigError}
+ */
 export async function runSeed({ version, settings, liveView, showAllNodes }: SeedFacts): Promise<number> {
   const problems = seedProblems(new Map([...settings.given].map(([key, { place }]) => [key, place])));
   if (problems.length > 0) throw new ConfigError([...problems]);

@@ -1,6 +1,7 @@
 /**
- * Finds the process that `--signal-upgrade` may signal. The pid in a lock file is not enough: it is valid only in the PID namespace of the process
- * that wrote it, and that process may be an application or an offline command, which SIGUSR2 would kill.
+ * Finds the process that `--signal-upgrade` may signal. The pid in a lock file is not enough: it is valid only in the
+ * PID namespace of the process that wrote it, and that process may be an application or an offline command, which
+ * SIGUSR2 would kill.
  */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
@@ -13,14 +14,14 @@ const PROGRAM = /(?:^|\/)funknode(?:\/(?:start|main)\.js)?$/;
 const ELSEWHERE =
   'its process is not visible from here: run this command in the same container as the node, and as the same user';
 
-/** `recordedPid` is the pid in `lockFile`, whose lock is held. */
+/** `recordedPid` is the pid stored in `lockFile`, which must be locked. */
 export function findUpgradeTarget(lockFile: string, recordedPid: number): UpgradeTarget {
   if (process.platform !== 'linux') {
     // Other systems have no PID namespaces.
     const command = execFileSync('ps', ['-ww', '-o', 'command=', '-p', String(recordedPid)], { encoding: 'utf8' });
     return programProblem(recordedPid, command.trim().split(' ')) ?? { pid: recordedPid };
   }
-  // The pids in /proc are not this process's if /proc was mounted for an outer namespace.
+  // If /proc was mounted for an outer namespace, its pids differ from the ones that this process uses.
   if (pidsOf('self').join() !== String(process.pid)) return { problem: ELSEWHERE };
   const pid = readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -45,7 +46,10 @@ function handlerProblem(pid: string): UpgradeTarget | undefined {
   };
 }
 
-/** The pids of a process, from the namespace of /proc inwards to its own. Empty if the process has exited. */
+/**
+ * Returns a process's pid in each namespace, from the namespace of /proc inward to its own. The list is empty if the
+ * process has exited.
+ */
 function pidsOf(pid: string): readonly number[] {
   return (statusField(pid, 'NSpid') ?? statusField(pid, 'Pid'))?.split(/\s+/).map(Number) ?? [];
 }

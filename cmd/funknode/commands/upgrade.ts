@@ -1,6 +1,6 @@
 /**
- * `funknode --signal-upgrade`, and what the running node does then: it waits for the permit to restart, leaves the cluster in order, and ends, for its
- * supervisor to start the new version.
+ * Implements `funknode --signal-upgrade` and the running node's response to it. The node waits for the restart permit,
+ * leaves the cluster gracefully and exits, so that its supervisor can start the new version.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +20,10 @@ import { canSendSignals } from '../../../src/io/platform/signals.ts';
 
 const TRY_AGAIN_MS = 1_000;
 
-/** Signals the node that runs on the data directory of these settings. Resolves with the exit code. @throws {ConfigError} when there is none, there are several, or it cannot be signalled. */
+/**
+ * Signals the node that is running on the configured data directory. Resolves with the exit code.
+ * @throws {ConfigError} if no node or several nodes are running, or if the node cannot be signaled.
+ */
 export async function askForUpgrade({ dataDir, dataRoot }: NodeConfig): Promise<number> {
   if (!canSendSignals())
     throw new ConfigError([
@@ -50,7 +53,7 @@ export async function askForUpgrade({ dataDir, dataRoot }: NodeConfig): Promise<
   return EXIT_DONE;
 }
 
-/** Returns the pid that was signalled, which differs from `recordedPid` for a node in a container. */
+/** Returns the pid that was signaled, which differs from `recordedPid` for a node in a container. */
 function signalNode(folder: string, recordedPid: number): number {
   try {
     const target = findUpgradeTarget(join(folder, 'LOCK'), recordedPid);
@@ -67,7 +70,10 @@ function refusal(folder: string, cause: unknown): ConfigError {
   return new ConfigError([`signal-upgrade: the node on ${folder} was not signalled: ${reason}`]);
 }
 
-/** Rejects with the reason of the signal when the node stops for another reason. */
+/**
+ * Stops the node once the cluster permits a restart. Rejects with the reason of `signal` if the node stops for another
+ * reason first.
+ */
 export async function stopWhenPermitted(node: FunkNode, log: Log, signal: AbortSignal): Promise<void> {
   log.say('info', 'upgrade', 'SIGUSR2: this node stops as soon as the cluster permits a restart');
   for (let said = ''; ; ) {
@@ -78,11 +84,14 @@ export async function stopWhenPermitted(node: FunkNode, log: Log, signal: AbortS
     said = refusal;
     await sleep(TRY_AGAIN_MS, undefined, { signal });
   }
-  // As an operator stops it: shards and leadership go to others first.
+  // Stop the node the way an operator would, so that it hands over its shards and leadership first.
   process.kill(process.pid, 'SIGTERM');
 }
 
-/** Undefined: the cluster permits it. The permit ends when the node is back. */
+/**
+ * Requests the restart permit. Returns the reason if it is denied, or undefined if the node may restart. The permit is
+ * released when the node is back.
+ */
 async function permitRefusal(node: FunkNode): Promise<string | undefined> {
   const at = node.view().endpoints.get(TAG_EP_MANAGEMENT);
   if (at === undefined) return "the node's management port is not open yet";
@@ -95,14 +104,14 @@ async function permitRefusal(node: FunkNode): Promise<string | undefined> {
       client.close();
     }
   } catch (error) {
-    // In a secured cluster only voters may ask for it; a node without a vote harms nobody when it restarts.
+    // In a secured cluster, only voters may request the permit. A node without a vote can safely restart without it.
     if (error instanceof CallRefusedError && error.status === 'PERMISSION_DENIED') return undefined;
     return errorMessage(error);
   }
 }
 
 function credentialsOf({ tls, config }: FunkNode): { readonly credentials?: ClusterCredentials } {
-  // Management alone speaks TLS.
+  // Only the management port uses TLS.
   if (tls === undefined && config.tls && config.certFile !== undefined) {
     const pem = readUserFile(config.certFile, { bytesMax: PEM_BYTES_MAX, isReload: true });
     if (typeof pem !== 'string') throw new Error(`${config.certFile} ${pem.problem}`);

@@ -1,48 +1,69 @@
-/** What servers ask before they do what a caller wants. */
+/** The authorization interface that servers consult before they execute a caller's request. */
 import type { Caller, Need, Refusal, Standing } from '../../model/access.ts';
 import type { NodeId } from '../../model/ids.ts';
 
 export interface AccessControl {
-  /** Callers need rights, or it is not known yet whether they do. False: everybody may do everything. */
+  /**
+   * True if callers need permissions, or if it is not yet known whether they do. If false, every caller may do
+   * anything.
+   */
   readonly isEnforced: boolean;
-  /** Undefined: the caller may do it. Answers at once, from users and roles as this node has them: see {@link decide}. */
+  /**
+   * Returns the reason for denying the request, or undefined if it is allowed. It decides synchronously, based on this
+   * node's copy of the users and roles. See {@link decide}.
+   */
   refusal(caller: Caller, need: Need): Refusal | undefined;
-  /** After a refusal: learns the newest users and roles of the cluster, and checks the password of the caller. Never rejects, and takes some seconds at most. */
+  /**
+   * Fetches the cluster's latest users and roles, and verifies the caller's password, after a request was denied. It
+   * never rejects, and takes at most a few seconds.
+   */
   settle(caller: Caller): Promise<void>;
-  /** The user that counts for the caller; undefined if there is none, also for a node. */
+  /** Returns the user that the caller is authenticated as, or undefined if there is none or the caller is a node. */
   userOf(caller: Caller): string | undefined;
   standingOf(caller: Caller): Standing;
-  /** For the audit log. `method`: `service/method`; undefined for `refusal`: it was allowed. */
+  /**
+   * Writes a record to the audit log. `method` has the form `service/method`, and `refusal` is undefined if the request
+   * was allowed.
+   */
   record(caller: Caller, method: string, refusal: Refusal | undefined): void;
-  /** The newest records, the oldest first. */
+  /** Returns the most recent records, oldest first. */
   audit(limit: number): readonly AuditRecord[];
-  /** For a stream: the caller as it stays known when its token ends, while the user is there and has the same password. */
+  /**
+   * Returns a caller for a long-lived stream. It remains authenticated after its token expires, as long as the user
+   * exists and has the same password.
+   */
   lasting(caller: Caller): Caller;
-  /** A password as the store keeps it; undefined where there are none. Rejects with BusyError. */
+  /** Hashes a password for storage. It is undefined if passwords are not supported. Rejects with BusyError. */
   readonly hash?: (password: string) => Promise<string>;
-  /** Called when rights may have changed: open streams check theirs again. Returns the function that ends this. */
+  /**
+   * Registers a listener that is called when permissions may have changed, so that open streams can check theirs again.
+   * Returns a function that removes the listener.
+   */
   onChange(listener: () => void): () => void;
 }
 
-/** Without the content of requests. */
+/** An entry in the audit log. It does not include the content of the request. */
 export interface AuditRecord {
-  /** In milliseconds since 1970. */
+  /** The time of the request, in Unix milliseconds. */
   readonly at: number;
   readonly address: string;
   readonly user: string | undefined;
   readonly node: NodeId | undefined;
   readonly method: string;
-  /** `allowed`, or the reason of the refusal. */
+  /** `allowed`, or the reason why the request was denied. */
   readonly outcome: string;
-  /** How far the node had applied the log: what the request has changed comes after it. */
+  /** The log index that the node had applied. Any changes that the request made have higher indexes. */
   readonly logIndex: number;
 }
 
-/** For users with a password. */
+/** Password authentication for users. */
 export interface Logins {
-  /** The password as the store keeps it. Rejects with BusyError. */
+  /** Hashes a password for storage. Rejects with BusyError. */
   hash(password: string): Promise<string>;
-  /** A token, which every node of the cluster takes; undefined for a wrong name or password. Rejects with BusyError, with what the store refuses, and with NotLeaderError where only the leader gives tokens. */
+  /**
+   * Resolves with a token that every node in the cluster accepts, or with undefined if the name or password is wrong.
+   * Rejects with BusyError, with the store's errors, or with NotLeaderError if only the leader can issue tokens.
+   */
   logIn(user: string, password: string): Promise<string | undefined>;
 }
 
@@ -56,7 +77,7 @@ export const NOBODY: Standing = {
   permissions: [],
 };
 
-/** Everybody may do everything. */
+/** An access control that allows every request. */
 export const OPEN_ACCESS: AccessControl = {
   isEnforced: false,
   refusal: () => undefined,
@@ -69,7 +90,7 @@ export const OPEN_ACCESS: AccessControl = {
   onChange: () => () => undefined,
 };
 
-/** Of several needs, the first that is refused. */
+/** Returns the refusal for the first of several requirements that is not met. */
 export function refusalOf(access: AccessControl, caller: Caller, needs: readonly Need[]): Refusal | undefined {
   for (const need of needs) {
     const refusal = access.refusal(caller, need);
@@ -78,7 +99,10 @@ export function refusalOf(access: AccessControl, caller: Caller, needs: readonly
   return undefined;
 }
 
-/** Refuses only what the whole cluster refuses: a user, right or token that another node was told of a moment ago counts here. */
+/**
+ * Denies a request only if the whole cluster would deny it. A user, permission or token that was just added through
+ * another node is taken into account.
+ */
 export async function decide(
   access: AccessControl,
   caller: Caller,

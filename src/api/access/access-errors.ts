@@ -1,14 +1,14 @@
-/** Refusals of who asks, not of what is asked. `code` is stable; nothing has changed. */
+/** Authentication and authorization errors. Their `code` is stable, and the request had no effect. */
 import { FunkError } from '../../base/errors.ts';
 import type { Refusal } from '../../model/access.ts';
 import { NoLeaderError } from '../kv/kv-errors.ts';
 
-/** The caller has shown no valid certificate, token or password. */
+/** The caller did not present a valid certificate, token or password. */
 export class UnknownCallerError extends FunkError {
   readonly code = 'FUNK_UNKNOWN_CALLER';
 }
 
-/** The caller is known, and lacks the right. */
+/** The caller is authenticated but does not have the required permission. */
 export class ForbiddenError extends FunkError {
   readonly code = 'FUNK_FORBIDDEN';
 }

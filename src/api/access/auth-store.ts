@@ -1,15 +1,21 @@
-/** Users, roles and tokens, as this node's store has them after all changes that were answered before. */
+/**
+ * Reads and changes the users, roles and tokens in this node's store. Reads reflect all changes that have already
+ * completed.
+ */
 import type { AuthChange, AuthView } from '../../model/auth.ts';
 import type { StoreRequest, StoreResult } from '../../model/store-request.ts';
 import { storeError } from '../kv/kv-errors.ts';
 import type { StoreAccess } from '../store-access.ts';
 
-/** Rejects with the errors of `kv-errors.ts`; with RefusedError, whose text is one of `wire/kv/auth-errors.ts`, when the change does not fit. */
+/**
+ * Applies a change. Rejects with the errors in `kv-errors.ts`, or with a RefusedError whose message comes from
+ * `wire/kv/auth-errors.ts` if the change is invalid.
+ */
 export async function changeAuth(store: StoreAccess, change: AuthChange): Promise<void> {
   await ask(store, { kind: 'changeAuth', change });
 }
 
-/** Rejects as {@link changeAuth} does. */
+/** Reads the users, roles and tokens. Rejects with the same errors as {@link changeAuth}. */
 export async function readAuth(store: StoreAccess): Promise<AuthView> {
   const result = await ask(store, { kind: 'readAuth' });
   if (result.kind === 'auth') return result.auth;

@@ -1,11 +1,11 @@
 /** Parses the credentials in an `Authorization` header. */
 
-/** One of `funkctl token create`. */
+/** Returns true for a token from `funkctl token create`. */
 export function isAccessToken(text: string): boolean {
   return /^fnk1-/i.test(text);
 }
 
-/** Of HTTP's `Basic`. */
+/** Parses HTTP Basic credentials. */
 export function basicLogin(token: string): { readonly name: string; readonly password: string } | undefined {
   const [, encoded] = /^basic ([\w+/=-]+)$/i.exec(token) ?? [];
   if (encoded === undefined) return undefined;

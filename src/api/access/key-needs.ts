@@ -1,11 +1,14 @@
-/** Which keys a request to the store reads and writes, for {@link AccessControl}. */
+/** Determines which keys a store request reads and writes, for {@link AccessControl}. */
 import { unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { Need } from '../../model/access.ts';
 import type { KvRequest, KvResult, LeaseId, StoreOperation } from '../../model/kv.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 
-/** As in etcd, and besides for all that stands in transactions inside: previous values are read, and so is what a condition is about. */
+/**
+ * Returns the permissions that an operation requires. The rules match etcd's, and also apply to nested transactions.
+ * Returning previous values requires read access, and so does comparing a key.
+ */
 export function needsOf(operation: StoreOperation): Need[] {
   switch (operation.kind) {
     case 'range':
@@ -28,7 +31,7 @@ export function needsOf(operation: StoreOperation): Need[] {
   }
 }
 
-/** Of `funk.v1.Kv`. */
+/** Returns the permissions that a `funk.v1.Kv` request requires. */
 export function needsOfKvRequest(request: KvRequest): Need[] {
   switch (request.kind) {
     case 'read':
@@ -43,7 +46,7 @@ export function needsOfKvRequest(request: KvRequest): Need[] {
   }
 }
 
-/** To be told it. */
+/** Returns the permissions that are required to receive the result. */
 export function needsOfResult(result: KvResult): Need[] {
   if (result.kind === 'txn') return result.results.flatMap(needsOfResult);
   const told = result.kind === 'put' ? [result.prev] : result.kind === 'delete' ? result.prevs : [];
@@ -51,7 +54,7 @@ export function needsOfResult(result: KvResult): Need[] {
   return kvs.flatMap((kv) => (kv ? [{ kind: 'readKeys', range: { key: kv.key, rangeEnd: EMPTY_BYTES } }] : []));
 }
 
-/** The leases to which the operation ties keys. */
+/** Returns the leases that the operation attaches keys to. */
 export function leasesOf(operation: StoreOperation): LeaseId[] {
   if (operation.kind === 'txn') return [...operation.success, ...operation.failure].flatMap(leasesOf);
   const lease = operation.kind === 'put' ? (operation.lease ?? NO_LEASE) : NO_LEASE;

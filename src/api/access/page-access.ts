@@ -1,4 +1,4 @@
-/** Who may see the pages of the HTTP servers. */
+/** Controls access to the pages of the HTTP servers. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Caller, Need, Peer } from '../../model/access.ts';
 import { type AccessControl, decide } from './access-control.ts';
@@ -9,11 +9,14 @@ export interface RefusedPage {
   readonly body: string;
 }
 
-/** With a page of status 401: browsers then ask for a user and password. */
+/** The challenge for a 401 response, which makes browsers prompt for a user name and password. */
 export const AUTHENTICATE = 'Basic realm="funknode", charset="UTF-8"';
 const READ: Need = { kind: 'manage', right: 'read' };
 
-/** For a page that is asked for every few seconds, and tells others less. Answers at once: a password that no other page has checked counts for nothing. */
+/**
+ * Returns true if the caller may see all details of a page that is polled every few seconds and shows less to other
+ * callers. It decides synchronously, so a password counts only if another page has already verified it.
+ */
 export function maySeeAll(access: AccessControl, peer: () => Peer, headers: IncomingHttpHeaders): boolean {
   return (
     !access.isEnforced ||
@@ -24,7 +27,10 @@ export function maySeeAll(access: AccessControl, peer: () => Peer, headers: Inco
   );
 }
 
-/** Undefined: the caller may see it. `peer` is asked only where users are enforced. */
+/**
+ * Returns the error response, or undefined if the caller may see the page. `peer` is called only if access control is
+ * enforced.
+ */
 export async function refusalOfPage(
   access: AccessControl,
   peer: () => Peer,

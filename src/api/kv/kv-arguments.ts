@@ -1,4 +1,7 @@
-/** Arguments of the key-value store as applications give them, with text or bytes and optional fields; their checks; and their complete form. */
+/**
+ * Defines the key-value arguments that applications pass, which accept strings or bytes and have optional fields. It
+ * also validates them and converts them to their normalized form.
+ */
 import {
   anything,
   type ArgumentChecks,
@@ -22,19 +25,19 @@ import { EMPTY_BYTES, toOwnBytes } from '../../base/bytes.ts';
 import type { KeyRange, KvCompare, KvMutation, KvOperation, KvRelation, Revision } from '../../model/kv.ts';
 import { prefixRange } from '../../model/prefix-range.ts';
 
-/** A key or a value; text is UTF-8. */
+/** A key or a value. Strings are encoded as UTF-8. */
 export type KvBytes = string | Uint8Array;
 
-/** One key; all keys with a `prefix`; or all from `key` up to, and without, `end`. */
+/** Selects a single key, all keys that start with `prefix`, or all keys from `key` (inclusive) to `end` (exclusive). */
 export type KvKeys = KvBytes | { readonly prefix: KvBytes } | { readonly key: KvBytes; readonly end: KvBytes };
 
-/** One key when `rangeEnd` is not given; else all from `key` up to, and without, `rangeEnd`. */
+/** Selects the keys from `key` (inclusive) to `rangeEnd` (exclusive), or only `key` if `rangeEnd` is omitted. */
 interface KeysInput {
   readonly key: KvBytes;
   readonly rangeEnd?: KvBytes;
 }
 
-/** An operation of a transaction. `prevKv`: return the former value, too. */
+/** An operation in a transaction. Set `prevKv` to also return the previous value. */
 export type KvOperationInput =
   | { readonly kind: 'put'; readonly key: KvBytes; readonly value: KvBytes; readonly prevKv?: boolean }
   | ({ readonly kind: 'delete'; readonly prevKv?: boolean } & KeysInput)
@@ -45,7 +48,10 @@ export type KvOperationInput =
       readonly countOnly?: boolean;
     } & KeysInput);
 
-/** A condition of a transaction. A missing key has revisions and version 0, and its value equals nothing. */
+/**
+ * A condition in a transaction. For a key that does not exist, the revisions and the version are 0, and every
+ * comparison of its value fails.
+ */
 export type KvCompareInput = { readonly key: KvBytes; readonly relation: KvRelation } & (
   | { readonly target: 'version' | 'createRevision' | 'modRevision'; readonly operand: Revision }
   | { readonly target: 'value'; readonly operand: KvBytes }
@@ -60,7 +66,7 @@ export type KvMutationInput =
       readonly failure?: readonly KvOperationInput[];
     };
 
-// Checks.
+// Validation
 
 const isBytes = (value: unknown): boolean => value instanceof Uint8Array;
 
@@ -71,7 +77,7 @@ interface KvChecks {
   readonly query: ArgumentChecks;
 }
 
-/** `part` checks keys and values; `rest` wraps the checks of fields that have a default. */
+/** `part` checks keys and values, and `rest` wraps the checks of fields that have a default. */
 function checksOf(part: Check, rest: (check: Check) => Check): KvChecks {
   const flag = rest(yesOrNo);
   const range = { key: part, rangeEnd: rest(part) };
@@ -96,7 +102,7 @@ function checksOf(part: Check, rest: (check: Check) => Check): KvChecks {
 const given: KvChecks = checksOf(textOrBytes, optional);
 const complete: KvChecks = checksOf(bytes, (check) => check);
 
-/** A request in its complete form. */
+/** Checks a request in its normalized form. */
 export const kvRequest: Check = kinds({
   mutate: fields({
     mutation: complete.mutation,
@@ -125,7 +131,7 @@ const expected: Check = either(
   [isObject, fields({ modRevision: count })],
 );
 
-/** The arguments of `KvClient`, by method. */
+/** The argument checks for each method of `KvClient`. */
 export const KV_ARGUMENTS: Readonly<
   Record<'put' | 'get' | 'range' | 'delete' | 'compareAndSet' | 'txn' | 'mutate', ArgumentChecks>
 > = {
@@ -138,9 +144,9 @@ export const KV_ARGUMENTS: Readonly<
   mutate: { mutation: given.mutation, options },
 };
 
-// The complete form.
+// Normalization
 
-/** Returns a copy: a request may be sent, or retried, long after the call that passed it. */
+/** Returns a copy, because a request may be sent or retried long after the call that passed it. */
 export function bytesOf(part: KvBytes): Uint8Array {
   return toOwnBytes(part);
 }

@@ -1,6 +1,7 @@
 /**
- * A client of the key-value store that retries by itself. Writes take effect once: each carries the number of a session, by which the cluster recognizes
- * a repeated write and returns its first answer (raft.md 6.4). Requests go to the node of this process, or to any node over gRPC.
+ * A key-value store client that retries automatically. Each write takes effect at most once, because it carries a
+ * session ID and a sequence number, which let the cluster recognize a retry and return the original response (raft.md
+ * 6.4). Requests go to the node in this process, or to any node over gRPC.
  */
 import { callback, checkCall, optional } from '../../base/arguments.ts';
 import { backoffMs } from '../../base/backoff.ts';
@@ -48,14 +49,17 @@ export interface KvTryOptions {
    * in time.
    */
   readonly leaderWaitMs: number;
-  /** Aborts the call, which then rejects with the reason of the signal. */
+  /** Aborts the call, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
-/** Sends a request once. Rejects with an error that has a `code`: OutcomeUnknownError or TimedOutError after `timeoutMs`. */
+/**
+ * Sends a request once, without retrying. Rejects with an error that has a `code`. After `timeoutMs`, that is an
+ * OutcomeUnknownError or a TimedOutError.
+ */
 export type KvAsk = (request: KvRequest, options: KvTryOptions) => Promise<KvDone>;
 
-/** Sends requests to a node in this process. */
+/** Returns a function that sends requests to a node in this process. */
 export function askHandle(handle: () => NodeHandle): KvAsk {
   return async (request, { timeoutMs, leaderWaitMs, signal }) => {
     const node = handle();
@@ -66,9 +70,9 @@ export function askHandle(handle: () => NodeHandle): KvAsk {
 }
 
 export interface KvCallOptions {
-  /** The timeout for all attempts together, in milliseconds. Default: 10,000. */
+  /** The total timeout for all attempts, in milliseconds. Default: 10,000. */
   readonly timeoutMs?: number;
-  /** Aborts the call, which then rejects with the reason of the signal. A write may still take effect. */
+  /** Aborts the call, which then rejects with the signal's reason. A write may still take effect. */
   readonly signal?: AbortSignal;
 }
 
@@ -90,24 +94,27 @@ export interface KvRangeOptions extends KvReadOptions {
 export interface KvRangeAnswer {
   readonly revision: Revision;
   readonly kvs: readonly (KeyValue & KvText)[];
-  /** There are more than `limit`. */
+  /** Whether the range contains more keys than `limit`. */
   readonly more: boolean;
-  /** The number of all keys in the range. */
+  /** The total number of keys in the range. */
   readonly count: number;
 }
 
 export interface KvTxnAnswer {
   readonly revision: Revision;
-  /** Whether all comparisons held. */
+  /** Whether all comparisons succeeded. */
   readonly succeeded: boolean;
   readonly results: readonly (KvResult & KvOperationResult)[];
 }
 
-/** Errors of requests that are in no log: they may be sent again. */
+/** The errors that guarantee that a request is not in any log, so that it can be retried. */
 const CERTAINLY_NOT: ReadonlySet<string> = new Set(['FUNK_NO_LEADER', 'FUNK_BUSY']);
-/** Errors after which a write may have taken effect. Within a session it may be sent again. */
+/** The errors after which a write may have taken effect. It can be retried only within a session. */
 const UNCERTAIN: ReadonlySet<string> = new Set(['FUNK_OUTCOME_UNKNOWN', 'FUNK_TIMED_OUT', 'FUNK_UNREACHABLE']);
-/** Errors of the store, which knows the earlier attempts of its sessions. Other refusals say nothing about these. */
+/**
+ * The errors that come from the store itself, which knows about a session's earlier attempts. Other errors say nothing
+ * about those attempts.
+ */
 const SETTLED: ReadonlySet<string> = new Set([
   'FUNK_STORE_FULL',
   'FUNK_INVALID_KV_REQUEST',
@@ -116,19 +123,23 @@ const SETTLED: ReadonlySet<string> = new Set([
 ]);
 const UNKNOWN = 'the write may have taken effect, or may still take effect: read the key before writing again';
 const TIMEOUT_MS = 10_000;
-/** For one attempt: longer than a node waits for a leader. */
+/** The timeout of one attempt, which is longer than a node waits for a leader. */
 const TRY_MS = 5_000;
-/** For closing a session. One that stays open expires by itself. */
+/** The timeout for closing a session. A session that stays open expires automatically. */
 const CLOSE_MS = 1_000;
 const TIMER_STEP_MS = 50;
-/** The part of an attempt's time in which the node may wait for a leader. The rest is for its answer to arrive. */
+/**
+ * The fraction of an attempt's timeout for which the node may wait for a leader. The rest allows its response to
+ * arrive.
+ */
 const LEADER_WAIT_PART = 0.5;
 const FIRST_PAUSE_MS = 5;
 const LONGEST_PAUSE_MS = 500;
 
 /**
- * Every call rejects with an error that has a `code` and says whether anything changed; with OutcomeUnknownError when time is up and a write may
- * have taken effect; or with the reason of an aborted signal.
+ * A client for the key-value store. A failed call rejects with an error whose `code` indicates whether anything has
+ * changed. If a write times out and may have taken effect, that error is an OutcomeUnknownError. An aborted call
+ * rejects with the signal's reason.
  */
 export class KvClient implements AsyncDisposable {
   static {
@@ -148,7 +159,7 @@ export class KvClient implements AsyncDisposable {
     this.#timers = timers;
   }
 
-  /** Resolves with the revision of the write and the former entry. */
+  /** Writes a key. Resolves with the revision of the write and the previous entry. */
   async put(
     key: KvBytes,
     value: KvBytes,
@@ -159,7 +170,10 @@ export class KvClient implements AsyncDisposable {
     return { revision, prev: result.prev && entryOf(result.prev) };
   }
 
-  /** The entry, with its value as bytes (`value`) and as text (`text`); undefined when the key does not exist. */
+  /**
+   * Reads a key. Resolves with the entry, which provides its value as bytes (`value`) and as a string (`text`), or with
+   * undefined if the key does not exist.
+   */
   async get(key: KvBytes, options?: KvReadOptions): Promise<(KeyValue & KvText) | undefined> {
     const { kvs } = await this.range(key, options);
     return kvs[0];
@@ -173,7 +187,7 @@ export class KvClient implements AsyncDisposable {
     return { revision, kvs: result.kvs.map(entryOf), more: result.more, count: result.count };
   }
 
-  /** Resolves with the number of deleted keys. */
+  /** Deletes a key or a range of keys. Resolves with the revision and the number of deleted keys. */
   async delete(
     keys: KvKeys,
     options?: KvCallOptions,
@@ -184,8 +198,9 @@ export class KvClient implements AsyncDisposable {
   }
 
   /**
-   * Writes `value` if the key has the expected value, the expected `modRevision`, or does not exist (undefined). Otherwise it resolves with
-   * `succeeded` false and the current entry.
+   * Writes `value` only if the key matches `expected`, which is a value, a `modRevision`, or undefined to require that
+   * the key does not exist. If the key does not match, the result has `succeeded` set to false and contains the current
+   * entry.
    */
   async compareAndSet(
     key: KvBytes,
@@ -207,7 +222,10 @@ export class KvClient implements AsyncDisposable {
     return { revision, succeeded, current: result?.kind === 'range' ? result.kvs[0] : undefined };
   }
 
-  /** Performs `success` if all `compares` hold, else `failure`: atomically, under one revision. */
+  /**
+   * Performs the `success` operations if all `compares` succeed, and the `failure` operations otherwise. The
+   * transaction is atomic and uses a single revision.
+   */
   async txn(
     compares: readonly (KvCompare | KvCompareInput)[],
     success: readonly (KvOperation | KvOperationInput)[],
@@ -219,7 +237,7 @@ export class KvClient implements AsyncDisposable {
     return { revision, succeeded: result.succeeded, results: result.results.map(resultOf) };
   }
 
-  /** Any write. It takes effect once, however often it is sent. */
+  /** Performs a put, a delete or a transaction. It takes effect at most once, no matter how often it is retried. */
   async mutate(mutation: KvMutation | KvMutationInput, options?: KvCallOptions): Promise<KvDone> {
     const done = await this.#mutate(mutationOf(mutation), options);
     // The result is copied because a node in this thread keeps the original for the session.
@@ -228,7 +246,7 @@ export class KvClient implements AsyncDisposable {
     return { ...done, result: { ...result, results: result.results.map(resultOf) } };
   }
 
-  /** Closes its sessions, best effort; the others expire after an hour. */
+  /** Closes the client's sessions on a best-effort basis. Sessions that cannot be closed expire after an hour. */
   async close(): Promise<void> {
     for (const lane of this.#sessions.all) {
       const session = await lane.opened();
@@ -320,7 +338,7 @@ export class KvClient implements AsyncDisposable {
         const code = codeOf(error);
         if (CERTAINLY_NOT.has(code)) refusal = error;
         else if (!UNCERTAIN.has(code)) throw error;
-        // A refusal with a reason says more than a timeout of the last attempt.
+        // A rejection that gives a reason is more informative than a timeout of the last attempt.
         await this.#pause(retries, deadline, false, refusal ?? error);
       }
     }
@@ -331,7 +349,7 @@ export class KvClient implements AsyncDisposable {
     return this.#ask(request, { ...tryWithin(deadline.tryMs), ...(deadline.signal && { signal: deadline.signal }) });
   }
 
-  /** Throws `cause` when there is no time for another attempt. */
+  /** Waits before a retry. Throws if there is no time left for another attempt. */
   async #pause(retries: number, deadline: Deadline, isUncertain: boolean, cause: unknown): Promise<void> {
     deadline.signal?.throwIfAborted();
     const pauseMs = backoffMs(retries, FIRST_PAUSE_MS, LONGEST_PAUSE_MS) * (0.5 + this.#random.next());
@@ -345,7 +363,10 @@ export class KvClient implements AsyncDisposable {
     });
   }
 
-  /** Shared by all requests that wait for it, each within its own time. A session that was opened twice takes up a place until it expires. */
+  /**
+   * Opens the lane's session. All waiting requests share the attempt, each with its own deadline, because a duplicate
+   * session would occupy a slot until it expired.
+   */
   async #openSession(lane: Lane, deadline: Deadline): Promise<number> {
     const opening = lane.session(async () => {
       const { result } = await this.#ask({ kind: 'openSession' }, tryWithin(deadline.tryMs));
@@ -361,10 +382,13 @@ export class KvClient implements AsyncDisposable {
 
 type Tried =
   | { readonly kind: 'done'; readonly done: KvDone }
-  /** `notDone`: certainly in no log; `expired`: this attempt is not, but an earlier one may be. */
+  /**
+   * With `notDone`, the write is definitely not in any log. With `expired`, this attempt is not, but an earlier one may
+   * be.
+   */
   | { readonly kind: 'notDone' | 'expired' | 'uncertain' | 'failed'; readonly error: unknown };
 
-/** The node must answer before the client gives up. */
+/** Returns the timeouts for one attempt, such that the node responds before the client gives up. */
 function tryWithin(timeoutMs: number): Pick<KvTryOptions, 'timeoutMs' | 'leaderWaitMs'> {
   return { timeoutMs, leaderWaitMs: Math.floor(timeoutMs * LEADER_WAIT_PART) };
 }
@@ -384,12 +408,18 @@ class Deadline {
     return this.#at - this.#timers.now();
   }
 
-  /** Time for one attempt, in whole steps: Node handles timers of equal length together. */
+  /**
+   * The timeout of one attempt. It is rounded up to a whole step, because Node.js groups timers that have the same
+   * duration.
+   */
   get tryMs(): number {
     return Math.min(TRY_MS, Math.max(1, Math.ceil(this.leftMs / TIMER_STEP_MS)) * TIMER_STEP_MS);
   }
 
-  /** Rejects with `late()` when time is up first, or with the reason of the signal; the work goes on. */
+  /**
+   * Waits for `work`. Rejects with `late()` if the deadline passes first, or with the signal's reason if it is aborted.
+   * The work is not canceled.
+   */
   within<T>(work: Promise<T>, late: () => Error): Promise<T> {
     return withTimeLimit(work, Math.min(TIMER_MS_MAX, Math.max(0, this.leftMs)), late, this.signal, this.#timers);
   }

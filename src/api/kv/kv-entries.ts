@@ -1,4 +1,6 @@
-/** Entries of the key-value store as applications get them: copies of the store's bytes, readable as text, too. */
+/**
+ * The key-value entries that applications receive. They are copies of the store's bytes, and can also be read as text.
+ */
 import { assert } from '../../base/assert.ts';
 import { copyBytes } from '../../base/bytes.ts';
 import type { KeyValue, KvResult } from '../../model/kv.ts';
@@ -6,19 +8,19 @@ import type { KeyValue, KvResult } from '../../model/kv.ts';
 /** Invalid UTF-8 becomes U+FFFD. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** Beside the bytes of a {@link KeyValue}. */
+/** The text accessors that accompany the bytes of a {@link KeyValue}. */
 export interface KvText {
-  /** `value` as UTF-8 text. */
+  /** `value`, decoded as UTF-8. */
   readonly text: string;
-  /** `key` as UTF-8 text. */
+  /** `key`, decoded as UTF-8. */
   readonly keyText: string;
 }
 
-/** The result of an operation of a transaction. */
+/** The result of one operation in a transaction. */
 export type KvOperationResult =
   | { readonly kind: 'put'; readonly prev: (KeyValue & KvText) | undefined }
   | { readonly kind: 'delete'; readonly deleted: number; readonly prevs: readonly (KeyValue & KvText)[] }
-  /** `count`: number of all keys in the range, whatever the limit. */
+  /** `count` is the total number of keys in the range, regardless of the limit. */
   | {
       readonly kind: 'range';
       readonly kvs: readonly (KeyValue & KvText)[];
@@ -31,7 +33,7 @@ export function entryOf(kv: KeyValue): KeyValue & KvText {
     KvText;
 }
 
-/** Getters, so that text is decoded on demand and is not enumerated, compared or printed. */
+/** These are getters, so that the text is decoded on demand and is not enumerated, compared or printed. */
 const TEXTS: PropertyDescriptorMap = {
   text: {
     get(this: KeyValue): string {

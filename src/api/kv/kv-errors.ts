@@ -1,53 +1,61 @@
-/** Errors of the key-value store. `code` is stable. */
+/** The errors of the key-value store. Their `code` is stable. */
 import { unreachable } from '../../base/assert.ts';
 import { FunkError } from '../../base/errors.ts';
 import type { KvAnswer, KvRefusal, KvReply, KvStateRefusal } from '../../model/kv.ts';
 import type { StoreAnswer } from '../../model/store-request.ts';
 import { OutcomeUnknownError, RefusedError, StoppedError, StorageShortError } from '../handle-errors.ts';
 
-/** No leader was found within four seconds, or it lost its leadership. Nothing changed. */
+/**
+ * No leader was found in time (four seconds by default), or the leader lost its leadership. The request had no effect.
+ */
 export class NoLeaderError extends FunkError {
   readonly code = 'FUNK_NO_LEADER';
 }
 
-/** Too many requests wait on this node or in the log. Nothing changed; retry later. */
+/** Too many requests are pending on this node or in the log. The request had no effect, so retry it later. */
 export class BusyError extends FunkError {
   readonly code = 'FUNK_BUSY';
 }
 
-/** The request, or the result that it asks for, is too large. Nothing changed. */
+/** The request or its result is too large. The request had no effect. */
 export class TooLargeError extends FunkError {
   readonly code = 'FUNK_TOO_LARGE';
 }
 
-/** The store has reached its size limit. Nothing changed; delete keys first. */
+/** The store has reached its size limit, and the request had no effect. Delete some keys before retrying. */
 export class StoreFullError extends FunkError {
   readonly code = 'FUNK_STORE_FULL';
 }
 
-/** A key that is empty or too long, or a transaction that writes a key twice. Nothing changed. */
+/** A key is empty or too long, or a transaction writes the same key twice. The request had no effect. */
 export class InvalidKvRequestError extends FunkError {
   readonly code = 'FUNK_INVALID_KV_REQUEST';
 }
 
-/** The session was idle for an hour, was closed, or belongs to another cluster. This attempt changed nothing; an earlier one may have. */
+/**
+ * The session was idle for an hour, was closed, or belongs to another cluster. This attempt had no effect, but an
+ * earlier one may have taken effect.
+ */
 export class SessionExpiredError extends FunkError {
   readonly code = 'FUNK_SESSION_EXPIRED';
 }
 
-/** The client broke the rules of a session: it repeated an acknowledged request, or left too many unacknowledged. Nothing changed. */
+/**
+ * The client violated the session protocol by repeating an acknowledged request or leaving too many unacknowledged. The
+ * request had no effect.
+ */
 export class SessionMisusedError extends FunkError {
   readonly code = 'FUNK_SESSION_MISUSED';
 }
 
-/** The write took effect, but its result is not available: it was too large to be kept or returned. */
+/** The write took effect, but its result is not available because it was too large to be stored or returned. */
 export class ReplyGoneError extends FunkError {
   readonly code = 'FUNK_REPLY_GONE';
 }
 
 export type KvDone = Extract<KvReply, { kind: 'done' }>;
 
-/** The result of a request, or its error. */
+/** Returns the result of a request, or its error. */
 export function doneOrError(answer: KvAnswer): KvDone | Error {
   switch (answer.kind) {
     case 'reply':
@@ -61,7 +69,7 @@ export function doneOrError(answer: KvAnswer): KvDone | Error {
   }
 }
 
-/** The error for a request of {@link StoreAccess} that was not done. */
+/** Returns the error for a {@link StoreAccess} request that did not succeed. */
 export function storeError(answer: Exclude<StoreAnswer, { kind: 'done' }>): Error {
   if (answer.kind === 'unknown') return new OutcomeUnknownError(answer.reason);
   const { code, reason } = answer;
@@ -108,7 +116,7 @@ function stateError(code: KvStateRefusal, reason: string): Error {
   }
 }
 
-/** Makes the error again from its `code` after it came over gRPC; undefined for other codes. */
+/** Reconstructs an error from the `code` that was received over gRPC. Returns undefined for unknown codes. */
 export function kvErrorOf(code: string, message: string): FunkError | undefined {
   const known = BY_CODE[code];
   return known === undefined ? undefined : new known(message);

@@ -1,10 +1,14 @@
 /**
- * The sessions of one client (raft.md 6.4). A session carries only as many requests at a time as the cluster keeps answers for, so a busy client has
- * several. A lane numbers its requests and has one session at a time; numbers continue when an expired session is replaced.
+ * Manages one client's sessions (raft.md 6.4). A session can have only as many outstanding requests as the cluster
+ * caches responses for, so a busy client uses several. Each lane numbers its requests and has one session at a time.
+ * The numbering continues when an expired session is replaced.
  */
 import { BusyError } from './kv-errors.ts';
 
-/** Requests of a session at a time: less than the 64 answers that the cluster keeps for it. */
+/**
+ * The maximum number of outstanding requests per session, which is below the 64 responses that the cluster caches for
+ * it.
+ */
 const WINDOW = 60;
 const LANES_MAX = 32;
 const QUEUE_MAX = 10_000;
@@ -15,7 +19,7 @@ export class Lane {
   #known: number | undefined;
   #nextSeq = 1;
 
-  /** The id of the session, once it is open. */
+  /** The session's ID, once it is open. */
   get known(): number | undefined {
     return this.#known;
   }
@@ -24,7 +28,7 @@ export class Lane {
     return this.#nextSeq - this.ackedBelow < WINDOW;
   }
 
-  /** All requests with a smaller number have been answered. */
+  /** All requests with a lower sequence number have completed. */
   get ackedBelow(): number {
     for (const seq of this.#unanswered) return seq;
     return this.#nextSeq;
@@ -41,7 +45,7 @@ export class Lane {
     this.#unanswered.delete(seq);
   }
 
-  /** Opens a session when there is none; after a failure the next call tries again. */
+  /** Returns the session, and opens one if necessary. After a failure, the next call tries again. */
   session(open: () => Promise<number>): Promise<number> {
     if (this.#session !== undefined) return this.#session;
     const session = open();
@@ -57,7 +61,7 @@ export class Lane {
     return session;
   }
 
-  /** The session has expired: the next request opens another. */
+  /** Discards an expired session, so that the next request opens a new one. */
   async forget(session: number): Promise<void> {
     const held = this.#session;
     const id = await held?.catch(() => undefined);
@@ -66,13 +70,13 @@ export class Lane {
     this.#known = undefined;
   }
 
-  /** The session, if one is open. */
+  /** Resolves with the session's ID, if one is open. */
   async opened(): Promise<number | undefined> {
     return await this.#session?.catch(() => undefined);
   }
 }
 
-/** A request number in a lane, taken until it is released. */
+/** A sequence number in a lane, which is reserved until it is released. */
 export interface Ticket {
   readonly lane: Lane;
   readonly seq: number;
@@ -86,7 +90,10 @@ export class Lanes {
     return this.#lanes;
   }
 
-  /** Takes a number now, or when a lane has one free. Throws {@link BusyError} when too many requests wait. */
+  /**
+   * Reserves a sequence number, either immediately or when a lane has one available. Throws {@link BusyError} if too
+   * many requests are waiting.
+   */
   take(): Ticket | Promise<Ticket> {
     const ticket = this.#takeFree();
     if (ticket !== undefined) return ticket;

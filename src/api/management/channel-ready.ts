@@ -1,10 +1,13 @@
 /** Waits until a gRPC channel is connected. */
 import { type Client, connectivityState } from '@grpc/grpc-js';
 
-/** The connection was refused, or broke at once: somebody may be there who speaks another protocol. */
+/** The connection was refused or closed immediately. The address may belong to a server that uses another protocol. */
 export class ConnectionFailedError extends Error {}
 
-/** Rejects with {@link ConnectionFailedError} at the first failure to connect, and with another error at the deadline. */
+/**
+ * Resolves when the channel is connected. Rejects with {@link ConnectionFailedError} on the first connection failure,
+ * or with a different error at the deadline.
+ */
 export function connected(client: Client, deadline: Date): Promise<void> {
   const channel = client.getChannel();
   return new Promise((resolve, reject) => {

@@ -1,18 +1,18 @@
-/** Errors of the management server. `code` is stable; status.ts maps each to a gRPC status. */
+/** The management server's errors. `code` is stable, and status.ts maps each error to a gRPC status. */
 import { FunkError } from '../../base/errors.ts';
 import type { NodeId } from '../../model/ids.ts';
 
-/** The request is invalid: an id is missing, a shard does not exist. Nothing changed. */
+/** The request is invalid, for example because an ID is missing or a shard does not exist. Nothing was changed. */
 export class InvalidRequestError extends FunkError {
   readonly code = 'FUNK_INVALID_REQUEST';
 }
 
-/** The node cannot answer in its present state. Nothing changed. */
+/** The node cannot serve the request in its current state. Nothing was changed. */
 export class NotOperationalError extends FunkError {
   readonly code = 'FUNK_NOT_OPERATIONAL';
 }
 
-/** The leader is known but its management endpoint does not answer. Nothing changed. */
+/** The leader is known, but its management endpoint is not responding. Nothing was changed. */
 export class LeaderUnreachableError extends FunkError {
   readonly code = 'FUNK_LEADER_UNREACHABLE';
   constructor(leader: NodeId, why: string, options?: ErrorOptions) {
@@ -20,7 +20,7 @@ export class LeaderUnreachableError extends FunkError {
   }
 }
 
-/** The requested node is known but its management endpoint does not answer. Nothing changed. */
+/** The requested node is known, but its management endpoint is not responding. Nothing was changed. */
 export class NodeUnreachableError extends FunkError {
   readonly code = 'FUNK_NODE_UNREACHABLE';
   constructor(node: NodeId, why: string, options?: ErrorOptions) {
@@ -28,11 +28,11 @@ export class NodeUnreachableError extends FunkError {
   }
 }
 
-/** The leader refused what was forwarded to it; `status` and `funkCode` are the leader's. */
+/** The leader rejected a forwarded request. `status` and `funkCode` come from the leader. */
 export class ForwardedRefusal extends FunkError {
   readonly code = 'FUNK_FORWARDED_REFUSAL';
   readonly status: number;
-  /** The stable code that the leader gave; empty when it gave none. */
+  /** The stable error code that the leader returned, or an empty string if it returned none. */
   readonly funkCode: string;
   constructor(refusal: { readonly status: number; readonly details: string; readonly funkCode: string }) {
     super(refusal.details);
@@ -41,17 +41,17 @@ export class ForwardedRefusal extends FunkError {
   }
 }
 
-/** The server has too many open streams, or the client of a stream does not read. */
+/** The server has too many open streams, or a stream's client is not reading. */
 export class StreamLimitError extends FunkError {
   readonly code = 'FUNK_STREAM_LIMIT';
 }
 
-/** The caller hung up before the answer. The request may still take effect. */
+/** The caller disconnected before the response was sent. The request may still take effect. */
 export class CallerGoneError extends FunkError {
   readonly code = 'FUNK_CALLER_GONE';
 }
 
-/** No such token, or it has ended, or was for one use and is used. Nothing changed. */
+/** The token does not exist, has expired, or is a single-use token that has already been used. Nothing was changed. */
 export class BadTokenError extends FunkError {
   readonly code = 'FUNK_BAD_TOKEN';
 }

@@ -1,11 +1,13 @@
-/** gRPC options of the management server and its clients. */
+/** The gRPC options for the management server and its clients. */
 import type { ChannelOptions } from '@grpc/grpc-js';
 
-/** A request to the key-value store has 1.5 MiB at most; several may share a message. */
+/** A request to the key-value store is at most 1.5 MiB, and several requests can share one message. */
 export const REQUEST_BYTES_MAX: number = 4 * 1024 * 1024;
-/** The store limits its results itself. A lower limit here would turn the response to a committed write into an error. */
+/**
+ * The store limits its results itself. A lower limit here would turn the response to a committed write into an error.
+ */
 const KV_RESPONSE_BYTES_MAX: number = 1024 * 1024 * 1024;
-/** A shard map of a million shards with epochs is below 10 MB. */
+/** A shard map with a million shards and their epochs takes less than 10 MB. */
 export const RESPONSE_BYTES_MAX: number = 16 * 1024 * 1024;
 
 const KEEPALIVE: ChannelOptions = keepaliveOptions({ timeMs: 10_000, timeoutMs: 3_000 });
@@ -14,15 +16,16 @@ export const CHANNEL_OPTIONS: ChannelOptions = {
   ...KEEPALIVE,
   'grpc.max_send_message_length': REQUEST_BYTES_MAX,
   'grpc.max_receive_message_length': RESPONSE_BYTES_MAX,
-  // By default channels to one address share a connection. One of its own can be closed without harm to other channels.
+  // By default, channels to the same address share a connection. A dedicated connection can be closed without affecting
+  // other channels.
   'grpc.use_local_subchannel_pool': 1,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1_000,
-  // Nodes are reached directly, whatever HTTP proxy the environment names.
+  // Connect to nodes directly, even if the environment specifies an HTTP proxy.
   'grpc.enable_http_proxy': 0,
 };
 
-/** For the key-value store: a range may return the whole store. */
+/** The options for key-value clients, where a range request may return the whole store. */
 export const KV_CHANNEL_OPTIONS: ChannelOptions = {
   ...CHANNEL_OPTIONS,
   'grpc.max_receive_message_length': KV_RESPONSE_BYTES_MAX,

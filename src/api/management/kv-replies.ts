@@ -1,4 +1,4 @@
-/** Converts answers of the key-value store to messages of `funk.v1.Kv`, and back. */
+/** Converts between responses of the key-value store and `funk.v1.Kv` messages. */
 import { present, unreachable } from '../../base/assert.ts';
 import type { KvDeleteResponse } from '../../gen/funk/v1/KvDeleteResponse.ts';
 import type { KvDeleteResponse__Output } from '../../gen/funk/v1/KvDeleteResponse.ts';
@@ -12,9 +12,9 @@ import type { KeyValue, KvRequest, KvResult } from '../../model/kv.ts';
 import type { KvDone } from '../kv/kv-errors.ts';
 import { bufferOf } from './kv-requests.ts';
 
-// In the server.
+// Server side
 
-/** Without its id. */
+/** Converts a result to a response message, leaving its ID unset. */
 export function answerOf(request: KvRequest, { revision, result }: KvDone): KvTold {
   switch (result.kind) {
     case 'put':
@@ -61,9 +61,12 @@ function pairMessage({ key, value, createRevision, modRevision, version }: KeyVa
   return { key: bufferOf(key), value: bufferOf(value), createRevision, modRevision, version };
 }
 
-// In the client.
+// Client side
 
-/** Undefined for an error, and for an answer that this version does not know. */
+/**
+ * Converts a response message to a result. Returns undefined for an error, or for a response that this version does not
+ * recognize.
+ */
 export function doneOf(answer: Omit<KvTold__Output, 'id'>): KvDone | undefined {
   if (answer.put) return { kind: 'done', revision: answer.put.revision, result: putResult(answer.put) };
   if (answer.range) return { kind: 'done', revision: answer.range.revision, result: rangeResult(answer.range) };

@@ -1,4 +1,4 @@
-/** Converts messages of `funk.v1.Kv` to requests to the key-value store, and back. */
+/** Converts between `funk.v1.Kv` messages and requests to the key-value store. */
 import type { KvAsk, KvAsk__Output } from '../../gen/funk/v1/KvAsk.ts';
 import type { KvCompare as CompareMessage, KvCompare__Output } from '../../gen/funk/v1/KvCompare.ts';
 import type { KvMark__Output } from '../../gen/funk/v1/KvMark.ts';
@@ -16,13 +16,17 @@ import type {
 } from '../../model/kv.ts';
 import { InvalidRequestError } from './errors.ts';
 
-/** As in etcd. */
+/** This limit matches etcd's. */
 const TXN_PARTS_MAX = 128;
 const RELATIONS: readonly string[] = ['equal', 'notEqual', 'less', 'greater'] satisfies readonly KvRelation[];
 
-// In the server.
+// Server side
 
-/** @throws {InvalidRequestError} when the message holds no request, or an invalid one. */
+/**
+ * Converts a message to a store request.
+ *
+ * @throws {InvalidRequestError} if the message is empty or invalid.
+ */
 export function requestOf(ask: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>): KvRequest {
   if (ask.put)
     return mutating({ kind: 'put', key: ask.put.key, value: ask.put.value, prevKv: ask.put.prevKv }, ask.put);
@@ -90,7 +94,7 @@ function isSafe(value: number): boolean {
   return Number.isSafeInteger(value) && value >= 0;
 }
 
-// In the client.
+// Client side
 
 export function askOf(id: number, request: KvRequest): KvAsk {
   switch (request.kind) {
@@ -137,7 +141,7 @@ function compareMessage(compare: KvCompare): CompareMessage {
   return { key: bufferOf(key), target, relation, number: isValue ? 0 : operand, value };
 }
 
-/** A Buffer of the same memory. */
+/** Returns a Buffer that shares the same memory. */
 export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

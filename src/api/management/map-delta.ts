@@ -1,4 +1,6 @@
-/** Differences between two shard maps, for watchers that have the earlier one. Pure functions. */
+/**
+ * Pure functions that compute and apply the difference between two shard maps, for watchers that have the earlier one.
+ */
 import { checkCall, fields, kind, wholeNumber } from '../../base/arguments.ts';
 import type { ShardChange } from '../../gen/funk/v1/ShardChange.ts';
 import type { ShardMap__Output } from '../../gen/funk/v1/ShardMap.ts';
@@ -11,7 +13,10 @@ const list = kind('an array', Array.isArray);
 const MAP = fields({ version: wholeNumber(), owners: list, ownerOf: list, epochs: list });
 const DELTA = fields({ sinceVersion: wholeNumber(), removedOwners: list, addedOwners: list, changes: list });
 
-/** Undefined when the maps differ in their numbers of shards or standbys: then the whole map must be sent. */
+/**
+ * Returns the delta between two maps, or undefined if they have different numbers of shards or standbys, in which case
+ * the full map must be sent.
+ */
 export function shardMapDelta(map: ShardMap, before: ShardMap): ShardMapDelta | undefined {
   const isAlike =
     map.nextShardCount === before.nextShardCount &&
@@ -37,7 +42,7 @@ export function shardMapDelta(map: ShardMap, before: ShardMap): ShardMapDelta | 
   };
 }
 
-/** One change per epoch. A shard that moved away and back has a new epoch, so it is included. */
+/** Returns one change per epoch. A shard that moved away and back has a new epoch, so it is included. */
 function ownerChanges(map: ShardMap, before: ShardMap, numbers: readonly number[]): ShardChange[] {
   const changes = new Map<number, { epoch: number; gaps: number[]; owners: number[]; next: number }>();
   for (let slot = 0; slot < slotCount(map); slot++) {
@@ -66,7 +71,7 @@ function standbyChange(
     const was = before[slot] as number;
     const value = place === NO_STANDBY ? 0 : place + 1;
     if (value === (was === NO_STANDBY ? 0 : (numbers[was] ?? -1) + 1)) {
-      // A removed standby reads as none on both sides.
+      // Both the sender and the receiver treat a removed standby as no standby.
       continue;
     }
     gaps.push(slot - next);
@@ -77,8 +82,8 @@ function standbyChange(
 }
 
 /**
- * The new map, as `Watch` would have sent it whole. Throws a RangeError when the delta is for another map: then start the watch
- * again.
+ * Applies a delta and returns the new map, exactly as `Watch` would have sent it in full. Throws a `RangeError` if the
+ * delta is for a different map, in which case you should restart the watch.
  */
 export function withDelta(map: ShardMap__Output, delta: ShardMapDelta__Output): ShardMap__Output {
   checkCall({ map: MAP, delta: DELTA }, map, delta);

@@ -41,7 +41,7 @@ export type MethodTable<Of = Services> = {
   readonly [Service in keyof Of]: { readonly [Method in keyof Of[Service]]: MethodPolicy };
 };
 
-/** Shorter than the 10 s timeout of the control tools, so that they get the reason. */
+/** This is shorter than the 10 s timeout of the control tools, so that they receive the reason for the failure. */
 const DEFAULT_TIMEOUT_MS = 9_000;
 
 export const METHODS: MethodTable = {
@@ -71,7 +71,7 @@ export const METHODS: MethodTable = {
     AddNode: { permission: 'admin', mutates: true, console: 'own-node' },
     RemoveNode: { permission: 'admin', mutates: true, console: 'own-node' },
     StepDown: { permission: 'operate', mutates: true, console: 'own-node' },
-    // The application may need minutes to finish requests; the caller's own deadline is usually shorter.
+    // The application may need minutes to finish its requests. The caller's own deadline is usually shorter.
     Drain: { permission: 'operate', mutates: true, console: 'own-node', timeoutMs: 300_000 },
     Undrain: { permission: 'operate', mutates: true, console: 'own-node' },
     TakeRestartPermit: { permission: 'operate', mutates: true, console: 'own-node' },

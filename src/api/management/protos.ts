@@ -25,7 +25,7 @@ export interface Protos {
   readonly operations: OperationsDefinition & ServiceDefinition;
 }
 
-/** The service definitions, which the server and every caller of another node share. */
+/** Loads the service definitions, which are shared by the server and by all code that calls another node. */
 export const loadProtos: () => Protos = once(() => ({
   management: serviceDefinition<Protos['management']>(MANAGEMENT_SERVICE),
   leader: serviceDefinition<Protos['leader']>(LEADER_SERVICE),

@@ -1,17 +1,17 @@
 /**
- * Makes the definition of a service as gRPC needs it. The package `@grpc/proto-loader` would read the files of `proto/` and describe each message for
- * reflection, which held up a node for a tenth of a second.
+ * Builds the service definitions that gRPC needs. `@grpc/proto-loader` is not used, because it would read the files in
+ * `proto/` and describe every message for reflection, which stalls a node for a tenth of a second.
  */
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
 import protobuf from 'protobufjs/light.js';
 import { DEFINITIONS } from '../../gen/definitions.ts';
 
-/** The generated types assume them: see `scripts/generate-types.mjs`. */
+/** The generated types assume these options. See `test/tools/generate-types.mjs`. */
 const READING: protobuf.IConversionOptions = { longs: Number, enums: String, defaults: true, oneofs: true };
 
 const root: protobuf.Root = protobuf.Root.fromJSON(DEFINITIONS as protobuf.INamespace);
 
-/** `name`: with its package, such as `funk.v1.Node`. */
+/** Returns the definition of a service. `name` includes the package, as in `funk.v1.Node`. */
 export function serviceDefinition<Definition extends ServiceDefinition>(name: string): Definition {
   const service = root.lookupService(name);
   const methods = service.methodsArray.map((method): [string, MethodDefinition<object, object>] => {

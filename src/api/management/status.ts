@@ -4,7 +4,7 @@ import { FunkError } from '../../base/errors.ts';
 import type { Error as ManagepbError } from '../../gen/managepb/Error.ts';
 import { ForwardedRefusal } from './errors.ts';
 
-/** Key of the trailing metadata that holds the stable code of an error. */
+/** The trailing metadata key that holds an error's stable code. */
 export const FUNK_CODE_KEY = 'funk-code';
 
 export type ManagepbCode = 'INVALID' | 'NO_LEADER' | 'GENERIC' | 'UNKNOWN_ID';
@@ -45,7 +45,7 @@ const VERDICTS: Readonly<Record<string, Verdict>> = {
   FUNK_CALLER_GONE: { status: status.CANCELLED, managepb: 'GENERIC' },
 };
 
-/** For errors that the table does not list. */
+/** The mapping for errors that are not in the table. */
 const UNFORESEEN: Verdict = { status: status.INTERNAL, managepb: 'GENERIC' };
 
 /** The status of a call that failed because of a bug. */
@@ -54,10 +54,13 @@ export const INTERNAL_ERROR: { readonly code: status; readonly details: string }
   details: 'internal error; see the log of this node',
 };
 
-/** A message may quote a request of any size. It travels percent-encoded in a trailer, and common clients accept 8 KiB of trailers. */
+/**
+ * A message may quote a request of any size. It is sent percent-encoded in a trailer, and common clients accept only 8
+ * KiB of trailers.
+ */
 const DETAILS_BYTES_MAX = 2_000;
 
-/** Whether the table lists this error. Others must be reported as internal errors. */
+/** Returns whether the table lists this error. Any other error must be reported as an internal error. */
 export function isForeseen(error: unknown): boolean {
   return error instanceof ForwardedRefusal || verdict(error) !== UNFORESEEN;
 }
@@ -66,7 +69,7 @@ export function grpcStatus(error: unknown): status {
   return error instanceof ForwardedRefusal ? error.status : verdict(error).status;
 }
 
-/** A gRPC status with the stable code in its metadata. The texts of unlisted errors are not sent. */
+/** Returns a gRPC status with the stable code in its metadata. The messages of unlisted errors are not sent. */
 export function statusResponse(error: unknown): StatusObject {
   const metadata = new Metadata();
   const code = error instanceof ForwardedRefusal ? error.funkCode : error instanceof FunkError ? error.code : '';
@@ -74,7 +77,7 @@ export function statusResponse(error: unknown): StatusObject {
   return { code: grpcStatus(error), details: textOf(error), metadata };
 }
 
-/** In clusterfunk's format. */
+/** Converts an error to clusterfunk's format. */
 export function managepbError(error: unknown): ManagepbError {
   return { errorCode: managepbCode(error), message: textOf(error) };
 }
@@ -93,11 +96,14 @@ function textOf(error: unknown): string {
   return error instanceof FunkError ? boundedDetails(error.message) : INTERNAL_ERROR.details;
 }
 
-/** Keeps both ends of a long message, since the reason often follows the quoted input. Also replaces lone surrogates, which grpc-js cannot encode. */
+/**
+ * Shortens a long message but keeps both ends, because the reason often follows the quoted input. It also replaces lone
+ * surrogates, which grpc-js cannot encode.
+ */
 export function boundedDetails(message: string): string {
   const bytes = Buffer.from(message);
   if (bytes.length <= DETAILS_BYTES_MAX) return bytes.toString();
-  // Leaves room for the ellipsis and for a split character at each cut.
+  // Leave space for the ellipsis, and for a split character at each cut.
   const kept = DETAILS_BYTES_MAX / 2 - 10;
   return `${bytes.toString('utf8', 0, kept)}…${bytes.toString('utf8', bytes.length - kept)}`;
 }

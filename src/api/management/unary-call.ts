@@ -1,8 +1,8 @@
-/** A gRPC call with one answer, as a promise. */
+/** Wraps a unary gRPC call in a promise. */
 import { type Client, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { abortable } from '../abortable.ts';
 
-/** The half of a method definition that a caller needs. */
+/** The part of a method definition that a client needs. */
 export interface CallableMethod<Request, Response> {
   readonly path: string;
   readonly requestSerialize: (request: Request) => Buffer;
@@ -13,11 +13,14 @@ export interface CallTerms {
   readonly deadline: Date;
   readonly signal: AbortSignal | undefined;
   readonly metadata?: Metadata;
-  /** What the promise rejects with. */
+  /** Converts a gRPC error to the error with which the promise rejects. */
   readonly errorOf: (error: ServiceError) => Error;
 }
 
-/** Aborting cancels the call and rejects with the reason of the signal; the request may still take effect. */
+/**
+ * Makes a unary call. Aborting the signal cancels the call and rejects with the signal's reason, but the request may
+ * still take effect.
+ */
 export function callUnary<Request, Response>(
   client: Client,
   { path, requestSerialize, responseDeserialize }: CallableMethod<Request, Response>,

@@ -1,8 +1,8 @@
-/** What OpenTelemetry's semantic conventions say about a gRPC call. */
+/** Builds the span name and attributes of a gRPC call, following OpenTelemetry's semantic conventions. */
 import { status as Status } from '@grpc/grpc-js';
 import type { TracedRequest, TraceEnd } from './request-trace.ts';
 
-/** `path`: `/package.Service/Method`. */
+/** `path` has the form `/package.Service/Method`. */
 export function grpcRequest(path: string): Pick<TracedRequest, 'name' | 'attributes'> {
   const name = path.slice(1);
   return { name, attributes: { 'rpc.system.name': 'grpc', 'rpc.method': name } };

@@ -1,12 +1,15 @@
-/** Requests that cannot be sent yet: their shard moves, or its owner has just died. Each is tried again when the cluster has changed, or after its time. */
+/**
+ * Queues requests that cannot be sent yet because their shard is moving or its owner has just died. Each is retried
+ * when the cluster changes or its timer expires.
+ */
 
 export interface RequestQueueLimits {
   readonly countMax: number;
-  /** Of the bytes that waiting requests hold in memory; default: no limit. */
+  /** The maximum number of bytes that waiting requests may hold in memory. By default, there is no limit. */
   readonly bytesMax?: number;
 }
 
-/** `isLate`: its time is over, and nothing has changed. */
+/** Retries a request. `isLate` is true if its timer expired without any change. */
 type Retry = (isLate: boolean) => void;
 
 export class RequestQueue {
@@ -16,7 +19,10 @@ export class RequestQueue {
   #bytes = 0;
   #unsubscribe: (() => void) | undefined;
 
-  /** `subscribe`: to changes of the cluster, called only while requests wait. Callers that know of changes otherwise call `retryAll`. */
+  /**
+   * `subscribe` subscribes to cluster changes, and is used only while requests are waiting. Callers that learn about
+   * changes in another way call `retryAll` instead.
+   */
   constructor(limits: RequestQueueLimits, subscribe: (onChange: () => void) => () => void = () => () => undefined) {
     this.#limits = limits;
     this.#subscribe = subscribe;
@@ -26,7 +32,10 @@ export class RequestQueue {
     return this.#waiting.size;
   }
 
-  /** Calls `retry` once: after a change, or after `ms`. Returns a function that takes the request out before that; undefined when the queue is full. */
+  /**
+   * Calls `retry` once, either after a change or after `ms` milliseconds. Returns a function that removes the request
+   * before then, or undefined if the queue is full.
+   */
   add(ms: number, retry: Retry, bytes = 0): (() => void) | undefined {
     const { countMax, bytesMax = Number.POSITIVE_INFINITY } = this.#limits;
     if (this.#waiting.size >= countMax || this.#bytes + bytes > bytesMax) return undefined;
@@ -49,7 +58,10 @@ export class RequestQueue {
     return remove;
   }
 
-  /** In the order in which they came, and outside of the event that reports the change: its source may still be informing others. */
+  /**
+   * Retries all requests in arrival order. This is deferred because the source of the change may still be notifying
+   * other listeners.
+   */
   retryAll(): void {
     const waiting = [...this.#waiting];
     setImmediate(() => {

@@ -1,9 +1,11 @@
 /**
- * Spans of a request on its way to the owner of its shard, by the OpenTelemetry API, where the application has registered a tracer. Without one,
- * `traceparent` and `tracestate` pass as they came, and a request costs a look at a global.
+ * Creates OpenTelemetry spans for a request on its way to the owner of its shard, if the application has registered a
+ * tracer. Without one, `traceparent` and `tracestate` pass through unchanged, and the only cost per request is reading
+ * a global variable.
  *
- * - A request that is sent to an owner, by a client or a router, has a span of kind CLIENT, with an event for each repeated attempt.
- * - A request that had to wait has a span for each wait, from the owner that could not serve it to the one that can.
+ * - A request that a client or a router sends to an owner gets a CLIENT span, with an event for each retry.
+ * - A request that has to wait gets a span for each wait, which records the owner that could not serve it and the owner
+ *   that can.
  */
 import { createRequire } from 'node:module';
 import type { Context, Span, TextMapGetter, TextMapSetter } from '@opentelemetry/api';
@@ -14,16 +16,16 @@ import type { HeaderReader, RouteReason } from './route-headers.ts';
 type Api = typeof import('@opentelemetry/api');
 
 export interface TracedRequest {
-  /** The method of gRPC, or the label of an HTTP request; few different ones. */
+  /** The gRPC method or the label of an HTTP request. It should have low cardinality. */
   readonly name: string;
   readonly service: string;
-  /** Routers passed so far. */
+  /** The number of routers that the request has passed through. */
   readonly hops: number;
-  /** By the names of OpenTelemetry's semantic conventions. */
+  /** The span attributes, named according to OpenTelemetry's semantic conventions. */
   readonly attributes: Readonly<Record<string, string>>;
 }
 
-/** A shard and who owns it, as far as known. */
+/** A shard and its owner, as far as they are known. */
 export interface TracedOwner {
   readonly shard?: number | undefined;
   readonly owner?: string | undefined;
@@ -33,11 +35,11 @@ export interface TracedOwner {
 
 export interface TraceEnd {
   readonly attributes?: Readonly<Record<string, string | number>>;
-  /** A short name of what went wrong, such as a status code; undefined after a success. */
+  /** A short name for the failure, such as a status code, or undefined on success. */
   readonly error: string | undefined;
 }
 
-/** Why a request waits. */
+/** The reason why a request is waiting. */
 export type WaitCause = RouteReason | 'connecting';
 
 interface Wait {
@@ -46,7 +48,7 @@ interface Wait {
   readonly before: TracedOwner;
 }
 
-/** Every copy of the API, in all versions 1.x, finds here what the application has registered. */
+/** The global key under which every 1.x copy of the API finds what the application has registered. */
 const REGISTRY: unique symbol = Symbol.for('opentelemetry.js.api.1') as never;
 
 const GETTER: TextMapGetter<HeaderReader> = { get: (read, name) => read(name), keys: () => [] };
@@ -54,10 +56,10 @@ const SETTER: TextMapSetter<(name: string, value: string) => void> = {
   set: (write, name, value) => write(name, value),
 };
 
-/** Loaded with the first request after a tracer was registered. */
+/** Loads the API on the first request after a tracer has been registered. */
 const loadApiOnce: () => Api | undefined = once(loadApi);
 
-/** Undefined when the application has registered no tracer. */
+/** Returns the API, or undefined if the application has not registered a tracer. */
 function registeredApi(): Api | undefined {
   const registry = (globalThis as { readonly [REGISTRY]?: { readonly trace?: unknown } })[REGISTRY];
   if (registry?.trace === undefined) return undefined;
@@ -68,7 +70,7 @@ function loadApi(): Api | undefined {
   try {
     return createRequire(import.meta.url)('@opentelemetry/api') as Api;
   } catch {
-    // The application has a copy in a place that is not visible from here.
+    // The application's copy of the API cannot be resolved from here.
     return undefined;
   }
 }
@@ -76,7 +78,7 @@ function loadApi(): Api | undefined {
 export class RequestTrace {
   readonly #api: Api;
   readonly #request: TracedRequest;
-  /** What the request came from: a span of this process, or of its sender. */
+  /** The parent context, which holds a span from either this process or the request's sender. */
   readonly #origin: Context;
   #span: Span | undefined;
   #wait: Wait | undefined;
@@ -88,41 +90,44 @@ export class RequestTrace {
     this.#origin = originOf(api, read);
   }
 
-  /** `read`: the headers of the request. Undefined when the application has registered no tracer. */
+  /**
+   * Creates a trace, or returns undefined if the application has not registered a tracer. `read` reads the request's
+   * headers.
+   */
   static of(request: () => TracedRequest, read: HeaderReader): RequestTrace | undefined {
     const api = registeredApi();
     return api === undefined ? undefined : new RequestTrace(api, request(), read);
   }
 
-  /** Calls `serve` so that spans of the application belong to the trace of the request. */
+  /** Calls `serve` in a context in which the application's spans belong to the request's trace. */
   static continued<T>(read: HeaderReader, serve: () => T): T {
     const api = registeredApi();
     return api === undefined ? serve() : api.context.with(originOf(api, read), serve);
   }
 
-  /** The same for a request that has a trace already. */
+  /** Works like `continued`, for a request that already has a trace. */
   serve(handle: () => void): void {
     this.#api.context.with(this.#origin, handle);
   }
 
-  /** Calls `send` so that spans of instrumented packages are below that of the request. */
+  /** Calls `send` in a context in which the spans of instrumented packages are children of the request's span. */
   send<T>(send: () => T): T {
     return this.#api.context.with(this.#context, send);
   }
 
-  /** Several causes in a row are one wait. */
+  /** Records that the request is waiting. Consecutive causes count as one wait. */
   waits(cause: WaitCause, before: TracedOwner = {}): void {
     this.#wait ??= { since: new Date(), reasons: new Set(), before };
     this.#wait.reasons.add(cause);
   }
 
-  /** The request is served in this process. */
+  /** Records that the request is served in this process. */
   isHere(owner: TracedOwner): void {
     this.#endWait(owner, undefined);
     this.ends({ error: undefined });
   }
 
-  /** An attempt begins. */
+  /** Records the start of an attempt. */
   isSentTo({ host, port }: Endpoint, owner: TracedOwner): void {
     this.#attempts += 1;
     this.#span ??= this.#begin();
@@ -130,22 +135,22 @@ export class RequestTrace {
     this.#endWait(owner, undefined);
   }
 
-  /** Writes `traceparent` and what else the application passes on. */
+  /** Writes `traceparent` and any other headers that the application propagates. */
   writeTo(write: (name: string, value: string) => void): void {
     this.#api.propagation.inject(this.#context, write, SETTER);
   }
 
-  /** The answer names who has served the request. */
+  /** Records the owner that served the request, according to the response. */
   isAnsweredBy(owner: TracedOwner): void {
     this.#span?.setAttributes(ownerAttributes(owner));
   }
 
-  /** The last attempt was in vain, and another may follow. */
+  /** Records that the last attempt failed. Another may follow. */
   isRefused(reason: string, asked: TracedOwner): void {
     this.#span?.addEvent('retry', { 'funknode.reason': reason, ...ownerAttributes(asked) });
   }
 
-  /** Only the first call counts. */
+  /** Ends the trace. Only the first call has an effect. */
   ends({ attributes = {}, error }: TraceEnd): void {
     this.#endWait({}, error);
     const span = this.#span;
@@ -194,7 +199,10 @@ export class RequestTrace {
   }
 }
 
-/** An instrumented server has read the headers already, and its span is the active one. */
+/**
+ * Returns the parent context. An instrumented server has already read the headers, in which case its span is the active
+ * one.
+ */
 function originOf(api: Api, read: HeaderReader): Context {
   const active = api.context.active();
   return api.trace.getSpanContext(active) === undefined ? api.propagation.extract(active, read, GETTER) : active;
@@ -208,12 +216,12 @@ function ownerAttributes({ shard, owner, epoch }: TracedOwner): Record<string, s
   };
 }
 
-/** `fault`: what happened after the status had come. */
+/** `fault` describes a failure that occurred after the status had arrived. */
 export function httpEnd(status: number, fault?: string): TraceEnd {
   return { attributes: { 'http.response.status_code': status }, error: status >= 400 ? String(status) : fault };
 }
 
-/** Queries may hold secrets, and are left out. */
+/** Returns the path without the query string, which may contain secrets. */
 export function pathOf(url: string): string {
   return url.split(/[?#]/, 1)[0] as string;
 }

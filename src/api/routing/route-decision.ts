@@ -1,4 +1,7 @@
-/** Decides where a request goes, from the state at one moment. A pure function: callers call it again when the state has changed. */
+/**
+ * A pure function that decides where to send a request, based on the current state. Callers call it again when the
+ * state changes.
+ */
 import { type Endpoint, sameEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
 import { isShardOf } from '../../model/shard-functions.ts';
@@ -6,26 +9,26 @@ import type { Ownership, ShardMap } from '../../model/shard-map.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { RouteError } from './route-error.ts';
 
-/** State of the cluster. */
+/** The cluster state that a routing decision depends on. */
 export interface RouteFacts {
   readonly self: NodeId;
-  /** The active map; undefined before the first. */
+  /** The active shard map, or undefined if there is none yet. */
   readonly map: ShardMap | undefined;
-  /** Whether this node serves the shard at this instant. */
+  /** Returns the ownership if this node serves the shard at this instant. */
   readonly owns: (shard: ShardId) => Ownership | undefined;
-  /** Where the node publishes the service. */
+  /** Returns the endpoint at which a node publishes the service. */
   readonly endpointOf: (node: NodeId) => Endpoint | undefined;
-  /** Routers that a request may pass. */
+  /** The maximum number of routers that a request may pass through. */
   readonly hopsMax: number;
 }
 
-/** Facts of the request, from its content and headers. */
+/** The routing information from a request's content and headers. */
 export interface RouteQuestion {
-  /** The shard of the request, from 0 to `shardCount` - 1. An exception refuses the request as `bad-key`. */
+  /** Returns the request's shard, from 0 to `shardCount` - 1. If it throws, the request is rejected as `bad-key`. */
   readonly shardOf: (shardCount: number) => number;
-  /** Routers passed so far. */
+  /** The number of routers that the request has passed through. */
   readonly hops: number;
-  /** The map by which the sender chose this node. */
+  /** The version of the shard map that the sender used to choose this node. */
   readonly map: LogIndex | undefined;
   readonly wantsRedirect: boolean;
 }
@@ -35,20 +38,20 @@ export interface Away {
   readonly shard: ShardId;
   readonly owner: NodeId;
   readonly endpoint: Endpoint;
-  /** Version of the shard map. */
+  /** The version of the shard map. */
   readonly map: LogIndex;
-  /** The fencing token of the owner, by this map. */
+  /** The owner's fencing token according to this map. */
   readonly epoch: LogIndex;
 }
 
-/** Why a request cannot be placed yet. */
+/** The reason why a request cannot be routed yet. */
 export type WaitReason = 'moving' | 'no-owner' | 'map-behind' | 'no-endpoint';
 
 export interface WaitDecision {
   readonly kind: 'wait';
   readonly reason: WaitReason;
   readonly message: string;
-  /** Undefined without a shard map. */
+  /** The request's shard, or undefined if there is no shard map. */
   readonly shard: ShardId | undefined;
 }
 
@@ -63,7 +66,8 @@ export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDe
   if (map === undefined) return wait(undefined, 'no-owner', 'this node has no shard map yet');
   const shard = shardIn(question, map.shardCount);
   if (shard instanceof RouteError) return { kind: 'refuse', error: shard };
-  // The lease decides, not the shard map: a node serves what its lease covers, whatever map the sender knew.
+  // The lease takes precedence over the shard map. A node serves the shards that its lease covers, regardless of which
+  // map the sender used.
   const ownership = facts.owns(shard);
   if (ownership !== undefined) return { kind: 'here', ownership };
   if (question.map !== undefined && question.map > map.version) {
@@ -71,7 +75,8 @@ export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDe
   }
   const owner = map.owners[map.ownerOf[shard] as number]?.node;
   if (owner === undefined) return wait(shard, 'no-owner', `shard ${shard} has no owner`);
-  // The map names this node, but it has no lease, is handing the shard over, or the map names an earlier run of it.
+  // The map assigns the shard to this node, but the node has no lease or is handing the shard over, or the map refers
+  // to an earlier run of the node.
   if (owner === self)
     return wait(
       shard,
@@ -84,7 +89,8 @@ export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDe
     const error = new RouteError('moved', `shard ${shard} is owned by ${owner}`, { known });
     return { kind: 'refuse', error };
   }
-  // Newer at each router, the map ends a chase after a shard that moves: only without news a request may go in a circle.
+  // A request can loop only if the map does not advance. If each router has a newer map, the request is following a
+  // moving shard and will catch up with it.
   const isNews = question.map !== undefined && map.version > question.map && Number.isFinite(question.hops);
   if (question.hops >= hopsMax && !isNews) {
     const error = new RouteError(
@@ -95,7 +101,7 @@ export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDe
     return { kind: 'refuse', error };
   }
   const own = facts.endpointOf(self);
-  // A node that was restarted may have got the port of another one, whose new address gossip does not know yet.
+  // A restarted node may have taken over the port of another node whose new address has not spread through gossip yet.
   if (endpoint !== undefined && own !== undefined && sameEndpoint(endpoint, own))
     return wait(shard, 'no-endpoint', `the address of ${owner}, which owns shard ${shard}, now belongs to this node`);
   if (endpoint === undefined)
@@ -120,7 +126,10 @@ function shardIn(question: RouteQuestion, shardCount: number): ShardId | RouteEr
   return new RouteError('bad-key', `${errorMessage(shard)} is not a valid shard: there are ${shardCount} shards`);
 }
 
-/** Rejects the result of an `async` shard function. Its promise must not end the process as an unhandled rejection. */
+/**
+ * Throws if a shard function is `async`, and prevents its promise from terminating the process with an unhandled
+ * rejection.
+ */
 export function synchronous<Shard>(result: Shard): Shard {
   if (!(result instanceof Promise)) return result;
   result.catch(() => undefined);

@@ -1,4 +1,4 @@
-/** Why a router did not bring a request to the owner of its shard. */
+/** The errors that explain why a router did not deliver a request to the owner of its shard. */
 import { FunkError } from '../../base/errors.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, NodeId } from '../../model/ids.ts';
@@ -7,23 +7,26 @@ import { HEADER_ENDPOINT, HEADER_MAP, HEADER_OWNER, HEADER_REASON, type RouteRea
 /** The owner of the shard, if known. */
 export interface KnownOwner {
   readonly owner: NodeId;
-  /** Undefined when it publishes no endpoint for the service. */
+  /** The owner's endpoint, or undefined if it does not publish one for the service. */
   readonly endpoint: Endpoint | undefined;
   readonly map: LogIndex;
 }
 
-/** A message may quote the request, and in gRPC it must fit into a header. */
+/** A message may quote the request, and in gRPC it must fit in a header. */
 const MESSAGE_CHARS_MAX = 500;
 
 /**
- * The application has not seen the request, except when `reason` is `broken`, `timeout`, `handler-failed` or `not-forwardable`: then it may have
- * taken effect, or still will.
+ * Indicates that a router did not deliver a request. The application has not seen the request, unless `reason` is
+ * `broken`, `timeout`, `handler-failed` or `not-forwardable`. In those cases, the request may have taken effect or may
+ * still do so.
  */
 export class RouteError extends FunkError {
   readonly code = 'FUNK_ROUTE';
   readonly reason: RouteReason;
   readonly known: KnownOwner | undefined;
-  /** The node that the request was meant for, if that is known. It is counted by it, and not told to the caller. */
+  /**
+   * The node for which the request was intended, if known. It is used for metrics and is not reported to the caller.
+   */
   readonly destination?: string | undefined;
 
   constructor(
@@ -32,7 +35,7 @@ export class RouteError extends FunkError {
     options: ErrorOptions & {
       /** The owner of the shard, which is reported to the caller. Default: unknown. */
       readonly known?: KnownOwner;
-      /** The node for which the request was meant, for metrics. Default: the owner in `known`. */
+      /** The node for which the request was intended, for metrics. Default: the owner in `known`. */
       readonly destination?: string | undefined;
     } = {},
   ) {
@@ -43,17 +46,20 @@ export class RouteError extends FunkError {
   }
 }
 
-/** The caller has closed the connection, or its deadline has passed: nobody waits for a response. */
+/** The caller has closed the connection or its deadline has passed, so it is no longer waiting for a response. */
 export class RouteAbandonedError extends FunkError {
   readonly code = 'FUNK_ROUTE_ABANDONED';
 }
 
-/** Whether a refusal by an owner means that its application has not seen the request, and another node may take it. */
+/**
+ * Returns whether an owner's rejection means that its application has not seen the request, so that the request can be
+ * sent to another node.
+ */
 export function isForAnotherNode(reason: RouteReason | undefined): reason is RouteReason {
   return reason === 'moved' || reason === 'stopping';
 }
 
-/** Headers of a refusal. */
+/** Returns the response headers for a rejected request. */
 export function refusalHeaders(error: RouteError): Record<string, string> {
   const headers: Record<string, string> = { [HEADER_REASON]: error.reason };
   const { known } = error;

@@ -1,19 +1,20 @@
 /**
- * Headers by which clients, routers and owners of shards inform each other. Names are lower case, for gRPC metadata and HTTP headers alike.
+ * The headers that clients, routers and shard owners exchange. The names are lowercase, and are the same for gRPC
+ * metadata and HTTP headers.
  *
- * | name | in | says |
+ * | Name | Used in | Value |
  * |---|---|---|
- * | `funknode-shard` | request | the shard by the sender, decimal; for information only, the receiver computes it from the key |
- * | `funknode-hops` | request | how many routers it has passed, decimal; absent is 0. A router that would make it more than its limit refuses |
- * | `funknode-map` | request | the version of the map by which the sender chose this receiver. A receiver with an older map waits until it has that one, so old maps cannot make a request go in circles |
- * | `funknode-redirect` | request | `1`: do not forward the request, but name the owner of the shard |
- * | `funknode-owner` | every answer | the node that served, or that owns the shard |
- * | `funknode-epoch` | answer of an owner | the fencing token under which it served |
- * | `funknode-endpoint` | answer "moved" | `host:port` at which the owner publishes this service |
- * | `funknode-map` | answer "moved" | the version of the shard map that names it |
- * | `funknode-reason` | refusal by a router | one of {@link RouteReason} |
+ * | `funknode-shard` | Request | The shard that the sender computed, in decimal. It is informational, because the receiver computes the shard from the key. |
+ * | `funknode-hops` | Request | The number of routers that the request has passed through, in decimal. The default is 0. A router rejects a request that would exceed its limit. |
+ * | `funknode-map` | Request | The version of the map that the sender used to choose this receiver. A receiver with an older map waits until it has that version, so stale maps cannot cause routing loops. |
+ * | `funknode-redirect` | Request | `1` to receive the shard's owner instead of having the request forwarded. |
+ * | `funknode-owner` | Every response | The node that served the request, or that owns the shard. |
+ * | `funknode-epoch` | Response from an owner | The fencing token under which the owner served the request. |
+ * | `funknode-endpoint` | "Moved" response | The `host:port` at which the owner publishes this service. |
+ * | `funknode-map` | "Moved" response | The version of the shard map that names this owner. |
+ * | `funknode-reason` | Rejection by a router | A {@link RouteReason}. |
  *
- * "Moved" is FAILED_PRECONDITION in gRPC and 421 in HTTP; the application has not seen the request.
+ * "Moved" is FAILED_PRECONDITION in gRPC and 421 in HTTP. It means that the application has not seen the request.
  */
 import type { LogIndex, NodeId } from '../../model/ids.ts';
 import { isNodeId } from '../../model/ids.ts';
@@ -28,65 +29,77 @@ export const HEADER_EPOCH = 'funknode-epoch';
 export const HEADER_ENDPOINT = 'funknode-endpoint';
 export const HEADER_REASON = 'funknode-reason';
 
-/** Default limit of routers that a request passes. A sender with an old shard map costs one, a shard that moves another. */
+/**
+ * The default maximum number of routers that a request may pass through. A sender with a stale shard map adds one hop,
+ * and a moving shard adds another.
+ */
 export const HOPS_MAX = 3;
 
-/** Why a router did not bring a request to the owner. */
+/** The reason why a router did not deliver a request to the owner. */
 export type RouteReason =
-  /** The owner is another node, and the sender asked not to be proxied. */
+  /** Another node owns the shard, and the sender requested a redirect instead of forwarding. */
   | 'moved'
-  /** The shard cannot be found from the request. */
+  /** The shard cannot be determined from the request. */
   | 'bad-key'
-  /** It has passed the maximum number of routers. */
+  /** The request has passed through the maximum number of routers. */
   | 'too-many-hops'
   /** Too many requests are waiting, or being forwarded to the owner. */
   | 'queue-full'
-  /** The shard was moving between owners for as long as the request could wait. */
+  /** The shard was still moving between owners when the request timed out waiting. */
   | 'moving'
-  /** The router received no shard map, or the shard got no owner, in that time. */
+  /** The router had no shard map, or the shard had no owner, when the request timed out waiting. */
   | 'no-owner'
-  /** This router did not receive the newer shard map of the sender in that time. */
+  /** The router had not received the sender's newer shard map when the request timed out waiting. */
   | 'map-behind'
-  /** The owner publishes no endpoint for this service. */
+  /** The owner does not publish an endpoint for this service. */
   | 'no-endpoint'
-  /** Nobody answered at the owner's endpoint. */
+  /** The owner's endpoint did not respond. */
   | 'unreachable'
-  /** The connection to the owner broke after the request had left: it may have taken effect. */
+  /** The connection to the owner was lost after the request had been sent. The request may have taken effect. */
   | 'broken'
-  /** The owner did not begin to answer in time (HTTP; in gRPC the caller's deadline says so): it may take effect yet. */
+  /**
+   * The owner did not start responding in time. The request may still take effect. This applies only to HTTP, because
+   * gRPC uses the caller's deadline.
+   */
   | 'timeout'
   /** This node is stopping. */
   | 'stopping'
-  /** The application's handler threw an error: the request may have taken effect. */
+  /** The application's handler threw an error. The request may have taken effect. */
   | 'handler-failed'
-  /** The request or the owner's response cannot be passed on, for example because the body was already read. It may have taken effect. */
+  /**
+   * The request or the owner's response cannot be forwarded, for example because the body has already been read. The
+   * request may have taken effect.
+   */
   | 'not-forwardable';
 
-/** Routing headers of a request. */
+/** The routing headers of a request. */
 export interface RouteRequest {
-  /** Undefined when absent or no decimal number. */
+  /** The shard that the sender computed, or undefined if the header is absent or not a decimal number. */
   readonly shard: number | undefined;
-  /** Infinite when it is not a decimal number, so that the request is refused instead of forwarded for ever. */
+  /**
+   * The hop count. It is Infinity if the header is not a decimal number, so that the request is rejected instead of
+   * being forwarded forever.
+   */
   readonly hops: number;
-  /** Undefined when absent or no decimal number. */
+  /** The sender's map version, or undefined if the header is absent or not a decimal number. */
   readonly map: LogIndex | undefined;
   readonly wantsRedirect: boolean;
 }
 
-/** Routing headers of a response; undefined when absent or invalid. */
+/** The routing headers of a response. A field is undefined if its header is absent or invalid. */
 export interface RouteAnswer {
   readonly owner: NodeId | undefined;
   readonly epoch: LogIndex | undefined;
-  /** `host:port`. */
+  /** The owner's endpoint, as `host:port`. */
   readonly endpoint: string | undefined;
   readonly map: LogIndex | undefined;
   readonly reason: RouteReason | undefined;
 }
 
-/** The value of a header by its lower-case name; undefined when absent. */
+/** Returns the value of a header, given its lowercase name, or undefined if it is absent. */
 export type HeaderReader = (name: string) => string | undefined;
 
-/** Headers of every response by an owner. */
+/** Returns the headers that an owner adds to every response. */
 export function servedHeaders(self: string, ownership: Ownership | undefined): Record<string, string> {
   const owner = { [HEADER_OWNER]: self };
   return ownership === undefined ? owner : { ...owner, [HEADER_EPOCH]: String(ownership.epoch) };
@@ -135,7 +148,7 @@ export function isRouteReason(text: string): text is RouteReason {
   return Object.hasOwn(REASONS, text);
 }
 
-/** A decimal number; undefined when it is none or too large. */
+/** Parses a decimal number. Returns undefined if it is invalid or too large. */
 function decimal(text: string | undefined): number | undefined {
   if (text === undefined || !/^\d{1,16}$/.test(text)) return undefined;
   const value = Number(text);

@@ -1,9 +1,11 @@
 /**
- * Resolves `cluster:///ep.name` for clients of grpc-js to all live endpoints of that name, and follows changes. Only this file uses the resolver
- * interface of grpc-js, which is experimental (grpc-node #719); its test fails when that has changed.
+ * Resolves `cluster:///ep.name` to all live endpoints with that name for grpc-js clients, and tracks changes. This is
+ * the only file that uses the experimental resolver interface of grpc-js (grpc-node #719), and its test fails if that
+ * interface changes.
  *
- * A resolver must call its listener **only when the list of addresses has changed**. grpc-js resolves again whenever a connection is lost, and
- * after an unchanged list it would reconnect and resolve again at once, in an endless loop while a server is down.
+ * A resolver must call its listener **only when the list of addresses has changed**. grpc-js resolves again whenever a
+ * connection is lost. If it received an unchanged list, it would immediately reconnect and resolve again, looping
+ * endlessly while a server is down.
  */
 import { type ChannelOptions, experimental, Metadata, status } from '@grpc/grpc-js';
 import { checkCall } from '../../base/arguments.ts';
@@ -16,13 +18,13 @@ import { ResolverInterfaceError, SchemeTakenError } from './errors.ts';
 
 export const CLUSTER_SCHEME = 'cluster';
 
-/** Round robin, unless the channel has a `grpc.service_config` of its own. */
+/** The default service config, used unless the channel sets its own `grpc.service_config`. */
 const ROUND_ROBIN = { loadBalancingConfig: [{ round_robin: {} }], methodConfig: [] };
 
 export interface ClusterSchemeOptions {
   /**
-   * Distinguishes clusters if a process uses several: `cluster://east/ep.shop` uses the source of authority `east`. Default: empty, as in
-   * `cluster:///ep.shop`.
+   * Distinguishes clusters if a process uses several. For example, `cluster://east/ep.shop` uses the source that was
+   * registered with the authority `east`. Default: empty, as in `cluster:///ep.shop`.
    */
   readonly authority?: string;
   /**
@@ -32,9 +34,9 @@ export interface ClusterSchemeOptions {
   readonly zone?: string;
 }
 
-/** Channel options for nodes that come and go. Options of a channel take precedence. */
+/** Default channel options that suit nodes that come and go. A channel's own options take precedence. */
 export const CLUSTER_CHANNEL_OPTIONS: Readonly<ChannelOptions> = {
-  // A killed node is back within seconds: the back-off must not grow to minutes.
+  // A killed node restarts within seconds, so the back-off must not grow to minutes.
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1_000,
   // Without pings, a connection to a vanished host would seem alive for many minutes.
@@ -45,7 +47,7 @@ export const CLUSTER_CHANNEL_OPTIONS: Readonly<ChannelOptions> = {
   'grpc.enable_http_proxy': 0,
 };
 
-/** The source of one authority. A channel may exist before and after it. */
+/** Holds the source for one URI authority. A channel may be created before the source is set, and may outlive it. */
 class Slot {
   readonly #listeners: Listeners = new Listeners();
   #source: ClusterSource | undefined;
@@ -73,13 +75,15 @@ class Slot {
   }
 }
 
-/** By authority. Global, since grpc-js has one resolver per scheme in a process. */
+/** The slots by URI authority. This is global because grpc-js has one resolver per scheme in a process. */
 const slots: Map<string, Slot> = new Map();
 
 /**
- * Makes grpc-js resolve `cluster:///ep.name` (and `cluster:///name`) by `source`, in this process. Returns the function that ends it: channels then
- * keep their addresses until there is another source. Calls on a channel wait, up to their deadlines, until the source has data.
- * @throws {SchemeTakenError} when there is another source for this authority. {@link ResolverInterfaceError} when grpc-js has changed.
+ * Makes grpc-js resolve `cluster:///ep.name` (and `cluster:///name`) from `source` in this process. Calls on a channel
+ * wait until the source has data, or until their deadline. Returns a function that unregisters the source, after which
+ * channels keep their addresses until another source is registered.
+ * @throws {SchemeTakenError} if another source is already registered for this authority.
+ * @throws {ResolverInterfaceError} if the resolver interface of grpc-js has changed.
  */
 export function serveClusterScheme(source: ClusterSource, options: ClusterSchemeOptions = {}): () => void {
   checkCall(SCHEME_ARGUMENTS, source, options);
@@ -116,7 +120,7 @@ class ClusterResolver implements experimental.Resolver {
   readonly #serviceConfig: Parameters<experimental.ResolverListener>[2];
   #unsubscribe: (() => void) | undefined;
   #soon: NodeJS.Immediate | undefined;
-  /** The last reported addresses, sorted; undefined before the first. */
+  /** The most recently reported addresses, sorted, or undefined before the first report. */
   #told: string | undefined;
 
   constructor(target: experimental.GrpcUri, tell: experimental.ResolverListener, options: ChannelOptions) {
@@ -131,14 +135,17 @@ class ClusterResolver implements experimental.Resolver {
     return target.path;
   }
 
-  /** grpc-js calls this first, and repeatedly while a connection is lost. The listener must not be called synchronously. */
+  /**
+   * grpc-js calls this initially, and then repeatedly while a connection is down. The listener must not be called
+   * synchronously.
+   */
   updateResolution(): void {
     if (this.#unsubscribe !== undefined) return;
     this.#unsubscribe = this.#slot.subscribe(() => this.#lookSoon());
     this.#lookSoon();
   }
 
-  /** A channel that falls idle destroys its resolver and wakes it again by `updateResolution`. */
+  /** A channel that becomes idle destroys its resolver, and later reactivates it by calling `updateResolution`. */
   destroy(): void {
     this.#unsubscribe?.();
     this.#unsubscribe = undefined;
@@ -168,7 +175,7 @@ class ClusterResolver implements experimental.Resolver {
       const addresses = endpoints.map(({ host, port }) => ({ addresses: [{ host, port }] }));
       this.#tell(experimental.statusOrFromValue(addresses), {}, this.#serviceConfig, '');
     }
-    // After an empty list alone, calls would wait until their deadlines without a reason.
+    // Also report an error. With only an empty list, calls would wait until their deadlines with no explanation.
     if (endpoints.length === 0) this.#tell(nobody(this.#tag), {}, this.#serviceConfig, '');
   }
 }
@@ -178,7 +185,7 @@ function nobody(tag: string): ReturnType<typeof experimental.statusOrFromError<e
   return experimental.statusOrFromError({ code: status.UNAVAILABLE, details, metadata: new Metadata() });
 }
 
-/** Each address once, even if several nodes publish it. */
+/** Returns each address once, even if several nodes publish it. */
 function distinctEndpoints(members: ClusterState['members'], tag: string): Endpoint[] {
   const byText = new Map<string, Endpoint>();
   for (const endpoint of liveEndpoints(members, tag).values()) byText.set(formatEndpoint(endpoint), endpoint);

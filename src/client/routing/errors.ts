@@ -1,12 +1,12 @@
-/** Errors of `serveClusterScheme`. Their `code` is stable. */
+/** The errors of `serveClusterScheme`. Their `code` is stable. */
 import { FunkError } from '../../base/errors.ts';
 
-/** There is already another source for this authority of `cluster:` in this process. Nothing has changed. */
+/** Another source is already registered for this `cluster:` authority in this process. Nothing was changed. */
 export class SchemeTakenError extends FunkError {
   readonly code = 'FUNK_SCHEME_TAKEN';
 }
 
-/** This version of grpc-js has an unknown resolver interface. Nothing was registered. */
+/** The installed version of grpc-js has an unsupported resolver interface. Nothing was registered. */
 export class ResolverInterfaceError extends FunkError {
   readonly code = 'FUNK_RESOLVER_INTERFACE';
 }

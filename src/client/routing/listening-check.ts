@@ -1,19 +1,24 @@
-/** Checks whether a server listens at an address, since `fetch` has a fixed connection timeout of ten seconds. */
+/**
+ * Checks whether a server is listening at an address, because `fetch` has a fixed connection timeout of ten seconds.
+ */
 import { connect } from 'node:net';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
-/** A live host answers in milliseconds, and the shards of a dead one have moved after a second or two. */
+/** A live host responds within milliseconds, and a dead host's shards are reassigned within a second or two. */
 const CONNECT_MS = 1_000;
-/** `fetch` keeps a connection for four seconds after a response, and needs no new one until then. */
+/**
+ * How long a response makes the check unnecessary. `fetch` keeps a connection open for four seconds after a response,
+ * and does not need a new one until then.
+ */
 const HELD_MS = 3_000;
 const ADDRESSES_MAX = 10_000;
 
 export class ListeningCheck {
-  /** Time of the last response, by address. */
+  /** The time of the last response from each address. */
   readonly #answeredAt: Map<string, number> = new Map();
   readonly #asked: Map<string, Promise<boolean>> = new Map();
 
-  /** Never rejects. Concurrent calls share one check. */
+  /** Resolves with whether a server is listening, and never rejects. Concurrent calls share one check. */
   isThere(endpoint: Endpoint): Promise<boolean> {
     const address = formatEndpoint(endpoint);
     if (performance.now() - (this.#answeredAt.get(address) ?? Number.NEGATIVE_INFINITY) < HELD_MS)

@@ -1,11 +1,18 @@
 /**
- * Chooses the node for a request that any node can serve: one in the zone of the client, until those have so much to do that the way to another zone is
- * worth it. What a node has to do is told by the requests that this client has under way there, which are many where a node is slow.
+ * Chooses the node for a request that any node can serve. It prefers nodes in the client's zone until they are so busy
+ * that a trip to another zone is worthwhile. A node's load is estimated from the number of requests that this client
+ * has in flight to it, which is high if the node is slow.
  */
 
-/** A node elsewhere gets a request when each in the zone has more than this under way, and more than twice as many as that node. */
+/**
+ * A node in another zone is chosen only if every local node has more in-flight requests than this margin plus twice the
+ * remote node's count.
+ */
 const SPARED = 8;
-/** How long a node that did not answer, or refused, comes last. By then gossip has noticed a dead one, or it has withdrawn its endpoint. */
+/**
+ * How long a node that did not respond, or that rejected a request, is tried last. By then, gossip has detected a dead
+ * node, or the node has withdrawn its endpoint.
+ */
 const SHUNNED_MS = 5_000;
 
 export interface NearNode {
@@ -18,7 +25,7 @@ export class NearestNode {
   readonly #shunnedAt: Map<string, number> = new Map();
   #turn = 0;
 
-  /** A request is sent to the node. Call the returned function once, at its end. */
+  /** Records that a request was sent to the node. Call the returned function once when the request finishes. */
   begin(node: string): () => void {
     this.#underWay.set(node, this.underWay(node) + 1);
     return () => {
@@ -32,13 +39,13 @@ export class NearestNode {
     return this.#underWay.get(node) ?? 0;
   }
 
-  /** `now`: monotonic milliseconds. */
+  /** Deprioritizes the node for a while. `now` is a monotonic time in milliseconds. */
   shun(node: string, now: number): void {
     for (const [other, at] of this.#shunnedAt) if (now - at >= SHUNNED_MS) this.#shunnedAt.delete(other);
     this.#shunnedAt.set(node, now);
   }
 
-  /** Of equals, each in turn. Undefined without nodes. */
+  /** Returns the node with the lowest cost, rotating among ties, or undefined if there are no nodes. */
   choose<Node extends NearNode>(nodes: readonly Node[], now: number): Node | undefined {
     this.#turn = (this.#turn + 1) % Math.max(1, nodes.length);
     let [best, least]: [Node | undefined, number] = [undefined, Number.POSITIVE_INFINITY];

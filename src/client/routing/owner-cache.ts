@@ -1,4 +1,4 @@
-/** Owners of shards: by the newest shard map, or by redirects from nodes that know a newer one. */
+/** Finds the owners of shards, using the latest shard map or redirects from nodes that have a newer one. */
 import { type ClusterState, type ClusterSource, endpointTag, liveEndpoints } from '../../model/cluster-source.ts';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { LogIndex, NodeId, ShardId } from '../../model/ids.ts';
@@ -9,37 +9,40 @@ import type { RouteAnswer } from '../../api/routing/route-headers.ts';
 
 import { type NearNode, NearestNode } from './nearest-node.ts';
 
-/** A node to send to. */
+/** The node to which a request is sent. */
 export interface Target {
-  /** Undefined: any node can take the request. */
+  /** The request's shard, or undefined if any node can serve it. */
   readonly shard: ShardId | undefined;
   readonly node: NodeId;
   readonly endpoint: Endpoint;
-  /** `host:port`. */
+  /** The endpoint as `host:port`. */
   readonly address: string;
-  /** Version of the shard map by which it was chosen; undefined without one. */
+  /** The version of the shard map that was used to choose the node, or undefined if there is no map. */
   readonly map: LogIndex | undefined;
 }
 
-/** There is no node to send to; `why` is for error messages. */
+/** Indicates that there is no node to send the request to. `why` is used in error messages. */
 export interface NoTarget {
   readonly why: string;
   readonly reason: 'no-owner' | 'no-endpoint';
 }
 
-/** Returns the shard of a request for a number of shards. @throws when the request has no valid key. */
+/**
+ * Returns the shard of a request, given the number of shards.
+ * @throws if the request has no valid key.
+ */
 export type ShardOf = (shardCount: number) => number;
 
 interface Hint {
   readonly owner: NodeId;
   readonly endpoint: Endpoint | undefined;
-  /** Version of the shard map behind the redirect; undefined when it was not given. */
+  /** The version of the shard map on which the redirect is based, or undefined if the redirect did not include it. */
   readonly map: LogIndex | undefined;
-  /** Version of the shard map by which the redirected request was sent. */
+  /** The version of the shard map that was used to send the redirected request. */
   readonly askedBy: LogIndex;
 }
 
-/** At most one per shard. While no shards move, there are none. */
+/** There is at most one hint per shard, and there are none while no shards are moving. */
 const HINTS_MAX = 65_536;
 
 export class OwnerCache {
@@ -53,7 +56,10 @@ export class OwnerCache {
   readonly #zone: string | undefined;
   readonly #nearest: NearestNode = new NearestNode();
 
-  /** `endpoint`: the published name of the service, with or without `ep.`. `zone`: of the client; requests without a shard prefer its nodes. */
+  /**
+   * `endpoint` is the service's published name, with or without `ep.`. `zone` is the client's zone, whose nodes are
+   * preferred for requests without a shard.
+   */
   constructor(source: ClusterSource, endpoint: string, zone?: string) {
     this.#source = source;
     this.#tag = endpointTag(endpoint);
@@ -64,12 +70,12 @@ export class OwnerCache {
     return this.#tag;
   }
 
-  /** The name without `ep.`. */
+  /** The service name without the `ep.` prefix. */
   get service(): string {
     return this.#tag.replace(/^ep\./, '');
   }
 
-  /** Live endpoints of the service, by node. */
+  /** Returns the service's live endpoints, by node. */
   endpoints(): ReadonlyMap<string, Endpoint> {
     const picture = this.#source.picture();
     if (picture !== this.#picture) {
@@ -83,7 +89,10 @@ export class OwnerCache {
     return this.#endpoints;
   }
 
-  /** The owner of the shard that `shardOf` returns; without it any node, in turn. Throws what `shardOf` throws. */
+  /**
+   * Returns the owner of the shard that `shardOf` selects, or the next node in round-robin order if `shardOf` is
+   * undefined. Errors from `shardOf` are propagated.
+   */
   choose(shardOf: ShardOf | undefined): Target | NoTarget {
     const endpoints = this.endpoints();
     const map = this.#picture?.shardMap;
@@ -101,7 +110,10 @@ export class OwnerCache {
     return { shard, node, endpoint, address: formatEndpoint(endpoint), map: hint?.map ?? map.version };
   }
 
-  /** Learns the owner from a response. True when it names another owner: then the request can be sent there at once. */
+  /**
+   * Records the owner that a response reports. Returns true if it is a different node, to which the request can be
+   * resent immediately.
+   */
   learn(asked: Target, answer: RouteAnswer): boolean {
     const { shard, map: askedBy } = asked;
     if (shard === undefined || askedBy === undefined || answer.owner === undefined || answer.owner === asked.node)
@@ -114,17 +126,20 @@ export class OwnerCache {
     return true;
   }
 
-  /** The redirected address does not answer: use the shard map again. */
+  /** Discards the shard's redirect because its address does not respond, so that the shard map is used again. */
   forget({ shard }: Target): void {
     if (shard !== undefined) this.#hints.delete(shard);
   }
 
-  /** The request is sent there. Call the returned function at its end. */
+  /** Records that a request was sent to the target. Call the returned function when the request finishes. */
   begin({ node }: Target): () => void {
     return this.#zone === undefined ? () => undefined : this.#nearest.begin(node);
   }
 
-  /** The node does not answer, or refuses: requests that others can serve go to them first. */
+  /**
+   * Deprioritizes a node that did not respond or rejected a request, so that requests that other nodes can serve go to
+   * them first.
+   */
   shun({ node }: Target): void {
     if (this.#zone !== undefined) this.#nearest.shun(node, performance.now());
   }
@@ -141,7 +156,7 @@ export class OwnerCache {
     return { shard: undefined, node: node as NodeId, endpoint, address: formatEndpoint(endpoint), map: map?.version };
   }
 
-  /** A redirect is valid until the local shard map is at least as new. */
+  /** Returns the shard's redirect hint, which is valid until the local shard map is at least as new. */
   #hintFor(shard: ShardId, map: ShardMap): Hint | undefined {
     const hint = this.#hints.get(shard);
     if (hint === undefined) return undefined;

@@ -1,4 +1,7 @@
-/** Channels of grpc-js, one for each node: created when needed, and closed when its address is no longer published. */
+/**
+ * Keeps one grpc-js channel per node. A channel is created on demand, and closed when its address is no longer
+ * published.
+ */
 import {
   Channel,
   type ChannelCredentials,
@@ -12,12 +15,12 @@ import { formatEndpoint } from '../../model/endpoint.ts';
 import type { OwnerCache } from './owner-cache.ts';
 import { CLUSTER_CHANNEL_OPTIONS } from './cluster-resolver.ts';
 
-/** Time limit for connecting. A live host answers in milliseconds, and the deadline of the call may be much later. */
+/** The connection timeout. A live host responds within milliseconds, whereas the call's deadline may be much later. */
 const CONNECT_MS_MAX = 3_000;
 
 interface OwnerChannel {
   readonly channel: ChannelInterface;
-  /** Called once with the result. */
+  /** The callbacks that await the connection attempt. Each is called once with the result. */
   readonly waiting: Set<(isReady: boolean) => void>;
   isWatched: boolean;
 }
@@ -43,15 +46,15 @@ export class OwnerChannels {
     return this.#open.size;
   }
 
-  /** A connected channel to `address`, now; undefined when there is none yet. */
+  /** Returns the channel to `address` if it is already connected, and undefined otherwise. */
   ready(address: string): ChannelInterface | undefined {
     const { channel } = this.#of(address);
     return channel.getConnectivityState(true) === connectivityState.READY ? channel : undefined;
   }
 
   /**
-   * Calls `settled` once, never synchronously: true when the channel to `address` is connected, false when that has failed. Returns the function
-   * that cancels it.
+   * Connects the channel to `address` and calls `settled` once, never synchronously, with true on success or false on
+   * failure. Returns a function that cancels the callback.
    */
   connect(address: string, settled: (isReady: boolean) => void): () => void {
     const held = this.#of(address);
@@ -60,7 +63,7 @@ export class OwnerChannels {
     return () => held.waiting.delete(settled);
   }
 
-  /** Closes channels to addresses that are no longer published, after their calls. */
+  /** Closes the channels to addresses that are no longer published, after their calls finish. */
   prune(): void {
     const wanted = new Set([...this.#owners.endpoints().values()].map(formatEndpoint));
     for (const [address, held] of this.#open) {
@@ -88,7 +91,7 @@ export class OwnerChannels {
     return made;
   }
 
-  /** One watch for all callers, since grpc-js cannot cancel one. */
+  /** All callers share one connectivity watch, because grpc-js cannot cancel a watch. */
   #watch(address: string, held: OwnerChannel): void {
     if (held.isWatched) return;
     held.isWatched = true;
@@ -97,7 +100,7 @@ export class OwnerChannels {
     const look = (): void => {
       const state = this.#open.get(address) === held ? channel.getConnectivityState(true) : connectivityState.SHUTDOWN;
       if (state === connectivityState.READY) return settle(true);
-      // The channel goes on trying; the caller decides again, and may choose another node.
+      // The channel keeps retrying, but the caller chooses again and may pick another node.
       if (state === connectivityState.SHUTDOWN || state === connectivityState.TRANSIENT_FAILURE) return settle(false);
       channel.watchConnectivityState(state, limit, (error) => (error === undefined ? look() : settle(false)));
     };

@@ -1,20 +1,29 @@
-/** When a request is sent again: if certainly no application has seen it, or if its sender declares it idempotent. */
+/**
+ * The rules for retries. A request is retried only if it is certain that no application has seen it, or if its sender
+ * declares it idempotent.
+ */
 import { backoffMs } from '../../base/backoff.ts';
 import type { ClusterSource } from '../../model/cluster-source.ts';
 import { RequestQueue } from '../../api/routing/request-queue.ts';
 import type { RouteReason } from '../../api/routing/route-headers.ts';
 
-/** Default time that a request waits for an owner that can be reached. */
+/** The default time that a request waits for a reachable owner. */
 export const PATIENCE_MS = 10_000;
-/** Default number of requests that may wait at a time. */
+/** The default maximum number of waiting requests. */
 const QUEUED_MAX = 1_000;
 
-/** Redirects that are followed without a pause. After more, the nodes disagree about the owner, and the request waits. */
+/**
+ * The number of redirects that are followed without a back-off. More redirects mean that the nodes disagree about the
+ * owner, so the request waits.
+ */
 export const REDIRECTS_AT_ONCE_MAX = 3;
 const PAUSE_MS_MIN = 20;
 const PAUSE_MS_MAX = 500;
 
-/** Refusals by a router that another attempt may avoid. Not `broken` (the owner may have begun), nor those that every node would repeat. */
+/**
+ * The router rejections that a retry may avoid. This excludes `broken`, because the owner may have started processing,
+ * and rejections that every node would repeat.
+ */
 const UNSEEN: ReadonlySet<RouteReason> = new Set<RouteReason>([
   'moved',
   'queue-full',
@@ -30,7 +39,7 @@ export function isUnseen(reason: RouteReason | undefined): reason is RouteReason
   return reason !== undefined && UNSEEN.has(reason);
 }
 
-/** The pause after `failures` failed attempts. A change of the cluster ends it early. */
+/** Returns the back-off after `failures` failed attempts. A change in the cluster ends the back-off early. */
 export function pauseMs(failures: number, chance: number): number {
   return backoffMs(failures, PAUSE_MS_MIN, PAUSE_MS_MAX) * (0.5 + chance / 2);
 }

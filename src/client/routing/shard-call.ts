@@ -1,9 +1,15 @@
 /**
- * One call of a client, sent to whoever owns its shard, and again where that is safe. Looks to grpc-js like any call of a channel.
+ * One client call, which is sent to the owner of its shard and retried where that is safe. To grpc-js, it looks like
+ * any other call on a channel.
  *
- * choosing ─► connecting ─► under way ─► over
- *    ▲            │             │ refused before any application saw it, nothing was given to the caller, and all that was sent is still held
+ * ```
+ * choosing ─► connecting ─► in flight ─► done
+ *    ▲            │             │
  *    └─ waiting ◄─┴─────────────┘
+ * ```
+ *
+ * An in-flight call returns to waiting if it was rejected before any application saw it, nothing has been delivered to
+ * the caller, and all sent messages are still buffered.
  */
 import {
   type CallCredentials,
@@ -41,7 +47,7 @@ export interface ShardCallHost {
   readonly channels: OwnerChannels;
   readonly queue: RequestQueue;
   readonly redirect: boolean;
-  /** Full methods. */
+  /** The full names of the idempotent methods. */
   readonly idempotent: ReadonlySet<string>;
   readonly patienceMs: number;
   readonly random: Random;
@@ -52,28 +58,28 @@ export interface ShardCallRequest {
   readonly method: string;
   readonly deadline: Deadline;
   readonly start: (channel: ChannelInterface) => Call;
-  /** Undefined for a call that did not pass the interceptor. */
+  /** Returns undefined for a call that did not pass through the interceptor. */
   readonly factsOf: (metadata: Metadata) => Readonly<CallFacts> | undefined;
 }
 
-/** What the interceptor knows about a call, and the channel does not. */
+/** The information about a call that the interceptor has but the channel lacks. */
 export interface CallFacts {
-  /** The response is a single message. */
+  /** Whether the response is a single message. */
   readonly hasOneAnswer: boolean;
-  /** The first message has the key; `shardOf` is set when it has come. */
+  /** Whether the first message contains the key. `shardOf` is set when that message arrives. */
   readonly hasKey: boolean;
   shardOf: ShardOf | undefined;
 }
 
 interface Message {
   readonly bytes: Buffer;
-  /** Its callback allows the sender to send the next message. */
+  /** The context's callback allows the sender to send the next message. */
   context: MessageContext;
 }
 
-/** Bytes that are kept to repeat the call. A call that has sent more is not repeated. */
+/** The maximum number of bytes buffered for a retry. A call that has sent more is not retried. */
 const HELD_BYTES_MAX = 1024 * 1024;
-/** Longest wait for a channel to connect; a change of the cluster ends it earlier. */
+/** The maximum time to wait for a channel to connect. A change in the cluster ends the wait early. */
 const CONNECT_MS = 3_000;
 
 export class ShardCall implements Call {
@@ -84,14 +90,19 @@ export class ShardCall implements Call {
   #credentials: CallCredentials | undefined;
   #shardOf: ShardOf | undefined;
   #awaitsKey = false;
-  /** Deliver a single response only with its status: if the connection breaks before that, the call can be repeated. */
+  /**
+   * Whether a single response is held back until its status arrives, so that the call can be retried if the connection
+   * breaks before then.
+   */
   #holdsAnswer = false;
-  /** Undefined when messages were dropped, so that the call cannot be repeated. */
+  /**
+   * The messages buffered for a retry. Undefined once they have been dropped, after which the call cannot be retried.
+   */
   #messages: Message[] | undefined = [];
   #heldBytes = 0;
-  /** How many of `#messages` were sent in the current attempt. */
+  /** The number of `#messages` that were sent in the current attempt. */
   #given = 0;
-  /** A message is being sent, and the next one must wait. */
+  /** Whether a message is being sent, in which case the next one must wait. */
   #isGiving = false;
   #isEndGiven = false;
   #isHalfClosed = false;
@@ -105,7 +116,7 @@ export class ShardCall implements Call {
   #why = '';
   #endWait: () => void = () => undefined;
   #trace: RequestTrace | undefined;
-  /** Of the attempt that is under way. */
+  /** Marks the current attempt as finished. */
   #endAttempt: () => void = () => undefined;
 
   constructor(host: ShardCallHost, request: ShardCallRequest) {
@@ -177,10 +188,10 @@ export class ShardCall implements Call {
     return this.#inner?.getAuthContext() ?? null;
   }
 
-  /** Waits for the first message, which names the shard, up to the deadline. */
+  /** Waits until the deadline for the first message, which determines the shard. */
   #expectKey(): void {
     const leftMs = this.#leftMs();
-    // A timer with a longer delay would fire at once.
+    // A timer with a longer delay would fire immediately.
     if (leftMs > TIMER_MS_MAX) return;
     this.#why = 'its first message never arrived';
     const timer = setTimeout(() => this.#refuseLate(), leftMs);
@@ -203,7 +214,7 @@ export class ShardCall implements Call {
     try {
       target = this.#host.owners.choose(this.#shardOf);
     } catch (error) {
-      // The error comes from the key or the `shardOf` of the caller.
+      // The error was caused by the caller's key or `shardOf` function.
       return this.#end({ code: Status.INVALID_ARGUMENT, details: errorMessage(error), metadata: new Metadata() });
     }
     if ('why' in target) return this.#wait(target.why, target.reason);
@@ -212,7 +223,8 @@ export class ShardCall implements Call {
       if (channel === undefined) this.#connect(target);
       else this.#send(target, channel);
     } catch (error) {
-      // For example invalid channel options. After a wait this runs in a timer, where nobody could catch it.
+      // Invalid channel options are one possible cause. After a wait, this code runs in a timer, where the caller could
+      // not catch the error.
       this.#endAttempt();
       this.#inner = undefined;
       this.#end({
@@ -241,13 +253,13 @@ export class ShardCall implements Call {
     } else endConnect();
   }
 
-  /** Waits for a change of the cluster, or a pause. */
+  /** Waits until the cluster changes or the back-off elapses. */
   #wait(why: string, cause: WaitCause): void {
     this.#failures += 1;
     this.#enqueue(pauseMs(this.#failures, this.#host.random.next()), why, cause);
   }
 
-  /** False when the call was refused. */
+  /** Queues the call. Returns false if the call was rejected instead. */
   #enqueue(ms: number, why: string, cause: WaitCause): boolean {
     this.#why = why;
     this.#trace?.waits(cause);
@@ -307,7 +319,7 @@ export class ShardCall implements Call {
     return metadata;
   }
 
-  /** Sends the next message of the current attempt, one at a time as grpc-js requires. */
+  /** Sends the next message of the current attempt. grpc-js requires messages to be sent one at a time. */
   #give(): void {
     const [inner, message] = [this.#inner, this.#messages?.[this.#given]];
     if (inner === undefined || this.#isGiving) return;
@@ -315,7 +327,7 @@ export class ShardCall implements Call {
     this.#given += 1;
     this.#isGiving = true;
     const { callback, ...context } = message.context;
-    // The callback of the sender is called only in the first attempt.
+    // The sender's callback is called only in the first attempt.
     message.context = context;
     const onTaken = (error?: Error | null): void => {
       callback?.(error);
@@ -372,10 +384,10 @@ export class ShardCall implements Call {
     };
   }
 
-  /** The reason to repeat the call; undefined when that is not allowed. */
+  /** Returns the reason to retry the call, or undefined if it must not be retried. */
   #whyAgain({ code }: StatusObject, { reason }: RouteAnswer): RouteReason | undefined {
     if (isUnseen(reason)) return reason;
-    // A server that is shut down cancels its calls.
+    // A server that is shutting down cancels its calls.
     const isTorn = code === Status.CANCELLED && !this.#isCancelled;
     const isLost = isTorn || (code === Status.UNAVAILABLE && (reason === undefined || reason === 'broken'));
     return isLost && this.#host.idempotent.has(this.#request.method) ? 'broken' : undefined;
@@ -398,7 +410,7 @@ export class ShardCall implements Call {
     this.#trace?.ends(grpcEnd(status.code));
     this.#messages = undefined;
     const listener = this.#listener;
-    // grpc-js does not expect a synchronous status.
+    // grpc-js does not expect the status to be delivered synchronously.
     if (this.#inner === undefined) setImmediate(() => listener?.onReceiveStatus(status));
     else listener?.onReceiveStatus(status);
   }

@@ -1,6 +1,7 @@
 /**
- * Makes any client class of grpc-js, generated or loaded, send each call directly to the owner of its shard. The client gets a channel that chooses
- * the node for each call, and an interceptor that finds the key in the message.
+ * Makes any grpc-js client class, whether generated or dynamically loaded, send each call directly to the owner of its
+ * shard. The client gets a channel that chooses the node for each call, and an interceptor that extracts the key from
+ * the message.
  */
 import {
   type ChannelCredentials,
@@ -22,7 +23,10 @@ import { OwnerChannels } from './owner-channels.ts';
 import { PATIENCE_MS, queueFor } from './retry-rules.ts';
 import { type Call, type CallFacts, ShardCall, type ShardCallHost } from './shard-call.ts';
 
-/** Returns the shard of a request, by the same function as in the service, such as `shardOfString(key, shardCount)`. */
+/**
+ * Returns the shard of a request. It must use the same function as the service, such as
+ * `shardOfString(key, shardCount)`.
+ */
 export type RequestShard = (request: unknown, shardCount: number) => number;
 
 export interface ShardCallsOptions {
@@ -63,13 +67,13 @@ export interface ShardCallsOptions {
 
 export interface ShardCallCounts {
   readonly calls: number;
-  /** Repeated attempts, by reason. */
+  /** The number of retries, by reason. */
   readonly retries: Readonly<Record<string, number>>;
-  /** Refused because the queue was full. */
+  /** The number of calls that were rejected because the queue was full. */
   readonly refused: number;
-  /** Calls that are waiting. */
+  /** The number of calls that are waiting. */
   readonly waiting: number;
-  /** Open channels. */
+  /** The number of open channels. */
   readonly channels: number;
 }
 
@@ -100,8 +104,9 @@ export class ShardCalls implements Disposable {
   }
 
   /**
-   * Options for the constructor of a client, whose address and credentials are then ignored. Own `interceptors` come before ours. Interceptors of a
-   * single call replace all of these, and the key is not found.
+   * Returns the options to pass to a client's constructor, which then ignores its address and credentials. Your own
+   * `interceptors` run before the routing interceptor. Interceptors that are passed to an individual call replace all
+   * of these, so the key cannot be extracted from such a call.
    */
   clientOptions(
     own: {
@@ -118,7 +123,10 @@ export class ShardCalls implements Disposable {
     return { calls, refused, retries: Object.fromEntries(retries), waiting, channels };
   }
 
-  /** Refuses waiting calls, and closes the connections after the calls under way. `close` of a client does the same. */
+  /**
+   * Rejects waiting calls, and closes the connections once in-flight calls have finished. Calling `close` on a client
+   * has the same effect.
+   */
   close(): void {
     this.#unsubscribe();
     this.#channel.close();
@@ -146,10 +154,10 @@ export class ShardCalls implements Disposable {
   };
 }
 
-/** By the metadata of a call, which both the interceptor and the channel see. */
+/** Keyed by the call's metadata, which both the interceptor and the channel can see. */
 const factsOf: WeakMap<Metadata, CallFacts> = new WeakMap();
 
-/** The channel of the client; each call chooses its own node. */
+/** The client's channel, on which each call chooses its own node. */
 class ShardChannel implements ChannelInterface {
   readonly #host: ShardCallHost;
   readonly #source: ClusterSource;
@@ -184,7 +192,7 @@ class ShardChannel implements ChannelInterface {
     return `cluster:///${this.#host.owners.tag}`;
   }
 
-  /** READY as soon as there is any node. */
+  /** Returns READY as soon as any node is available. */
   getConnectivityState(): connectivityState {
     if (this.#isClosed) return connectivityState.SHUTDOWN;
     return this.#host.owners.endpoints().size > 0 ? connectivityState.READY : connectivityState.CONNECTING;
@@ -207,7 +215,7 @@ class ShardChannel implements ChannelInterface {
   }
 
   getChannelzRef(): ReturnType<ChannelInterface['getChannelzRef']> {
-    // Not registered; the channels to the nodes are.
+    // This channel is not registered with channelz, but the channels to the nodes are.
     const ref = { kind: 'channel', id: 0, name: this.getTarget() };
     return ref as ReturnType<ChannelInterface['getChannelzRef']>;
   }

@@ -1,4 +1,4 @@
-/** Sends HTTP requests directly to the owner of the shard of their key, by the global `fetch`. */
+/** Sends HTTP requests directly to the owner of their key's shard, using the global `fetch`. */
 import { channel } from 'node:diagnostics_channel';
 import { FunkError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
@@ -63,13 +63,13 @@ export interface ShardRequest extends Omit<RequestInit, 'redirect'> {
 interface Failure {
   readonly why: string;
   readonly reason: WaitCause;
-  /** The response names another owner, so that a retry makes sense at once. */
+  /** Whether the response named a different owner, so that the request can be retried immediately. */
   readonly isNews: boolean;
 }
 
-/** RFC 9110 §9.2.2. */
+/** The idempotent methods according to RFC 9110 §9.2.2. */
 const IDEMPOTENT: readonly string[] = ['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE'];
-/** Error codes of failed connection attempts. */
+/** The error codes of failed connection attempts. */
 const NEVER_SENT: readonly string[] = [
   'ECONNREFUSED',
   'EHOSTUNREACH',
@@ -80,7 +80,7 @@ const NEVER_SENT: readonly string[] = [
   'ETIMEDOUT',
   'UND_ERR_CONNECT_TIMEOUT',
 ];
-/** Error codes of requests and responses that `fetch` refuses, whichever node it calls. */
+/** The error codes of requests and responses that `fetch` rejects regardless of which node it calls. */
 const INVALID: readonly string[] = [
   'UND_ERR_INVALID_ARG',
   'UND_ERR_NOT_SUPPORTED',
@@ -100,15 +100,15 @@ export class ShardFetch {
     this.#queue = queueFor(options);
   }
 
-  /** Requests that are waiting for an owner. */
+  /** The number of requests that are waiting for an owner. */
   get waiting(): number {
     return this.#queue.size;
   }
 
   /**
-   * Like `fetch`, for `path` at the owner of the shard. Resolves with the response of the application. Rejects with {@link NoOwnerError}, the
-   * reason of the signal, the exception of `shardOf`, or the error of `fetch`; in the last case the request may have taken effect. A request with a
-   * stream as its body is never repeated.
+   * Sends a request for `path` to the shard's owner, like `fetch`, and resolves with the application's response.
+   * Rejects with {@link NoOwnerError}, the signal's reason, an error thrown by `shardOf`, or an error from `fetch`. In
+   * the last case, the request may have taken effect. A request whose body is a stream is never retried.
    */
   async fetch(path: string, request: ShardRequest = {}): Promise<Response> {
     const trace = RequestTrace.of(
@@ -143,7 +143,7 @@ export class ShardFetch {
               isIdempotent: isIdempotent ?? isSafeMethod(request),
               trace,
             });
-      // Not `instanceof`: a `fetch` from a package has its own class of responses.
+      // Avoid `instanceof`, because a third-party `fetch` has its own Response class.
       if (!('why' in outcome)) return outcome;
       redirects = outcome.isNews ? redirects + 1 : 0;
       if (outcome.isNews && redirects <= REDIRECTS_AT_ONCE_MAX) continue;
@@ -168,7 +168,7 @@ export class ShardFetch {
     const { trace } = how;
     const { shardOf: _shardOf, isIdempotent: _isIdempotent, ...init } = how.request;
     const url = new URL(`${this.#options.protocol ?? 'http'}://${target.address}${requestTarget(path)}`);
-    // A `fetch` of one's own has its own limits, and perhaps no sockets.
+    // Skip the check for a custom `fetch`, which has its own timeouts and may not use sockets.
     if (this.#options.fetch === undefined && !(await this.#listening.isThere(target.endpoint))) {
       return this.#nobodyAt(target);
     }
@@ -193,7 +193,7 @@ export class ShardFetch {
     this.#listening.onAnswer(target.address);
     const answer = answerOf(response);
     const isNews = this.#owners.learn(target, answer);
-    // On a successful response the header is one that the application has copied from elsewhere.
+    // Ignore the header on a successful response, where the application must have copied it from elsewhere.
     const reason = response.status >= 400 ? answer.reason : undefined;
     const isLost = reason === 'broken' && how.isIdempotent;
     if (!how.canRepeat || !(isUnseen(reason) || isLost)) {
@@ -202,7 +202,7 @@ export class ShardFetch {
     }
     trace?.isRefused(reason, { owner: target.node });
     this.#owners.shun(target);
-    // An unread body would block the connection. One that broke off is no reason to fail the request.
+    // An unread body would block the connection. A truncated body should not fail the request.
     await response.body?.cancel().catch(() => undefined);
     return { why: `the target node refused the request: ${reason}`, reason, isNews };
   }
@@ -220,7 +220,8 @@ export class ShardFetch {
 
   #headersFor(target: Target, given: RequestInit['headers'], trace: RequestTrace | undefined): Headers {
     const headers = new Headers(given);
-    // Instrumentation of `fetch` adds its own `traceparent`, and a request with two of them has none.
+    // Instrumentation for `fetch` adds its own `traceparent`, and a request with two such headers is treated as having
+    // none.
     if (!channel('undici:request:create').hasSubscribers) trace?.writeTo((name, value) => headers.set(name, value));
     if (target.shard === undefined) return headers;
     headers.set(HEADER_SHARD, String(target.shard));
@@ -252,18 +253,24 @@ function isSafeMethod({ method = 'GET' }: ShardRequest): boolean {
   return IDEMPOTENT.includes(method.toUpperCase());
 }
 
-/** `path` never chooses the host, although it would as a relative URL that begins with `//` or a scheme. */
+/**
+ * Normalizes `path` so that it can never select the host, which a relative URL that starts with `//` or a scheme would
+ * do.
+ */
 function requestTarget(path: string): string {
   const rest = String(path).replace(/^https?:\/\/[^/?#]*/i, '');
   return rest.startsWith('/') ? rest : `/${rest}`;
 }
 
-/** Streams of the web and of Node.js, and generators: a second attempt would send only what the first has left. */
+/** Detects web streams, Node.js streams and generators. A retry would send only what the first attempt left unread. */
 function isStream(body: unknown): boolean {
   return typeof body === 'object' && body !== null && Symbol.asyncIterator in body;
 }
 
-/** For example a GET with a body. `fetch` rejects it with a TypeError, as it does for a network error. */
+/**
+ * Detects an invalid request, such as a GET with a body. `fetch` rejects it with a TypeError, just as it does for a
+ * network error.
+ */
 function isInvalid(url: URL, init: RequestInit): boolean {
   try {
     new Request(url, init);
@@ -273,7 +280,10 @@ function isInvalid(url: URL, init: RequestInit): boolean {
   }
 }
 
-/** `fetch` wraps the error of the system. Under Jest its errors come from another realm, so `instanceof` would not recognize them. */
+/**
+ * Returns the code of the system error that `fetch` wrapped. It avoids `instanceof`, because under Jest these errors
+ * come from another realm.
+ */
 function codeOf(error: unknown): string {
   type Thrown = { readonly cause?: Thrown; readonly errors?: readonly Thrown[]; readonly code?: unknown } | undefined;
   const cause = (error as Thrown)?.cause ?? (error as Thrown);

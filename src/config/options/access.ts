@@ -1,4 +1,4 @@
-/** Options about who may do what. */
+/** The options for access control and auditing. */
 import { hostNames, matching } from '../option-values.ts';
 import { option, type OptionTable } from '../option.ts';
 
@@ -14,7 +14,7 @@ export interface AccessOptions {
 
 export interface AccessValues {
   readonly auditFile: string | undefined;
-  /** In lower case. */
+  /** The console's host names, in lowercase. */
   readonly consoleName: readonly string[];
 }
 

@@ -3,21 +3,21 @@ import { matching } from '../option-values.ts';
 import { countOption, durationOption, type DurationOption, option, type OptionTable } from '../option.ts';
 
 export interface ApplicationValues {
-  /** `http://…`, `https://…`, `heartbeat`, or a command. */
+  /** The health check: an `http://…` or `https://…` URL, `heartbeat`, or a command. */
   readonly appCheck: string | undefined;
   readonly appCheckInterval: number;
   readonly appCheckPatience: number;
-  /** 0: never. */
+  /** How long the node may lack a lease before `/healthz` fails. 0 disables this. */
   readonly healthzLease: number;
   readonly deployment: string | undefined;
 }
 
-/** For {@link NodeOptions}. */
+/** The application-related part of {@link NodeOptions}. */
 export interface ApplicationOptions {
   /**
-   * A health check of the application; while it fails, this node's shards are on other nodes. An `http://` or
-   * `https://` URL must respond with a status below 400. `heartbeat` requires a call of `heartbeat()` between two
-   * checks. Any other string is a command, which must exit with 0. Default: no check.
+   * A health check for the application. While it fails, this node's shards are moved to other nodes. An `http://` or
+   * `https://` URL must respond with a status below 400. `heartbeat` requires a call to `heartbeat()` between
+   * consecutive checks. Any other string is a command, which must exit with 0. Default: no check.
    */
   readonly appCheck?: string | undefined;
   /**
@@ -45,7 +45,7 @@ export interface ApplicationOptions {
   readonly healthzLease?: DurationOption | undefined;
 }
 
-/** An address without `http://` would be run as a command, and fail for ever. */
+/** Rejects an address without `http://`, which would be run as a command and always fail. */
 const CHECK = /^(?![\w.-]+:\d+(?:\/\S*)?$).*\S.*$/;
 
 export const APPLICATION_OPTIONS: OptionTable<ApplicationValues> = {

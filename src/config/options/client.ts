@@ -1,4 +1,7 @@
-/** Options for clients of etcd: where they connect, and how much they may keep. The names that etcd and Easegress have for them are taken as well. */
+/**
+ * The options for etcd clients: where they connect, and how much data they may store. The names that etcd and Easegress
+ * use for these options are also accepted.
+ */
 import type { Endpoint } from '../../model/endpoint.ts';
 import { KV_BYTES_MAX } from '../../wire/kv/limits.ts';
 import type { NodeConfig } from '../node-config.ts';
@@ -39,9 +42,9 @@ export interface ClientOptions {
 export interface ClientValues {
   readonly clientEndpoint: Endpoint | undefined;
   readonly clientEndpointAdvertise: Endpoint | undefined;
-  /** 0: as much as the store takes. */
+  /** The storage quota in bytes. 0 means the store's own limit. */
   readonly quotaBackendBytes: number;
-  /** Milliseconds. */
+  /** The timeout in milliseconds. */
   readonly clusterRequestTimeout: number;
 }
 

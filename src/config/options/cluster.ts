@@ -24,7 +24,7 @@ export interface ClusterOptions {
   readonly role?: NodeKind | 'primary' | 'secondary' | 'client' | undefined;
   /**
    * Makes this a gossip-only node that publishes the endpoints of the named service. It is a `non-member`, its random
-   * id starts with `svc_`, and it opens no Raft or liveness endpoint. Default: none.
+   * ID starts with `svc_`, and it opens no Raft or liveness endpoint. Default: none.
    */
   readonly serviceName?: string | undefined;
   /**
@@ -63,10 +63,12 @@ export interface ClusterOptions {
 
 export interface ClusterValues {
   readonly clusterName: string;
-  /** Undefined: the one in the data directory, or 16 random hex digits kept there. */
+  /**
+   * If undefined, the node uses the ID in its data directory, or generates 16 random hex digits and stores them there.
+   */
   readonly nodeId: NodeId | undefined;
   readonly role: NodeKind;
-  /** The value of the tag `meta.serviceName`; undefined: the cluster name. */
+  /** The value of the `meta.serviceName` tag. If undefined, the cluster name is used. */
   readonly serviceName: string | undefined;
   readonly interface: string | undefined;
   readonly autoJoin: boolean;
@@ -79,7 +81,7 @@ export interface ClusterValues {
 
 export const DEFAULT_CLUSTER_NAME = 'clusterfunk';
 const NAME = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;
-/** Cluster name, kind and node id share one DNS label of 63 bytes in mDNS: `<cluster>_<kind>_<id>`. */
+/** In mDNS, the cluster name, kind and node ID share one 63-byte DNS label: `<cluster>_<kind>_<id>`. */
 const NAMES_BYTES_MAX = 57;
 
 export const CLUSTER_OPTIONS: OptionTable<ClusterValues> = {

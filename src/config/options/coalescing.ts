@@ -1,4 +1,7 @@
-/** Options that batch events for handler scripts and clients of the Serf agent RPC, as a Serf agent does: serf-wire.md 19.2. */
+/**
+ * The options for batching events for handler scripts and Serf agent RPC clients, as a Serf agent does. See
+ * serf-wire.md 19.2.
+ */
 import type { AgentTiming } from '../../model/agent-event.ts';
 import { durationOption, type DurationOption, type Option, type OptionTable } from '../option.ts';
 
@@ -19,13 +22,13 @@ export interface CoalescingOptions {
    */
   readonly userCoalescePeriod?: DurationOption | undefined;
   /**
-   * How long after the last such user event a batch is delivered early; 0 disables batching. In milliseconds or as a
-   * duration string, from 0 ms to 1 h. Default: 1 s.
+   * How long after the last coalescing user event a batch is delivered early; 0 disables batching. In milliseconds or
+   * as a duration string, from 0 ms to 1 h. Default: 1 s.
    */
   readonly userQuiescentPeriod?: DurationOption | undefined;
 }
 
-/** serf: CoalescePeriod, QuiescentPeriod, UserCoalescePeriod, UserQuiescentPeriod; milliseconds. */
+/** Serf's CoalescePeriod, QuiescentPeriod, UserCoalescePeriod and UserQuiescentPeriod, in milliseconds. */
 export interface CoalescingValues {
   readonly coalescePeriod: number;
   readonly quiescentPeriod: number;
@@ -33,7 +36,7 @@ export interface CoalescingValues {
   readonly userQuiescentPeriod: number;
 }
 
-/** Defaults of the Serf agent. */
+/** The defaults are the same as the Serf agent's. */
 export const COALESCING_OPTIONS: OptionTable<CoalescingValues> = {
   coalescePeriod: period(3_000, 'maximum time to batch member events for event handlers and RPC clients'),
   quiescentPeriod: period(1_000, 'deliver the batch early when no member event has arrived for this long'),

@@ -1,4 +1,4 @@
-/** Listen and advertised addresses of the endpoints, and how they follow the interface of the node. */
+/** Derives the listen and advertised addresses of the endpoints, and updates them when the node's interface changes. */
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { HostInterface } from '../host-interface.ts';
 import type { NodeConfig } from '../node-config.ts';
@@ -8,14 +8,17 @@ import { type EndpointOption, type Option, option, type OptionTable } from '../o
 
 export type EndpointName = 'serf' | 'raft' | 'management' | 'liveness' | 'http' | 'client';
 
-/** Listen address of an endpoint, and the address that other nodes use. */
+/** An endpoint's listen address, and the address that other nodes use to reach it. */
 export interface EndpointConfig {
   readonly bind: Endpoint;
-  /** Whether an option sets the port. If it is in use, the start fails; a default port is replaced by any free one. */
+  /**
+   * Whether an option sets the port. If an explicit port is in use, startup fails, whereas a default port falls back to
+   * any free port.
+   */
   readonly isPortSet: boolean;
-  /** Port 0: that of the listen address. */
+  /** The advertised address. Port 0 means the port of the listen address. */
   readonly advertise: Endpoint;
-  /** Which of the two hosts are the address of the interface, and change with it. */
+  /** Whether each of the two hosts is the interface's address, and therefore changes with it. */
   readonly follows?: { readonly bind: boolean; readonly advertise: boolean };
 }
 
@@ -85,7 +88,7 @@ export interface EndpointValues {
   readonly httpEndpointAdvertise: Endpoint | undefined;
 }
 
-/** Default ports: gossip, Raft, management, liveness, HTTP, and etcd's for its clients. */
+/** The default port of each endpoint. The client port is the same as etcd's. */
 export const DEFAULT_PORTS: Readonly<Record<EndpointName, number>> = {
   serf: GOSSIP_PORT,
   raft: 7947,
@@ -154,7 +157,7 @@ export function endpointConfig(
   };
 }
 
-/** The same settings on another interface. An endpoint with an address of its own keeps it. */
+/** Returns the same settings for another interface. An endpoint with an explicitly configured address keeps it. */
 export function standingOn(config: NodeConfig, on: HostInterface): NodeConfig {
   const { address: host } = on;
   const endpoints = Object.fromEntries(
@@ -186,7 +189,7 @@ export function advertiseProblems(config: NodeConfig, placeOf: (key: OptionKey) 
   return problems;
 }
 
-/** Two TCP or two UDP endpoints with the same host and port. */
+/** Reports pairs of TCP endpoints, or of UDP endpoints, that have the same host and port. */
 export function portClashes(config: NodeConfig, placeOf: (key: OptionKey) => string): string[] {
   const transports: readonly (readonly EndpointName[])[] = [
     ['serf', 'raft', 'management', 'http', 'client'],

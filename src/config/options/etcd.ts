@@ -1,4 +1,4 @@
-/** Options of a standalone etcd that takes the place of Raft. */
+/** The options for using a standalone etcd instead of Raft. */
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { httpAddresses, matching } from '../option-values.ts';
@@ -29,17 +29,17 @@ export interface EtcdOptions {
 }
 
 export interface EtcdValues {
-  /** Empty: the nodes run Raft themselves. */
+  /** The etcd URLs. If the list is empty, the nodes run Raft themselves. */
   readonly etcdEndpoints: readonly string[];
   readonly etcdPrefix: string | undefined;
-  /** Milliseconds. */
+  /** The lease TTL in milliseconds. */
   readonly etcdLease: number;
   readonly etcdCaFile: string | undefined;
   readonly etcdCertFile: string | undefined;
   readonly etcdKeyFile: string | undefined;
 }
 
-/** Where a standalone etcd is, and how it is used. */
+/** The location of a standalone etcd, and how to use it. */
 export interface EtcdConfig {
   readonly endpoints: readonly string[];
   readonly prefix: string;
@@ -95,7 +95,7 @@ export function etcdConfigOf(values: OptionValues): EtcdConfig | undefined {
   };
 }
 
-/** Options that need a standalone etcd, and options that cannot be used with one. */
+/** Reports options that require a standalone etcd, and options that cannot be used with one. */
 export function etcdProblems(
   { etcd }: NodeConfig,
   values: OptionValues,
@@ -103,7 +103,7 @@ export function etcdProblems(
 ): string[] {
   const endpoints = placeOf('etcdEndpoints');
   if (etcd === undefined) {
-    // A non-member uses no etcd, but may share the settings of the cluster's other nodes.
+    // A non-member does not use etcd, but may share its settings with the cluster's other nodes.
     if (values.etcdEndpoints.length > 0) return [];
     const idle = (['etcdPrefix', 'etcdCaFile', 'etcdCertFile', 'etcdKeyFile'] as const).filter((key) => values[key]);
     return idle.map((key) => `${placeOf(key)}: requires ${endpoints}`);

@@ -1,4 +1,6 @@
-/** The options with which a node finds or creates its cluster. Those that list the founders follow etcd and Easegress. */
+/**
+ * The options with which a node finds or creates its cluster. Those that list the founders follow etcd and Easegress.
+ */
 import { type Endpoint, isLoopback, parseEndpoint } from '../../model/endpoint.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeConfig } from '../node-config.ts';
@@ -8,9 +10,9 @@ import { option, type OptionTable, switchOption } from '../option.ts';
 
 export interface FoundingValues {
   readonly zeroconf: boolean;
-  /** As `resolveJoin` takes them. */
+  /** The addresses to join, in the format that `resolveJoin` accepts. */
   readonly join: readonly string[];
-  /** The URL of the Raft endpoint of each founder, by its node id; empty when none is named. */
+  /** The Raft endpoint URL of each founding node, by node ID. It is empty if no nodes are listed. */
   readonly initialCluster: ReadonlyMap<string, string>;
   readonly initialClusterState: 'new' | 'existing';
   readonly useStandaloneEtcd: boolean;
@@ -19,7 +21,7 @@ export interface FoundingValues {
   readonly bootstrapExpect: number | undefined;
 }
 
-/** Options of the library for {@link FoundingValues}. */
+/** The library options that correspond to {@link FoundingValues}. */
 export interface FoundingOptions {
   /** Finds the cluster by mDNS, or creates one with the nodes that it finds. Default: false. */
   readonly zeroconf?: boolean | undefined;
@@ -29,8 +31,9 @@ export interface FoundingOptions {
    */
   readonly join?: string | readonly string[] | undefined;
   /**
-   * The nodes that create the cluster, with the URLs of their Raft endpoints: `{ n1: 'http://10.0.0.1:2380' }`, or a text `n1=http://10.0.0.1:2380,…`. Each
-   * node gets the same list. More than half of them create the cluster as soon as they see each other. Default: none.
+   * The nodes that create the cluster, with the URLs of their Raft endpoints, as an object (`{ n1:
+   * 'http://10.0.0.1:2380' }`) or a string (`n1=http://10.0.0.1:2380,…`). Use the same list on each node. The cluster
+   * is created as soon as a majority of these nodes see each other. Default: none.
    */
   readonly initialCluster?: string | readonly string[] | Readonly<Record<string, string>> | undefined;
   /** `existing` only joins a cluster and never creates one, regardless of other options. Default: `new`. */
@@ -56,7 +59,7 @@ export interface FoundingOptions {
 
 const NODE_ID = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$/;
 const VOTERS_MAX = 7;
-/** The fewest voters that tolerate a failure. */
+/** The smallest number of voters that can tolerate a failure. */
 const IMPLIED_VOTERS_MIN = 3;
 
 export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
@@ -116,10 +119,14 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
   }),
 };
 
-/** What other options mean beside those for founders. `given`: as the user gave them, without defaults. */
+/**
+ * Adjusts the other options according to the founding options. `given` holds the options as the user set them, without
+ * defaults.
+ */
 export function withFounders(values: OptionValues, given: NodeOptions): OptionValues {
   if (values.useStandaloneEtcd && values.etcdEndpoints.length === 0)
-    // In Easegress every node is a secondary then. Here one of them leads, and a non-voter never does.
+    // With a standalone etcd, every Easegress node is a secondary. In funknode one of them must lead, which a non-voter
+    // never does.
     return {
       ...values,
       etcdEndpoints: values.join,
@@ -133,14 +140,14 @@ export function withFounders(values: OptionValues, given: NodeOptions): OptionVa
   return { ...values, join: [...new Set([...values.join, ...others])], voters };
 }
 
-/** The largest odd number of founders that can vote. */
+/** Returns the largest odd number of founding nodes that can vote. */
 function votersOf(founders: number): number {
   return Math.min(founders % 2 === 1 ? founders : founders - 1, VOTERS_MAX);
 }
 
 /**
- * The address that the URLs of the cluster imply when no option names an interface: that of the Raft endpoint, or loopback when the whole cluster is
- * there. Undefined: the one that the routes of the machine choose.
+ * Returns the address that the cluster's URLs imply when no interface is specified. This is the Raft endpoint's
+ * address, or loopback if the whole cluster is on loopback. Returns undefined if the machine's routes should decide.
  */
 export function impliedAddress({ initialCluster, raftEndpoint, join }: OptionValues): string | undefined {
   const host = raftEndpoint?.host ?? '';
@@ -150,18 +157,20 @@ export function impliedAddress({ initialCluster, raftEndpoint, join }: OptionVal
   return urls.length > 0 && urls.every((at) => at !== undefined && isLoopback(at.host)) ? '127.0.0.1' : undefined;
 }
 
-/** Of `http://host:port`; undefined for other addresses. */
+/** Parses `http://host:port`. Returns undefined for other forms of address. */
 function urlEndpoint(address: string): Endpoint | undefined {
   const at = /^https?:\/\/(.+)$/.exec(address)?.[1];
   return at === undefined ? undefined : parseEndpoint(at.replace(/^localhost:/, '127.0.0.1:'));
 }
 
-/** The nodes that may create the cluster; empty when none is named, or when this node only joins. */
+/**
+ * Returns the nodes that may create the cluster. The list is empty if none are specified or if this node only joins.
+ */
 export function foundersOf({ initialCluster, initialClusterState }: FoundingValues): readonly NodeId[] {
   return initialClusterState === 'existing' ? [] : ([...initialCluster.keys()] as NodeId[]);
 }
 
-/** The minimum number of voters that the options declare; undefined if they declare no size. */
+/** Returns the minimum number of voters that the options declare, or undefined if they declare no size. */
 export function declaredVotersMin(config: NodeConfig): number | undefined {
   if (config.kind !== 'voter' || config.etcd !== undefined) return undefined;
   const size = config.bootstrapExpect ?? config.initialCluster.size;
@@ -217,7 +226,7 @@ export function foundingProblems(
   return problems;
 }
 
-/** For a node that may be thought to be a founder and is none; undefined when there is nothing to say. */
+/** Returns a warning if this voter is missing from the list of founding nodes, which may be unintended. */
 export function founderWarning(config: NodeConfig): string | undefined {
   const founders = foundersOf(config);
   if (founders.length === 0 || config.kind !== 'voter' || config.nodeId === undefined) return undefined;

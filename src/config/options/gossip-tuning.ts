@@ -1,4 +1,7 @@
-/** Tunables of memberlist and Serf as options, under their names there (serf-wire.md 11.4, 19.3). The profile gives the default of each. */
+/**
+ * Exposes the tuning parameters of memberlist and Serf as options, under their original names (serf-wire.md 11.4,
+ * 19.3). The profile provides the default for each.
+ */
 import { serfConfig, type SerfConfig } from '../../core/serf/config.ts';
 import type { SwimConfig, SwimProfile } from '../../core/swim/config.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
@@ -58,7 +61,7 @@ export interface TuningOptions {
    * 6.
    */
   readonly suspicionMaxTimeoutMult?: DurationOption | undefined;
-  /** The largest factor by which a node that is slow itself extends its probe timing. From 1 to 64. Default: 8. */
+  /** The largest factor by which a node that is itself slow extends its probe timing. From 1 to 64. Default: 8. */
   readonly awarenessMaxMultiplier?: DurationOption | undefined;
   /**
    * The interval between gossip messages. In milliseconds or as a duration string, from 5 ms to 60 s. Default: 200 ms
@@ -74,13 +77,13 @@ export interface TuningOptions {
   readonly gossipToTheDeadTime?: DurationOption | undefined;
   /**
    * How long a member's host must refuse packets and connections before the member is considered failed. With 0, only
-   * silence counts. In milliseconds or as a duration string, from 0 ms to 600 s. Default: 1 s (`wan`: 2 s, `local`: 1
-   * s).
+   * timeouts detect failures. In milliseconds or as a duration string, from 0 ms to 600 s. Default: 1 s (`wan`: 2 s,
+   * `local`: 1 s).
    */
   readonly refusalTime?: DurationOption | undefined;
   /**
-   * How often each message is sent: this number, times log10 of the number of members. From 1 to 64. Default: 4 (`wan`:
-   * 4, `local`: 2).
+   * How many times each message is sent: this number, times log10 of the number of members. From 1 to 64. Default: 4
+   * (`wan`: 4, `local`: 2).
    */
   readonly retransmitMult?: DurationOption | undefined;
   /**
@@ -145,8 +148,8 @@ export interface TuningOptions {
    */
   readonly queryTimeoutMult?: DurationOption | undefined;
   /**
-   * The limit for the total size of a node's tags. Above 512 bytes, gossip carries a digest and funknodes fetch the
-   * tags over TCP. In bytes, from 512 to 128000. Default: 65536.
+   * The limit for the total size of a node's tags. Above 512 bytes, gossip carries a digest and funknode members fetch
+   * the tags over TCP. In bytes, from 512 to 128000. Default: 65536.
    */
   readonly tagsSizeLimit?: DurationOption | undefined;
   /**
@@ -176,7 +179,7 @@ export interface TuningOptions {
   readonly serfProtocol?: DurationOption | undefined;
 }
 
-/** Durations and counts whose default depends on the profile. */
+/** The durations and counts whose default depends on the profile. */
 export type GossipTunable =
   | 'probeInterval'
   | 'probeTimeout'
@@ -222,7 +225,7 @@ export type GossipTuningValues = { readonly [Key in GossipTunable]: number | und
   readonly gossipCompression: boolean;
 };
 
-/** Settings of the gossip protocol apart from names, addresses and keys. */
+/** The settings of the gossip protocol, other than names, addresses and keys. */
 export interface GossipTuning {
   readonly profile: SwimProfile;
   readonly swim: Partial<SwimConfig>;
@@ -240,7 +243,7 @@ interface Tunable {
 
 const DAY_MS = 86_400_000;
 const MONTH_MS = 30 * DAY_MS;
-/** Room that a packet needs beside an event or a query: headers, encryption and label. */
+/** The space that a packet needs for headers, encryption and the label, in addition to an event or query. */
 const PACKET_HEADERS_BYTES = 100;
 /** Serf's hard limit. */
 const GOSSIPED_BYTES_MAX = 9_216;
@@ -482,7 +485,7 @@ function profileValue({ of, setting }: Tunable, profile: SwimProfile): number {
   return values[setting] as number;
 }
 
-/** Arguments for `serfConfig`. */
+/** Converts the option values to arguments for `serfConfig`. */
 export function gossipTuning(values: GossipTuningValues): GossipTuning {
   const set = (of: Tunable['of']): Readonly<Record<string, number>> => {
     const entries = Object.entries(TUNABLES).flatMap(([key, tunable]) => {
@@ -509,7 +512,7 @@ export function gossipTuning(values: GossipTuningValues): GossipTuning {
   };
 }
 
-/** Combinations of tunables that do not work, values of the profile included. */
+/** Reports invalid combinations of tuning options, including values that come from the profile. */
 export function tuningProblems(values: GossipTuningValues, placeOf: (key: GossipTunable) => string): string[] {
   const of = (key: GossipTunable): number => values[key] ?? profileValue(TUNABLES[key], values.profile);
   const shown = (key: GossipTunable): string => {

@@ -1,11 +1,14 @@
-/** Options of the program `funknode`, which the library does not have: files around the node, and what happens once at a start. */
+/**
+ * The options that only the `funknode` program has, and the library does not. They cover auxiliary files and one-time
+ * actions at startup.
+ */
 import { duration, pathOrNone, paths } from '../option-values.ts';
 import { countOption, type Option, option, type OptionMeta, type OptionTable, switchOption } from '../option.ts';
 import { Refusal, Schema } from '../schema.ts';
 
 export interface ProgramValues {
   readonly forceNewCluster: boolean;
-  /** As in RFC 3339. */
+  /** An RFC 3339 timestamp. */
   readonly tokenFloor: string | undefined;
   readonly signalUpgrade: boolean;
   readonly homeDir: string | undefined;
@@ -13,16 +16,16 @@ export interface ProgramValues {
   readonly cpuProfileFile: string | undefined;
   readonly memoryProfileFile: string | undefined;
   readonly initialObjectConfigFiles: readonly string[];
-  /** Milliseconds. */
+  /** The interval in milliseconds. */
   readonly objectsDumpInterval: number | undefined;
   readonly maxCallSendMsgSize: number;
   readonly statusUpdateMaxBatchSize: number;
   readonly disableAccess: boolean;
 }
 
-/** The objects are dumped here, in the home directory. */
+/** The name of the file in the home directory to which objects are dumped. */
 export const DUMP_FILE = 'running_objects.json';
-/** Keys of objects begin with this, as in Easegress. */
+/** The key prefix for objects, which is the same as in Easegress. */
 export const OBJECT_PREFIX = '/config/objects/';
 
 export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
@@ -98,7 +101,10 @@ export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
   ),
 };
 
-/** As in RFC 3339: without a zone it would mean different times on different machines. */
+/**
+ * Returns true for an RFC 3339 timestamp. The time zone is required, because the value would otherwise mean different
+ * times on different machines.
+ */
 function isTimestamp(given: unknown): given is string {
   const form = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/;
   return typeof given === 'string' && form.test(given) && !Number.isNaN(Date.parse(given));

@@ -1,4 +1,7 @@
-/** Options by which a cluster is secured: with an authority of its own and tokens, or with certificates of the user's. Keys for gossip of the user's, too. */
+/**
+ * The options for securing a cluster, either with the built-in CA and tokens or with the user's own certificates, and
+ * for user-supplied gossip keys.
+ */
 import { isLoopback } from '../../model/endpoint.ts';
 import { addressOfHost } from '../../wire/memberlist/address.ts';
 import { LABEL_BYTES_MAX } from '../../wire/memberlist/guard.ts';
@@ -72,18 +75,23 @@ export interface SecurityOptions {
 }
 
 export interface SecurityValues {
-  /** Creates a secured cluster. Without effect on a node that has an identity. */
+  /** Creates a secured cluster. It has no effect on a node that already has an identity. */
   readonly secure: boolean;
-  /** A token, or the name of a file that has one. Secret. Without effect on a node that has an identity. */
+  /**
+   * A secret token, or the path of a file that contains one. It has no effect on a node that already has an identity.
+   */
   readonly token: string | undefined;
   readonly caFile: string | undefined;
   readonly certFile: string | undefined;
   readonly keyFile: string | undefined;
-  /** Of management alone, where no `caFile` is given. */
+  /** Enables TLS on the management port only, if `caFile` is not set. */
   readonly tls: boolean;
-  /** Where a node with certificates of the user's own begins, unless it has been told to go on since. */
+  /**
+   * The migration stage in which a node with the user's own certificates starts, unless it has since been advanced to a
+   * later stage.
+   */
   readonly plainConnections: PlainConnections;
-  /** Secret. */
+  /** The secret gossip key. */
   readonly encrypt: Uint8Array | undefined;
   readonly keyringFile: string | undefined;
   readonly gossipVerifyIncoming: boolean;
@@ -172,7 +180,7 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   }),
 };
 
-/** `usual`: the name that cert-manager gives the file. */
+/** `usual` is the name that cert-manager gives the file. */
 function fileOption(text: string, usual: string): Option<string | undefined> {
   const described = `${text} (${usual} in cert-manager). Reloaded when it changes`;
   const meta = { text: described, expected: 'a file', valueName: 'file', fallback: 'none' };
@@ -214,7 +222,7 @@ export function securityProblems(
   return problems;
 }
 
-/** Reads the keyring file to check it; the node reads it again when it starts. */
+/** Reads the keyring file only to validate it. The node reads it again when it starts. */
 export function gossipProblems(config: NodeConfig, placeOf: (key: OptionKey) => string): string[] {
   const problems: string[] = [];
   const { encrypt, keyringFile, label } = config;
@@ -236,7 +244,7 @@ export function gossipProblems(config: NodeConfig, placeOf: (key: OptionKey) => 
     problems.push(`${placeOf('skipInboundLabelCheck')}: requires ${placeOf('label')}`);
   const { advertise, follows } = config.endpoints.serf;
   const { host } = advertise;
-  // The interface has no address yet: the node waits for one that is allowed.
+  // If the interface has no address yet, the node waits for one that is allowed.
   const isOpen = follows?.advertise === true && config.interface === NOWHERE;
   const isForeign = addressOfHost(host) !== undefined && !isHostIn(host, config.networksAllowed);
   if (config.networksAllowed.length > 0 && !isOpen && isForeign)
@@ -246,7 +254,9 @@ export function gossipProblems(config: NodeConfig, placeOf: (key: OptionKey) => 
   return problems;
 }
 
-/** Names the endpoints that anyone on the network can use; undefined when all are on loopback. */
+/**
+ * Returns a warning that lists the endpoints that anyone on the network can use, or undefined if all are on loopback.
+ */
 export function exposureWarning(config: NodeConfig): string | undefined {
   const open = (Object.keys(config.endpoints) as EndpointName[]).filter(
     (name) =>
@@ -259,7 +269,7 @@ export function exposureWarning(config: NodeConfig): string | undefined {
   return `anyone who can reach these ports can control the cluster: create it with --secure, or use a firewall to restrict them to nodes and operators: ${where}`;
 }
 
-/** Whether gossip is encrypted in both directions. */
+/** Returns true if gossip is encrypted in both directions. */
 function isEncrypted(config: NodeConfig): boolean {
   const hasKeys = config.encrypt !== undefined || config.keyringFile !== undefined;
   return hasKeys && config.gossipVerifyIncoming && config.gossipVerifyOutgoing;

@@ -41,7 +41,7 @@ export interface SerfAgentValues {
   readonly eventHandler: readonly HandlerSpec[];
 }
 
-/** The Serf agent's RPC. */
+/** The settings of the Serf agent RPC. */
 export interface SerfRpcConfig {
   readonly bind: Endpoint;
   /** Undefined: clients need no key. */
@@ -104,7 +104,10 @@ export function serfRpcOf({ serfRpcAddr: at, serfRpcAuth: authKey }: OptionValue
   return { bind: { host: at.host === '' ? '127.0.0.1' : at.host, port: at.port }, authKey };
 }
 
-/** Clients of the RPC can do everything, such as stopping the node: beyond loopback a key is required. */
+/**
+ * Requires a key if the RPC listens on a non-loopback address, because its clients have full control and can even stop
+ * the node.
+ */
 export function serfRpcProblems(
   { serfRpc }: NodeConfig,
   values: OptionValues,

@@ -35,8 +35,8 @@ export interface ShardOptions {
    */
   readonly flapHold?: DurationOption | undefined;
   /**
-   * How long the shards of a gracefully stopped node are reserved for it, so that a quick restart moves none. Nobody
-   * serves them meanwhile. In milliseconds or as a duration string, from 0 to 10 min. Default: 0.
+   * How long the shards of a gracefully stopped node are reserved for it, so that a quick restart moves none. They are
+   * not served in the meantime. In milliseconds or as a duration string, from 0 to 10 min. Default: 0.
    */
   readonly restartGrace?: DurationOption | undefined;
 }
@@ -45,7 +45,7 @@ export interface ShardValues {
   readonly shards: number;
   /** A weight that was set with `funkctl shards set --weight` takes precedence. */
   readonly shardWeight: number;
-  /** Undefined: the default of the Raft profile. */
+  /** If undefined, the Raft profile's default applies. */
   readonly lease: number | undefined;
   readonly clockDrift: number;
   readonly noShards: boolean;
@@ -54,7 +54,10 @@ export interface ShardValues {
   readonly restartGrace: number;
 }
 
-/** Default lease by Raft profile, in milliseconds. A lease outlives an ordinary election (docs/ownership.md section 6). */
+/**
+ * The default lease duration for each Raft profile, in milliseconds. A lease outlasts an ordinary election
+ * (docs/ownership.md section 6).
+ */
 export const LEASE_MS: Readonly<Record<RaftProfile, number>> = { fast: 900, steady: 3_300 };
 
 export const SHARD_OPTIONS: OptionTable<ShardValues> = {

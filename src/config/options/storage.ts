@@ -1,11 +1,11 @@
-/** Where a node keeps its data. */
+/** The options that control where a node stores its data. */
 import type { OptionKey } from '../option-table.ts';
 import { matching, pathOrNone } from '../option-values.ts';
 import { option, type OptionTable, switchOption } from '../option.ts';
 
 export interface StorageOptions {
   /**
-   * The directory for the Raft log, snapshots and the node id. Default: a directory under the user's state directory
+   * The directory for the Raft log, snapshots and the node ID. Default: a directory under the user's state directory
    * that no running node uses.
    */
   readonly dataDir?: string | undefined;
@@ -16,9 +16,12 @@ export interface StorageOptions {
 }
 
 export interface StorageValues {
-  /** Undefined: `<dataRoot>/funknode/<clusterName>/<n>`, the first that no running node has locked. */
+  /** If undefined, the node uses the first `<dataRoot>/funknode/<clusterName>/<n>` that no running node has locked. */
   readonly dataDir: string | undefined;
-  /** The log of a new node is in a folder of its own below this one. Undefined: in the data directory. */
+  /**
+   * A new node stores its log in its own subdirectory of this directory. If undefined, the log is in the data
+   * directory.
+   */
   readonly walDir: string | undefined;
   readonly inMemory: boolean;
 }

@@ -51,10 +51,10 @@ const ENDPOINT_TAGS: Readonly<Record<EndpointName, string>> = {
 };
 const OWN_TAGS = [TAG_SERVICE_NAME, TAG_CLUSTER_ID, TAG_ROLE, TAG_DATA_ID, ...Object.values(ENDPOINT_TAGS)];
 
-/** Placeholder, since only `tagsBytesMax` is read. */
+/** Placeholder settings. They are sufficient because only `tagsBytesMax` is read. */
 const NOWHERE = { name: 'a', advertise: { host: '127.0.0.1', port: 1 } };
 
-/** The size is checked with the longest possible ports. */
+/** Reports invalid tags. The size check assumes the longest possible port numbers. */
 export function tagProblems(
   config: NodeConfig,
   placeOf: (key: OptionKey) => string,

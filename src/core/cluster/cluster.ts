@@ -1,12 +1,19 @@
 /**
- * The whole node as one pure state machine: gossip, the replicated log, shard ownership and liveness.
+ * The whole node as one pure state machine, which covers gossip, the replicated log, shard ownership and liveness.
  *
- *   gossip (Serf over SWIM) ── members ──► cluster identity ── create, join, abandon ──► replica (Raft, or a voter's stream)
- *        ▲                                   autopilot ── one membership change at a time ──►  │ committed entries
- *        └── tags ── this node ── graceful leave     sharding driver (leases, shard map) ◄─────┘
+ * ```
+ * gossip (Serf over SWIM) ── members ──► cluster identity ── create, join, abandon ──► replica (Raft, or a voter's stream)
+ *      ▲                                   autopilot ── one membership change at a time ──►  │ committed entries
+ *      └── tags ── this node ── graceful leave     sharding driver (leases, shard map) ◄─────┘
+ * ```
  *
- * Invariants: a turn never calls itself; entries are applied in log order in the turn that brought them; each request gets exactly one
- * reply; no shard is served without a lease. The parts are in `context.ts`, the node's state is derived in `health/node-state.ts`.
+ * Invariants:
+ * - A turn is never reentered.
+ * - Entries are applied in log order, in the turn that delivered them.
+ * - Each request gets exactly one reply.
+ * - No shard is served without a lease.
+ *
+ * The components are listed in `context.ts`, and the node's state is derived in `health/node-state.ts`.
  */
 import { InvariantError, unreachable } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -34,17 +41,23 @@ export type { ForcedState, RecoveredState } from './replica/recovered-state.ts';
 export { FLOOR_TIME_MAX_MS, FLOOR_TIME_MIN_MS, firstTimeAbove } from './replica/token-floor.ts';
 export { creationIn } from './replica/replicated-state.ts';
 
-/** While nothing but routine goes on, the parts look at each other this rarely: what the mere passing of time changes shows so much later. */
+/**
+ * While turns contain only routine inputs, the components are updated only at this interval. A change that results
+ * purely from the passage of time can therefore appear this much later.
+ */
 const UPDATE_PARTS_MS = 250;
 
 export class Cluster {
   readonly #context: ClusterContext;
-  /** The process before this one stopped between writing the id of its cluster and the first entry: it has promised nothing to anybody. */
+  /**
+   * Whether the previous process stopped after writing its cluster ID but before writing the first entry. In that case,
+   * it has made no promises to other nodes.
+   */
   readonly #isLogMissing: boolean;
   #isStarted = false;
-  /** The next deadline of the parts that `#updateParts` drives, as of its last run. */
+  /** The next deadline of the components that `#updateParts` drives, as of its last run. */
   #partsDueAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** Until then turns of mere routine do without `#updateParts`. */
+  /** Until this time, routine turns skip `#updateParts`. */
   #steadyUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   constructor(config: ClusterConfig, recovered: RecoveredLog, clusterId: ClusterId | undefined, random: Random) {
@@ -56,8 +69,8 @@ export class Cluster {
   }
 
   /**
-   * Takes what has come since the last turn, in order, and acts on deadlines that have passed. Then the parts look at what has changed in the others,
-   * once for all of it. Returns the next deadline.
+   * Processes the inputs since the last turn in order, and acts on expired deadlines. Each component then checks what
+   * has changed in the others, once for the whole batch. Returns the next deadline.
    */
   turn(inputs: readonly ClusterInput[], now: MonotonicMs, effects: ClusterEffect[]): MonotonicMs {
     this.#context.ownMember.kv.beginTurn(now);
@@ -66,7 +79,8 @@ export class Cluster {
     this.#actOnDeadlines(now, effects);
     const next = this.#nextDeadline();
     if (next > now) return next;
-    // A part has begun something on account of another: it leaves in the same turn.
+    // One component has started work in response to another. Run again, so that its effects are emitted in the same
+    // turn.
     this.#actOnDeadlines(now, effects);
     return this.#nextDeadline();
   }
@@ -127,7 +141,7 @@ export class Cluster {
     this.#context.check();
   }
 
-  // Readings. They hold for the turn in which they are taken.
+  // Accessors. Their results are valid only for the current turn.
 
   view(now: MonotonicMs): NodeView {
     return makeView(this.#context, this.#stateInput(now), now);
@@ -137,24 +151,35 @@ export class Cluster {
     return makeStats(this.#context);
   }
 
-  /** Until when this node may serve, by the monotonic clock; the reader subtracts what the wall clock jumped ahead. */
+  /**
+   * The monotonic time until which this node may serve. The caller must subtract any forward jump of the wall clock.
+   */
   get mayServeUntil(): MonotonicMs {
     const { startCheck, ownMember } = this.#context;
     return startCheck.isHeldBack ? Number.NEGATIVE_INFINITY : ownMember.shardingDriver.sharding.leaseUntil;
   }
 
-  /** The epoch under which this node owns `shard`, whether it has a lease or not (O-1); undefined when it does not own it. */
+  /**
+   * Returns the epoch under which this node owns `shard`, regardless of whether it holds a lease (O-1), or undefined if
+   * it does not own the shard.
+   */
   serving(shard: ShardId): LogIndex | undefined {
     const { gracefulLeave, ownMember } = this.#context;
     return gracefulLeave.hasReleased ? undefined : ownMember.shardingDriver.sharding.serving(shard);
   }
 
-  /** The application state that the former owner sent for a shard that has started here. Each is returned once. */
+  /**
+   * Returns the application state that the previous owner sent for a shard that has started on this node. Each state is
+   * returned only once.
+   */
   takeState(shard: ShardId, epoch: LogIndex): Uint8Array | undefined {
     return this.#context.ownMember.shardingDriver.stateTransfer.fetch(shard, epoch);
   }
 
-  /** Another object whenever an answer of `serving` may have changed; undefined when nothing is served any more. */
+  /**
+   * An object that is replaced whenever a result of `serving` may have changed. Undefined once the node has stopped
+   * serving.
+   */
   get servingEdition(): ServingEdition | undefined {
     const { gracefulLeave, ownMember } = this.#context;
     return gracefulLeave.hasReleased ? undefined : ownMember.shardingDriver.sharding.servingEdition;
@@ -164,44 +189,46 @@ export class Cluster {
     return this.#context.ownMember.replica.clusterId;
   }
 
-  /** Those by which gossip is encrypted, the primary first; empty: it is not. */
+  /** The keys that encrypt gossip, primary key first. The list is empty if gossip is not encrypted. */
   get gossipKeys(): readonly Uint8Array[] {
     return this.#context.serf.keyring.keys;
   }
 
-  /** An operator has taken the node out of the cluster, and it has not come back with other data. */
+  /** Returns true if an operator has removed the node from the cluster, and it has not returned with different data. */
   isRemoved(node: NodeId): boolean {
     const { state } = this.#context.ownMember.replica;
     const peer = this.#context.peers.peer(node);
     return peer === undefined ? state.hasExcluded(node) : state.isExcluded(peer.member);
   }
 
-  /** Undefined outside of the Raft group. */
+  /** The Raft status, or undefined if this node is not in the Raft group. */
   get raftStatus(): RaftReadings | undefined {
     return this.#context.ownMember.replica.raft;
   }
 
-  /** The revision of the key-value store here. */
+  /** The revision of this node's key-value store. */
   get revision(): Revision {
     return this.#context.ownMember.replica.state.kv.revision;
   }
 
-  /** Users and roles as this node has them: the same object until they change. */
+  /** This node's view of the users and roles. The same object is returned until they change. */
   get auth(): AuthView {
     return this.#context.ownMember.replica.state.kv.auth;
   }
 
-  /** A watch has all events up to this revision; undefined if there is no such watch. */
+  /** Returns the revision up to which a watch has received all events, or undefined if the watch does not exist. */
   progressOf(watch: WatchId): Revision | undefined {
     return this.#context.ownMember.watches.progressOf(watch);
   }
 
-  /** The answer to clusterfunk's `ConfirmShardMap`. After a success the input `confirmed` follows. */
+  /**
+   * Returns the response to clusterfunk's `ConfirmShardMap`. A successful response is followed by a `confirmed` input.
+   */
   shardMapStatus(version: LogIndex): { readonly success: boolean; readonly currentIndex: number } {
     return shardMapStatus(this.#context.ownMember, version);
   }
 
-  /** The Raft member this node is. */
+  /** This node's Raft member ID. */
   get self(): MemberId {
     return this.#context.ownMember.self;
   }
@@ -250,7 +277,7 @@ export class Cluster {
         replica.step(input, now, effects);
         return;
       case 'clockJumped':
-        // Shard leases first: they may have run out. Then Raft shortens what is left of the leader lease.
+        // Update the shard leases first, because they may have expired. Raft then shortens the remaining leader lease.
         shardingDriver.step({ kind: 'clockJumped', byMs: input.byMs }, now, effects);
         replica.step({ kind: 'clockJumped', byMs: input.byMs }, now, effects);
         return;
@@ -285,7 +312,10 @@ export class Cluster {
     }
   }
 
-  /** Gossip and liveness tolerate lost packets, so an error drops only this one, unless it has broken an invariant. */
+  /**
+   * Handles a packet. Gossip and liveness tolerate packet loss, so an error drops only this packet, unless it has
+   * violated an invariant.
+   */
   #onPacket(
     input: Extract<ClusterInput, { kind: 'datagram' | 'streamBytes' }>,
     now: MonotonicMs,
@@ -375,7 +405,7 @@ export class Cluster {
     clusterIdentity.hasten(now);
   }
 
-  /** Each part looks at what has changed in the others. */
+  /** Lets each component react to changes in the others. */
   #updateParts(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { gossip, startCheck, clusterJoin, gracefulLeave, livenessWatch, nodeState, shardHolds } = this.#context;
     const { hasChanged } = this.#context;
@@ -406,12 +436,15 @@ export class Cluster {
     if (nodeState.evaluate(input, known.term, effects)) livenessWatch.refreshSoon();
     shardHolds.evaluate(input, effects);
     this.#partsDueAt = this.#partsDeadline();
-    // After a change they look once more: some come before the part whose change concerns them.
+    // After a change, run one more pass, because some components are updated before the one whose change affects them.
     const isSteady = !hasChanged && nodeState.state === 'Operational' && !this.#isFollowing;
     this.#steadyUntil = isSteady ? Math.min(this.#partsDueAt, now + UPDATE_PARTS_MS) : Number.NEGATIVE_INFINITY;
   }
 
-  /** A node of a cluster that is outside the Raft group, or finds no leader in it, gets the agreed state from a voter. */
+  /**
+   * Whether the node fetches the replicated state from a voter. It does so if it belongs to a cluster, but is outside
+   * the Raft group or cannot find a leader in it.
+   */
   get #isFollowing(): boolean {
     const { config, gracefulLeave, startCheck, nodeState, ownMember } = this.#context;
     const { replica, self } = ownMember;
@@ -436,7 +469,10 @@ export class Cluster {
   }
 }
 
-/** The parts that take these inputs report it themselves when one concerns others (`hasChanged`). */
+/**
+ * Returns true for routine inputs. The components that handle them set `hasChanged` themselves if an input affects
+ * other components.
+ */
 function isRoutine({ kind }: ClusterInput): boolean {
   return (
     kind === 'peerFrame' ||

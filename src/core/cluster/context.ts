@@ -1,6 +1,6 @@
 /**
- * What the parts of a node share: its settings, and each other. A part takes the context when it is made and calls the other parts through
- * it, synchronously, within one step.
+ * The context that a node's components share, which holds the settings and the components themselves. Each component
+ * receives the context when it is created, and calls the others through it synchronously, within one step.
  */
 import { BytePool } from '../../base/byte-pool.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -28,13 +28,16 @@ import { GracefulLeave } from './voters/graceful-leave.ts';
 export class ClusterContext {
   readonly config: ClusterConfig;
   readonly random: Random;
-  /** What the disk held when the node started. */
+  /** The contents of the disk when the node started. */
   readonly recovered: RecoveredLog;
-  /** The gossip protocol and its list of members, other programs included. */
+  /** The gossip protocol and its member list, which includes other programs. */
   readonly serf: Serf;
   /** Passes inputs to `serf`, and performs its effects. */
   readonly gossip: Gossip;
-  /** The members of `serf` that are nodes of this cluster's name, as their tags describe them, and the addresses at which to find more. */
+  /**
+   * The members of `serf` whose tags identify them as nodes with this cluster name, and the addresses at which to find
+   * more.
+   */
   readonly peers: Peers;
   readonly router: PeerRouter;
   readonly startCheck: StartCheck;
@@ -48,11 +51,14 @@ export class ClusterContext {
   readonly leaderHealth: LeaderHealth;
   readonly livenessWatch: LivenessWatch;
   readonly shardHolds: ShardHolds;
-  /** This node as a member of its cluster. Another object after it has left the cluster. */
+  /** This node as a member of its cluster. The object is replaced when the node leaves the cluster. */
   ownMember: OwnMember;
-  /** For messages and requests on their way; what is kept has memory of its own. */
+  /** The memory pool for in-flight messages and requests. Anything that is retained needs its own memory. */
   readonly pool: BytePool = new BytePool();
-  /** More than heartbeats, leases and keys has happened in this turn: at its end each part looks at what has changed in the others. */
+  /**
+   * Set when something other than heartbeats, leases and key-value requests has happened in this turn. At the end of
+   * such a turn, each component checks what has changed in the others.
+   */
   hasChanged = true;
   #lastRequestId = 0;
 
@@ -79,7 +85,7 @@ export class ClusterContext {
     this.ownMember = new OwnMember(this, memberId(config.nodeId, config.dataId), mintBoot(random), config.startedAt);
   }
 
-  /** Throws when the state of a part is broken. */
+  /** Throws if the state of any component is inconsistent. */
   check(): void {
     this.serf.check();
     this.livenessWatch.liveness.check();
@@ -87,13 +93,16 @@ export class ClusterContext {
     this.ownMember.shardingDriver.sharding.check();
   }
 
-  /** For requests of the node itself. They count downwards, those of callers upwards: no two are equal. */
+  /**
+   * Returns an ID for one of the node's own requests. These IDs count down and callers' IDs count up, so they never
+   * collide.
+   */
   nextRequestId(): RequestId {
     this.#lastRequestId -= 1;
     return this.#lastRequestId as RequestId;
   }
 
-  /** Unix milliseconds at `now`, by the wall clock as it stood when the node started. */
+  /** Converts `now` to Unix milliseconds, based on the wall clock at the time the node started. */
   wallMs(now: MonotonicMs): number {
     return this.config.startedWallMs + (now - this.config.startedAt);
   }

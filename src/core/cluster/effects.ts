@@ -1,4 +1,4 @@
-/** Effects that many parts of a node answer with. */
+/** Helpers for the effects that many components emit. */
 import type { NodeId, RequestId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { RaftOutcome } from '../raft/messages.ts';
@@ -12,7 +12,7 @@ export function warn(text: string, effects: ClusterEffect[]): void {
   notify({ kind: 'warning', text }, effects);
 }
 
-/** `reason` is one of a few fixed texts: it becomes a label of a metric. */
+/** Reports a dropped message. `reason` must come from a small fixed set, because it becomes a metric label. */
 export function drop(where: string, reason: string, effects: ClusterEffect[]): void {
   notify({ kind: 'dropped', where, reason }, effects);
 }
@@ -27,7 +27,7 @@ export function refusal(code: ClusterRefusal, reason: string, leader?: NodeId): 
 
 const LEADER_CHANGED = 'the leader changed: the request may or may not have taken effect';
 
-/** Of a proposal that was not committed. */
+/** Converts the outcome of a proposal that was not committed to a refusal. */
 export function failureOf(outcome: RaftOutcome): ClusterOutcome {
   return outcome.kind === 'refused' ? refusal('REFUSED', outcome.reason) : refusal('OUTCOME_UNKNOWN', LEADER_CHANGED);
 }

@@ -1,4 +1,4 @@
-/** Inputs, effects, requests and outcomes of a node: what the runtime tells it, and what it asks of the runtime. */
+/** The inputs, effects, requests and outcomes of the node core, which form its interface with the runtime. */
 import type { EntryPoint } from '../../model/contained-failures.ts';
 import type { EtcdEffect, EtcdInput } from '../etcd-backend/messages.ts';
 import type { WatchId, WatchOutput } from '../kv/messages.ts';
@@ -20,16 +20,19 @@ import type { StoreAnswer, StoreRequest, WatchRequest } from '../../model/store-
 import type { Yielded } from '../../model/yielded-cluster.ts';
 import type { LamportTimes } from '../../wire/serf/snapshot-file.ts';
 
-/** Which of the node's two UDP sockets. */
+/** Identifies one of the node's two UDP sockets. */
 export type Channel = 'gossip' | 'liveness';
 
 export type ClusterInput =
-  /** The first input: sockets are bound, the data directory is open. `tags` are published, `endpoints` are shown in views. */
+  /**
+   * The first input, which is sent once the sockets are bound and the data directory is open. `tags` are published, and
+   * `endpoints` appear in views.
+   */
   | {
       readonly kind: 'start';
       readonly tags: ReadonlyMap<string, string>;
       readonly endpoints: ReadonlyMap<string, Endpoint>;
-      /** The Lamport times that an earlier run knew last. */
+      /** The last Lamport times that an earlier run knew. */
       readonly times?: LamportTimes;
     }
   | { readonly kind: 'datagram'; readonly channel: Channel; readonly from: Endpoint; readonly bytes: Uint8Array }
@@ -37,56 +40,62 @@ export type ClusterInput =
   | { readonly kind: 'streamOpened'; readonly stream: StreamId }
   | { readonly kind: 'streamBytes'; readonly stream: StreamId; readonly bytes: Uint8Array }
   | { readonly kind: 'streamClosed'; readonly stream: StreamId; readonly error: string | undefined }
-  /** The answer to `askPort`: whether the host has refused both. */
+  /** The result of `askPort`, which says whether the host refused both the datagram and the connection. */
   | { readonly kind: 'portAsked'; readonly ask: number; readonly isRefused: boolean }
-  /** The keyring file of that `saveKeyring` is written, or could not be. */
+  /** The result of a `saveKeyring` effect. `error` is set if the keyring file could not be written. */
   | { readonly kind: 'keyringSaved'; readonly save: number; readonly error: string | undefined }
-  /** `sender`: what its certificate proves; undefined without TLS. */
+  /** A frame from a peer. `sender` is the identity that its certificate proves, or undefined without TLS. */
   | { readonly kind: 'peerFrame'; readonly bytes: Uint8Array; readonly sender?: NodeProof | undefined }
   | { readonly kind: 'peerUnreachable'; readonly peer: MemberId }
   | StorageInput
-  /** The wall clock ran ahead of the monotonic one (a suspended guest, a stepped clock). Comes before the other inputs of the turn. */
+  /**
+   * The wall clock has jumped ahead of the monotonic clock, because a virtual machine was suspended or the clock was
+   * stepped. This input precedes the other inputs of the turn.
+   */
   | { readonly kind: 'clockJumped'; readonly byMs: number }
-  /** How late timers are, over the last ten seconds. */
+  /** The delay of timers over the last ten seconds. */
   | { readonly kind: 'loopDelay'; readonly p99Ms: number }
   | {
       readonly kind: 'discovered';
       readonly gossip: readonly Endpoint[];
-      /** The mDNS search has run its time. */
+      /** Whether the mDNS search has finished. */
       readonly searched: boolean;
-      /** All names of `--join`, as they are resolved now. */
+      /** All `--join` names, as they currently resolve. */
       readonly named?: readonly JoinName[];
     }
-  /** The application has stopped serving what `shardsReleasing` of this version named. */
+  /** The application has stopped serving the shards listed in the `shardsReleasing` event of this version. */
   | {
       readonly kind: 'released';
       readonly version: LogIndex;
-      /** Sent to the next owners, best effort. */
+      /** The shard states, which are sent to the next owners on a best-effort basis. */
       readonly states: readonly ShardState[];
     }
-  /** The application is ready to serve these of `shardsStarted`. */
+  /** The application is ready to serve these shards from a `shardsStarted` event. */
   | { readonly kind: 'acquired'; readonly shards: readonly ShardId[]; readonly epoch: LogIndex }
   /** An owner has acknowledged a shard map through clusterfunk's `ConfirmShardMap`. */
   | { readonly kind: 'confirmed'; readonly node: NodeId; readonly version: LogIndex }
   | { readonly kind: 'request'; readonly requestId: RequestId; readonly request: ClusterRequest }
-  /** From the standalone etcd that keeps the log, where there is one. */
+  /** A response from the standalone etcd that stores the log, if there is one. */
   | { readonly kind: 'etcd'; readonly answer: EtcdInput }
-  /** Requests to the key-value store, those of a turn together. Each gets one answer, in `kvAnswers`. */
+  /** The key-value requests of one turn. Each gets exactly one response in `kvAnswers`. */
   | { readonly kind: 'kvRequests'; readonly requests: readonly KvCall[] }
-  /** What callers want of their watches, that of a turn together. */
+  /** The changes that callers have made to their watches in one turn. */
   | { readonly kind: 'kvWatches'; readonly changes: readonly WatchChange[] }
-  /** Requests of clients of etcd, those of a turn together. Each gets one answer, in `storeAnswers`. */
+  /** The requests from etcd clients in one turn. Each gets exactly one response in `storeAnswers`. */
   | { readonly kind: 'storeRequests'; readonly requests: readonly StoreCall[] };
 
 export type WatchChange =
   | { readonly kind: 'open'; readonly watch: WatchId; readonly request: WatchRequest }
-  /** While it is paused, nothing is collected for it. */
+  /** No events are collected for a watch while it is paused. */
   | { readonly kind: 'pause' | 'resume' | 'close'; readonly watch: WatchId };
 
 export interface KvCall {
   readonly requestId: RequestId;
   readonly request: KvRequest;
-  /** How long it may wait for a leader; 4 s by default and at most. */
+  /**
+   * How long the request may wait for a leader. The default and the maximum are the configured request timeout,
+   * normally 4 s.
+   */
   readonly leaderWaitMs?: number | undefined;
 }
 
@@ -105,53 +114,62 @@ export interface KvOutcome {
   readonly answer: KvAnswer;
 }
 
-/** Results of effects that write to disk, and how much space is left. */
+/** The results of effects that write to disk, and reports of the free space. */
 export type StorageInput =
   | { readonly kind: 'persisted'; readonly batchSeq: number }
   | { readonly kind: 'persistFailed'; readonly reason: string }
   | { readonly kind: 'snapshotSaved'; readonly meta: SnapshotMeta; readonly firstIndex: LogIndex }
-  /** The disk has no space for the snapshot of `saveSnapshot`. The log only stays longer. */
+  /** The disk has no space for the snapshot from `saveSnapshot`. The only consequence is that the log stays longer. */
   | { readonly kind: 'snapshotRefused'; readonly reason: string }
   | { readonly kind: 'snapshotInstalled'; readonly meta: SnapshotMeta }
-  /** The disk has no space for the snapshot of `installSnapshot`. Nothing has changed. */
+  /** The disk has no space for the snapshot from `installSnapshot`. Nothing has changed. */
   | { readonly kind: 'installRefused'; readonly reason: string }
   | { readonly kind: 'identified'; readonly clusterId: ClusterId }
-  /** The data directory is set aside, and an empty one with this data id is open. */
+  /** The data directory has been set aside, and an empty one with this data ID is open. */
   | { readonly kind: 'logReset'; readonly dataId: DataId }
-  /** The space left has changed. A write that does not fit is answered once it does. */
+  /** The free space has changed. A write that does not fit is acknowledged once it does. */
   | { readonly kind: 'diskSpace'; readonly diskSpace: DiskSpace };
 
 export type ClusterRequest =
   | { readonly kind: 'join'; readonly addresses: readonly Endpoint[]; readonly replay?: boolean }
-  /** Undefined removes a tag. */
+  /** Sets tags. A value of undefined removes the tag. */
   | { readonly kind: 'setTags'; readonly tags: ReadonlyMap<string, string | undefined> }
-  /** This node has new addresses: that of gossip, and the endpoints that it publishes as tags. */
+  /** Changes this node's gossip address and the endpoints that it publishes as tags. */
   | { readonly kind: 'readdress'; readonly gossip: Endpoint; readonly endpoints: ReadonlyMap<string, Endpoint> }
-  /** Whether gossip must be encrypted, while a running cluster is secured. Without effect on a node that has no key. */
+  /**
+   * Sets whether gossip must be encrypted, while a running cluster is being secured. It has no effect on a node without
+   * a key.
+   */
   | { readonly kind: 'checkGossip'; readonly verifyIncoming: boolean; readonly verifyOutgoing: boolean }
-  /** The machine has lost the address of this node; `text` tells the operator. Undefined: it has it again. */
+  /**
+   * Reports that the machine has lost this node's address. `text` is the message for the operator, or undefined once
+   * the address is back.
+   */
   | { readonly kind: 'addressLost'; readonly text: string | undefined }
-  /** The gossip keys of this node, the primary first, in place of all that it has. */
+  /** Replaces all of this node's gossip keys. The primary key comes first. */
   | { readonly kind: 'setKeys'; readonly keys: readonly Uint8Array[] }
   | { readonly kind: 'addNode'; readonly node: NodeId }
   | { readonly kind: 'removeNode'; readonly node: NodeId }
-  /** `to`: the voter that is to lead; without it the leader chooses one. */
+  /** Transfers leadership to the voter `to`, or by default to a voter that the leader chooses. */
   | { readonly kind: 'stepDown'; readonly to?: NodeId | undefined }
-  /** The shard map that the leader would propose under other conditions. Nothing changes. */
+  /** Computes the shard map that the leader would propose under different conditions, without changing anything. */
   | { readonly kind: 'planShards'; readonly question: ShardWhatIf }
-  /** Change the settings by which shards are distributed. On the leader. */
+  /** Changes the shard distribution settings. This request must be sent to the leader. */
   | { readonly kind: 'configureShards'; readonly change: ShardSettingsChange }
   | { readonly kind: 'drain' | 'undrain' }
-  /** Take the restart permit, or extend it. On the leader. It ends by itself after `leaseMs`. */
+  /** Acquires or extends the restart permit, which expires after `leaseMs`. This request must be sent to the leader. */
   | { readonly kind: 'takePermit'; readonly holder: string; readonly node: NodeId; readonly leaseMs: number }
   | { readonly kind: 'releasePermit'; readonly holder: string }
-  /** Pause voluntary moves of shards and votes, or end that. On the leader. */
+  /** Pauses or resumes voluntary moves of shards and votes. These requests must be sent to the leader. */
   | { readonly kind: 'pause'; readonly holder: string; readonly reason: string; readonly forMs: number }
   | { readonly kind: 'resume'; readonly holder: string }
-  /** A copy of the agreed state as this node has it, for a backup. */
+  /** Copies this node's replicated state, for a backup. */
   | { readonly kind: 'copy' }
   | { readonly kind: 'gossip'; readonly request: GossipRequest }
-  /** Stop gracefully: move shards away, give up the vote, leave gossip. The reply is the last effect. */
+  /**
+   * Stops the node gracefully, by moving its shards away, giving up its vote and leaving gossip. The reply is the last
+   * effect.
+   */
   | { readonly kind: 'leave' };
 
 export type ClusterEffect =
@@ -159,13 +177,13 @@ export type ClusterEffect =
   | { readonly kind: 'openStream'; readonly stream: StreamId; readonly to: Endpoint }
   | { readonly kind: 'sendStream'; readonly stream: StreamId; readonly bytes: Uint8Array }
   | { readonly kind: 'closeStream'; readonly stream: StreamId }
-  /** It stays open, and nothing is to be sent on it: silence is no failure. */
+  /** Keeps the stream open although nothing will be sent on it, so that silence is not treated as a failure. */
   | { readonly kind: 'holdStream'; readonly stream: StreamId }
-  /** Sends the datagram, and opens a TCP connection if that was refused; answered by `portAsked`. */
+  /** Sends the datagram, and opens a TCP connection if the datagram is refused. The result arrives as `portAsked`. */
   | { readonly kind: 'askPort'; readonly ask: number; readonly to: Endpoint; readonly bytes: Uint8Array }
   /**
-   * Over the long-lived link to that peer. A frame may be lost; those on one link are never reordered. `soon`: it may leave with the next one, a few
-   * milliseconds later.
+   * Sends a frame over the long-lived link to a peer. Frames may be lost, but are never reordered on one link. With
+   * `soon`, the frame may be sent together with the next one, a few milliseconds later.
    */
   | {
       readonly kind: 'sendPeer';
@@ -182,41 +200,50 @@ export type ClusterEffect =
       readonly keepFrom: LogIndex;
     }
   | { readonly kind: 'installSnapshot'; readonly meta: SnapshotMeta; readonly bytes: Uint8Array }
-  /** Record that this data directory belongs to that cluster; answered by `identified`. */
+  /** Records that this data directory belongs to the cluster. The result arrives as `identified`. */
   | { readonly kind: 'identify'; readonly clusterId: ClusterId }
-  /** Set the data directory aside and open an empty one, which records the abandoned cluster; answered by `logReset`. */
+  /**
+   * Sets the data directory aside and opens an empty one, which records the abandoned cluster. The result arrives as
+   * `logReset`.
+   */
   | { readonly kind: 'resetLog'; readonly abandoned: AbandonedCluster | undefined }
-  /** Keep these gossip addresses on disk, to find the other nodes after a restart. Best effort. */
+  /** Stores these gossip addresses on a best-effort basis, so that the node can find its peers after a restart. */
   | { readonly kind: 'rememberPeers'; readonly gossip: readonly Endpoint[] }
-  /** Keep on disk that this node follows that cluster: after a restart it creates no other one. Best effort. */
+  /**
+   * Stores, on a best-effort basis, that this node follows the cluster, so that it does not create another one after a
+   * restart.
+   */
   | { readonly kind: 'rememberCluster'; readonly clusterId: ClusterId }
   /**
-   * Keep on disk that the cluster of this node has yielded to another: after a restart it serves nothing either. Undefined: it has not. Best
-   * effort.
+   * Stores, on a best-effort basis, that this node's cluster has yielded to another one, so that the node does not
+   * serve after a restart either. Undefined clears the record.
    */
   | { readonly kind: 'rememberYielded'; readonly yielded: Yielded | undefined }
-  /** Write these keys (base64, the primary first) to the keyring file, in the order of these effects; answered by `keyringSaved`. */
+  /**
+   * Writes these keys (in base64, primary key first) to the keyring file. Writes are performed in the order of the
+   * effects. The result arrives as `keyringSaved`.
+   */
   | { readonly kind: 'saveKeyring'; readonly save: number; readonly keys: readonly string[] }
-  /** To the standalone etcd that keeps the log, where there is one. */
+  /** Sends a request to the standalone etcd that stores the log, if there is one. */
   | { readonly kind: 'etcd'; readonly request: EtcdEffect }
   | { readonly kind: 'reply'; readonly requestId: RequestId; readonly outcome: ClusterOutcome }
   | { readonly kind: 'kvAnswers'; readonly answers: readonly KvOutcome[] }
-  /** To watches, in order. */
+  /** Delivers output to watches, in order. */
   | { readonly kind: 'kvWatched'; readonly outputs: readonly WatchOutput[] }
   | { readonly kind: 'storeAnswers'; readonly answers: readonly StoreOutcome[] }
   | { readonly kind: 'notify'; readonly event: NodeEvent }
-  /** An unexpected error failed one packet or request; the runtime logs and counts it. */
+  /** An unexpected error caused one packet or request to fail. The runtime logs and counts it. */
   | { readonly kind: 'failure'; readonly entryPoint: EntryPoint; readonly operation: string; readonly error: unknown }
   | { readonly kind: 'stop'; readonly reason: string; readonly exitCode: number };
 
 export type ClusterOutcome =
-  /** `count`: for `join`, how many addresses answered. */
+  /** The request succeeded. For `join`, `count` is the number of addresses that responded. */
   | { readonly kind: 'done'; readonly count: number }
   | { readonly kind: 'copy'; readonly copy: AgreedCopy }
   | { readonly kind: 'shardPlan'; readonly report: ShardPlanReport }
   /** The settings after the change. */
   | { readonly kind: 'shardSettings'; readonly settings: ShardSettings }
-  /** To a `gossip` request, refusals of it included. */
+  /** The outcome of a `gossip` request, including refusals. */
   | { readonly kind: 'gossip'; readonly outcome: GossipOutcome }
   | {
       readonly kind: 'refused';

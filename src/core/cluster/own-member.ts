@@ -1,6 +1,6 @@
 /**
- * This node as a member of one cluster: its copy of the log, its shards, and what it does while it leads. Replaced as a whole when the node
- * leaves the cluster, for it comes back as another member.
+ * This node as a member of one cluster, with its copy of the log, its shards, and its duties as the leader. The whole
+ * object is replaced when the node leaves the cluster, because the node comes back as a different member.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { ClusterClaim } from '../../model/cluster-claim.ts';
@@ -75,7 +75,10 @@ export class OwnMember {
     return new ShardingDriver(this.#context, boot, new Sharding(config.sharding, identity, random, now));
   }
 
-  /** This process gives up its shards and asks for them again, as if it had been restarted: they come back under higher fencing tokens. */
+  /**
+   * Releases this process's shards and requests them again, as if it had restarted, so that they return with higher
+   * fencing tokens.
+   */
   renewOwnership(boot: Boot, now: MonotonicMs, effects: ClusterEffect[]): void {
     const before = this.#shardingDriver;
     before.step({ kind: 'stopping' }, now, effects);
@@ -83,13 +86,13 @@ export class OwnMember {
     this.#shardingDriver.continueFrom(before, now, effects);
   }
 
-  /** The node is of this cluster from now on, or of none: its tags say so. */
+  /** Sets or clears the node's cluster, and publishes the change in its tags. */
   setClusterId(clusterId: ClusterId | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.replica.clusterId = clusterId;
     this.#context.gossip.changeTags(this.tags(), now, effects);
   }
 
-  /** Tags that tell others which member this is, and of which cluster. */
+  /** Returns the tags that identify this member and its cluster to other nodes. */
   tags(): ReadonlyMap<string, string | undefined> {
     const { reads } = this.features;
     return new Map<string, string | undefined>([
@@ -102,7 +105,10 @@ export class OwnMember {
     ]);
   }
 
-  /** What this node tells another cluster of the same name about its own; undefined while it is of none. */
+  /**
+   * Returns the claim that this node presents to another cluster with the same name, or undefined if the node has no
+   * cluster.
+   */
   claim(now: MonotonicMs): ClusterClaim | undefined {
     const { raft, clusterId, configuration, state, yieldsTo } = this.replica;
     if (clusterId === undefined) return undefined;
@@ -114,17 +120,17 @@ export class OwnMember {
       isLed: this.replica.knownLeader(this.self, now).leader !== undefined,
       voters: configuration.voters.length,
       learners: configuration.learners.length,
-      // Entries that are not applied yet may hold keys.
+      // Entries that have not been applied yet may contain keys.
       hasKeys: lastIndex > state.appliedIndex || !state.kv.isUntouched || sharding.settings.version > 0,
       highestEpoch: map?.committedAt ?? 0,
-      // Without a map: the first one will be committed above the end of the log.
+      // If there is no map yet, the first one will be committed after the current end of the log.
       lowestEpoch: map?.epochs.reduce((least, epoch) => Math.min(least, epoch), map.committedAt) ?? lastIndex + 1,
       replaces: state.replaces,
       yieldsTo,
     };
   }
 
-  // What the replica reports.
+  // Callbacks from the replica.
 
   onRaftEvent(event: RaftEvent, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#context.hasChanged = true;
@@ -150,7 +156,7 @@ export class OwnMember {
     this.#context.requests.onRaftReply(requestId, outcome, effects);
   }
 
-  /** In the step that applied `entry`, before the next one is. */
+  /** Called in the step that applied `entry`, before the next entry is applied. */
   onCommand(entry: Entry, applied: Applied, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (applied.kind !== 'kv') this.#context.hasChanged = true;
     if (applied.kind === 'shard') this.#shardingDriver.onShardCommand(entry, applied.bytes, now, effects);
@@ -160,14 +166,14 @@ export class OwnMember {
       this.#context.gossip.onRemovals(now, effects);
   }
 
-  /** All entries of a batch are applied, through `index`. */
+  /** Called when all entries of a batch have been applied, through `index`. */
   onApplied(index: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#shardingDriver.onApplied(index, now, effects);
     this.kv.onApplied(index, now);
     this.#context.requests.onApplied(effects);
   }
 
-  /** A snapshot has replaced the state through `index`; `shardImage` is what it says of the shards. */
+  /** Called when a snapshot has replaced the state through `index`. `shardImage` is the snapshot's sharding state. */
   onSnapshot(index: LogIndex, shardImage: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#context.hasChanged = true;
     this.#shardingDriver.step({ kind: 'imageInstalled', index, image: shardImage }, now, effects);

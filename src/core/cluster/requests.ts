@@ -1,4 +1,4 @@
-/** Requests of callers. Each is passed to the part that can carry it out, and gets exactly one reply. */
+/** Dispatches each caller request to the component that handles it. Every request gets exactly one reply. */
 import { InvariantError, unreachable } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type LogIndex, NO_INDEX, type NodeId, nodeIdOf, type RequestId } from '../../model/ids.ts';
@@ -25,7 +25,7 @@ import type { StateCopy } from './replica/snapshots.ts';
 const NOT_READY = 'this node has just become the leader: try again in a second';
 const NOTHING_TO_COPY =
   'this node has no cluster state to copy: it is a gossip-only node, or has not joined a cluster yet';
-/** Tags by which others recognise and reach this node: callers cannot change them. */
+/** The tags that other nodes use to identify and reach this node. Callers cannot change them. */
 const OWN_TAGS: readonly string[] = [
   TAG_SET,
   TAG_CLUSTER_ID,
@@ -36,10 +36,10 @@ const OWN_TAGS: readonly string[] = [
   TAG_EP_SERF,
   TAG_EP_LIVENESS,
 ];
-/** As long as an id is. */
+/** A placeholder with the length of a cluster ID. */
 const NO_CLUSTER_ID: string = '0'.repeat(22);
 
-/** Refused by a cluster that has yielded to another. */
+/** The requests that a cluster rejects after it has yielded to another. */
 const CHANGES: ReadonlySet<ClusterRequest['kind']> = new Set(['configureShards', 'takePermit', 'pause', 'addNode']);
 
 type LeaderRequest =
@@ -55,16 +55,19 @@ type LeaderRequest =
 
 export class Requests {
   readonly #context: ClusterContext;
-  /** Transfers of leadership under way. */
+  /** The leadership transfers in progress. */
   readonly #transfers: Set<RequestId> = new Set();
-  /** Changes of shard settings under way, with their log index once they are committed. */
+  /** The changes to shard settings that are in progress, each with its log index once it is committed. */
   readonly #configures: Map<RequestId, LogIndex | undefined> = new Map();
 
   constructor(context: ClusterContext) {
     this.#context = context;
   }
 
-  /** An exception refuses the request, unless it has broken the state of the node: then it stops the node. */
+  /**
+   * Handles a request. An exception rejects the request, unless it has corrupted the node's state, in which case it
+   * stops the node.
+   */
   onRequest(requestId: RequestId, request: ClusterRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
     try {
       this.#perform(requestId, request, now, effects);
@@ -204,7 +207,7 @@ export class Requests {
     replica.step({ kind: 'propose', requestId, items: [bytes] }, now, effects);
   }
 
-  /** A committed change gets its reply once it is applied here. */
+  /** Replies to committed changes once this node has applied them. */
   onApplied(effects: ClusterEffect[]): void {
     if (this.#configures.size === 0) return;
     const { replica, shardingDriver } = this.#context.ownMember;
@@ -212,7 +215,7 @@ export class Requests {
       if (index === undefined || index > replica.state.appliedIndex) continue;
       this.#configures.delete(requestId);
       const { settings } = shardingDriver.sharding;
-      // Of two changes that started from the same settings the first one counts.
+      // If two changes are based on the same settings, only the first takes effect.
       const isOurs = settings.version >= index;
       const outcome: ClusterOutcome = isOurs
         ? { kind: 'shardSettings', settings }
@@ -242,7 +245,7 @@ export class Requests {
       return;
     }
     const done = ({ meta, bytes: image }: StateCopy, out: ClusterEffect[]): void => {
-      // A cluster that is restored from the copy needs a voter, also when this one has none.
+      // A cluster that is restored from the copy needs a voter, even if this cluster has none.
       const configuration = replica.hasVoters ? meta.configuration : { ...meta.configuration, voters: [self] };
       const stamp = {
         meta: { ...meta, configuration },
@@ -268,12 +271,10 @@ export class Requests {
     const own = OWN_TAGS.find((tag) => changes.has(tag) && changes.get(tag) !== before.get(tag));
     if (own !== undefined) return refusal('REFUSED', `tag ${own} is set by the node itself`);
     const tags = peers.tagsWith(changes);
-    // Room for the cluster id, which a node without a cluster will publish later.
+    // Reserve space for the cluster ID, which a node without a cluster will publish later.
     const problem = serf.checkTags(new Map([[TAG_CLUSTER_ID, NO_CLUSTER_ID], ...tags]));
     if (problem !== undefined) return refusal('TAGS_TOO_LARGE', problem);
     if (peers.setTags(tags)) gossip.step({ kind: 'setTags', tags }, now, effects);
     return { kind: 'done', count: 1 };
   }
 }
-
-/** Of a request that Raft has not carried out. */

@@ -1,4 +1,4 @@
-/** What a node shows of itself: its view and its statistics. */
+/** Builds the view and the statistics that a node reports about itself. */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { LogIndex, MemberId, NodeId } from '../../model/ids.ts';
 import { dataIdOf, NO_INDEX, NO_TERM } from '../../model/ids.ts';
@@ -36,7 +36,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     shrunkFrom: ownMember.size.shrunkFrom,
     commitIndex: replica.raft?.commitIndex ?? replica.state.appliedIndex,
     appliedIndex: replica.state.appliedIndex,
-    // A cluster that has yielded to another owns nothing: no client is sent to its nodes.
+    // A cluster that has yielded to another owns no shards, so clients must not be routed to its nodes.
     shardMap: replica.yieldsTo === undefined ? sharding.activeMap() : undefined,
     pendingVersion: sharding.pendingVersion,
     shardSettings: sharding.settings,
@@ -54,7 +54,10 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
   };
 }
 
-/** A node that has lost its address finds no other: that is the cause, whatever it waits for. */
+/**
+ * A node that has lost its address cannot find other nodes, so that is reported as the cause of whatever it is waiting
+ * for.
+ */
 function withCause(waiting: Waiting | undefined, addressLost: string | undefined): Waiting | undefined {
   return waiting === undefined || addressLost === undefined ? waiting : { ...waiting, advice: addressLost };
 }

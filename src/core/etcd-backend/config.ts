@@ -1,20 +1,25 @@
-/** Settings of agreement through a standalone etcd. */
+/** The settings for using a standalone etcd as the consensus backend. */
 import type { ClusterId } from '../../model/ids.ts';
 import type { OwnAddressConfig } from './own-address.ts';
 
 export interface EtcdLogConfig {
-  /** The prefix of all keys: `/funknode/<cluster>`, without a slash at its end. */
+  /** The prefix of all keys, `/funknode/<cluster>`, without a trailing slash. */
   readonly prefix: string;
-  /** The leader's lease: after the death of a leader it takes about this long until the next one. Whole seconds, 2 to 60. */
+  /**
+   * The TTL of the leader's lease, in whole seconds from 2 to 60. Failover after a leader dies takes about this long.
+   */
   readonly ttlSeconds: number;
-  /** Largest rate error of a clock: 0.02 is 2 %. */
+  /** The maximum rate error of any clock, where 0.02 means 2%. */
   readonly clockDrift: number;
-  /** The gossip address of this node, which another process of the same name then finds in etcd. Not written if undefined. */
+  /**
+   * Publishes this node's gossip address in etcd, where another process with the same name can find it. If undefined,
+   * no address is written.
+   */
   readonly ownAddress?: OwnAddressConfig;
-  /** Whether this node may become the leader at present. */
+  /** Returns true if this node is currently allowed to be the leader. */
   mayLead(): boolean;
-  /** For an empty prefix: the id of a new cluster, and the first command of its log. */
+  /** Returns the ID of a new cluster and the first command of its log. It is called if the prefix is empty. */
   newCluster(): { readonly clusterId: ClusterId; readonly command: Uint8Array };
-  /** The endpoints of etcd, for messages. */
+  /** The etcd endpoints, for use in messages. */
   readonly where: string;
 }

@@ -1,12 +1,17 @@
 /**
- * Agreement through a standalone etcd, in the place of Raft: it takes the same inputs (`RaftInput`) and has the same effects, so that the layers
- * above need not distinguish the two. etcd keeps the log; the leader writes it there and every node reads it.
+ * A consensus backend that uses a standalone etcd instead of Raft. It accepts the same inputs (`RaftInput`) and emits
+ * the same effects, so the layers above it do not need to distinguish the two. etcd stores the log, which the leader
+ * writes and every node reads.
  *
- * In: requests, and answers and events of etcd (`EtcdInput`). Out: committed entries and images of the state, requests to etcd (`EtcdLogEffect`).
- * Begin with `key-layout.ts`, then `leader-election.ts`, `log-writer.ts` (leader) and `log-tail.ts` (all nodes).
+ * The inputs are requests, and etcd's responses and events (`EtcdInput`). The outputs are committed entries, state
+ * images and requests to etcd (`EtcdLogEffect`). Start reading at `key-layout.ts`, then `leader-election.ts`,
+ * `log-writer.ts` (used by the leader) and `log-tail.ts` (used by all nodes).
  *
- * Invariants: every entry is reported once and in order; only the holder of the leadership key writes; `leaderLeaseUntil` ends before etcd lets
- * another node create that key.
+ * Invariants:
+ *
+ * - Every entry is reported exactly once, in order.
+ * - Only the holder of the leadership key writes to the log.
+ * - `leaderLeaseUntil` passes before etcd lets another node create that key.
  */
 import { assert } from '../../base/assert.ts';
 import { fromUtf8, utf8 } from '../../base/bytes.ts';
@@ -30,9 +35,12 @@ import { LeaderElection } from './leader-election.ts';
 export { decodeEntry, decodeImageHeader, encodeImageHeader, encodeIndex } from './key-layout.ts';
 export { IMAGE_PIECE_BYTES, KeyLayout } from './key-layout.ts';
 
-/** A leader stays known for its lease and this time without an answer of etcd: one poll of `LogTail`, and an election within etcd. */
+/**
+ * Without a response from etcd, a leader is considered known for its lease TTL plus this time, which covers one
+ * `LogTail` poll and an election within etcd.
+ */
 const SILENT_MS = 2_500;
-/** Time in which another node should become leader after a transfer. */
+/** The time within which another node should become the leader after a transfer. */
 const TRANSFER_MS = 5_000;
 const ADVICE =
   'Only funknode may write under this prefix. After restoring etcd, stop all nodes and start one with ' +
@@ -61,20 +69,20 @@ export class EtcdLog implements RaftReadings {
   readonly #ownAddress: OwnAddress | undefined;
   readonly #leaderAddress: LeaderAddress;
   #clusterId: ClusterId | undefined;
-  /** The id of the cluster that this node tries to found; it exists once etcd has it. */
+  /** The ID of the cluster that this node is trying to create. The cluster exists once etcd has stored the ID. */
   #creates: ClusterId | undefined;
   #term: Term = NO_TERM;
-  /** The node named by the leadership key; only valid while etcd answers. */
+  /** The node named in the leadership key. It is valid only while etcd is responding. */
   #namedLeader: MemberId | undefined;
   #leader: MemberId | undefined;
   #leadership: Leadership | undefined;
-  /** The term in which this node stepped down last: its key may still exist. */
+  /** The term in which this node last stepped down. The key for that term may still exist. */
   #abandoned: Term = NO_TERM;
   #commitIndex: LogIndex = NO_INDEX;
   #transfers: Transfer[] = [];
   #isHeard = false;
   #isStopped = false;
-  /** After this time without an answer of etcd the leader counts as unknown. */
+  /** The leader is considered unknown after this long without a response from etcd. */
   readonly #silentMs: number;
   readonly #counters = { electionsWon: 0, stepDowns: 0, proposals: 0, proposalsRefused: 0 };
 
@@ -102,7 +110,7 @@ export class EtcdLog implements RaftReadings {
     });
   }
 
-  // Readings.
+  // Getters
 
   get term(): Term {
     return this.#term;
@@ -116,7 +124,7 @@ export class EtcdLog implements RaftReadings {
     return this.#leader;
   }
 
-  /** Empty: there are no voters. */
+  /** Always empty, because there are no voters. */
   get configuration(): Configuration {
     return EMPTY_CONFIGURATION;
   }
@@ -137,7 +145,7 @@ export class EtcdLog implements RaftReadings {
     return this.#commitIndex;
   }
 
-  /** Undefined: this node writes no log to its disk. */
+  /** Always undefined, because this node does not write a log to its disk. */
   get unsyncedSince(): MonotonicMs | undefined {
     return undefined;
   }
@@ -150,27 +158,27 @@ export class EtcdLog implements RaftReadings {
     return this.#leadership === undefined ? Number.NEGATIVE_INFINITY : this.#election.until;
   }
 
-  /** Infinity: no snapshot is streamed from here. */
+  /** Always Infinity, because this backend does not stream snapshots. */
   get compactFloor(): number {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** Whether etcd has answered recently. */
+  /** Whether etcd has responded recently. */
   get isReachable(): boolean {
     return this.#isHeard;
   }
 
-  /** The last error of a request to etcd. */
+  /** The most recent error from a request to etcd. */
   get failure(): string {
     return this.#requests.failure;
   }
 
-  /** Why etcd refuses requests; undefined if it does not. */
+  /** The reason why etcd rejects requests, if it does. */
   get refusal(): string | undefined {
     return this.#requests.refusal;
   }
 
-  /** This node leads and is not writing an image. */
+  /** Whether this node is a ready leader and is not already writing an image. */
   get takesImage(): boolean {
     return this.#leadership?.isReady === true && !this.#leadership.writer.keepsImage;
   }
@@ -200,7 +208,7 @@ export class EtcdLog implements RaftReadings {
     };
   }
 
-  // Inputs.
+  // Inputs
 
   step(input: RaftInput, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     if (this.#isStopped) {
@@ -284,13 +292,13 @@ export class EtcdLog implements RaftReadings {
     );
   }
 
-  /** Writes an image of the state to etcd, and deletes the entries before it. Only if {@link takesImage}. */
+  /** Writes a state image to etcd and deletes the entries before it. Requires {@link takesImage} to be true. */
   keepImage(meta: SnapshotMeta, bytes: Uint8Array, now: MonotonicMs): void {
     assert(this.takesImage, 'a leader must write only one image at a time');
     this.#leadership?.writer.keepImage(meta, bytes, now);
   }
 
-  // What LogTail reports.
+  // LogTail callbacks
 
   #onCluster(clusterId: ClusterId, effects: EtcdLogEffect[]): void {
     if (this.#clusterId === clusterId) return;
@@ -342,7 +350,7 @@ export class EtcdLog implements RaftReadings {
     const isNew = this.#leadership === undefined && term !== this.#abandoned;
     if (leader !== undefined && isNew && this.#election.isOurs(leader)) {
       if (now < this.#election.until) this.#lead(term, now, effects);
-      // The event came too late to lead: delete the key, so that it does not block other nodes.
+      // The event arrived too late for this node to lead. Delete the key so that it does not block other nodes.
       else this.#election.resign(now, effects);
     }
     this.#settleLeader(effects);
@@ -378,14 +386,14 @@ export class EtcdLog implements RaftReadings {
   #settleLeader(effects: EtcdLogEffect[]): void {
     const isLed = this.#isHeard && this.#term !== this.#abandoned;
     const leader = this.#leadership === undefined ? (isLed ? this.#namedLeader : undefined) : this.#self;
-    // After a restart the key may still name this node, which does not lead: then the leader is unknown.
+    // After a restart, the key may still name this node even though it is not the leader. The leader is then unknown.
     const known = leader === this.#self && this.#leadership === undefined ? undefined : leader;
     if (known === this.#leader) return;
     this.#leader = known;
     effects.push({ kind: 'notify', event: { kind: 'leaderChanged', leader: known, term: this.#term } });
   }
 
-  // Requests.
+  // Requests
 
   #onPropose(
     { requestId, items }: Extract<RaftInput, { kind: 'propose' }>,
@@ -404,7 +412,7 @@ export class EtcdLog implements RaftReadings {
     for (const item of items) leadership.writer.append('command', item, requestId, now);
   }
 
-  /** Reads the index of the last entry from etcd: this node may not have seen it yet. */
+  /** Reads the index of the last entry from etcd, because this node may not have seen that entry yet. */
   #onReadIndex(requestId: RequestId, effects: EtcdLogEffect[]): void {
     const onAnswer = (answer: EtcdAnswer, _now: MonotonicMs, out: EtcdLogEffect[]): void => {
       const end = answer.kind === 'range' ? answer.kvs[0]?.value : undefined;
@@ -439,7 +447,7 @@ export class EtcdLog implements RaftReadings {
     this.#transfers = left;
   }
 
-  /** Ends this leadership here first, and then deletes the key, which lets another node lead. */
+  /** Gives up leadership locally first, and only then deletes the key, which lets another node become the leader. */
   #stepDown(reason: string, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     const leadership = this.#leadership;
     if (leadership === undefined) return;
@@ -489,7 +497,10 @@ export class EtcdLog implements RaftReadings {
   }
 }
 
-/** The node that the leadership key names. Undefined if no node wrote it: then it has no lease, or no valid name. */
+/**
+ * Returns the member named in the leadership key. Returns undefined if the key has no lease or no valid name, which
+ * means that it was not written by a node.
+ */
 function nameIn({ value, lease }: EtcdKeyValue): MemberId | undefined {
   const name = decoded(() => fromUtf8(value));
   return name !== undefined && lease !== 0 && isMemberId(name) ? name : undefined;

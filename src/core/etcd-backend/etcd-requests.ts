@@ -1,15 +1,15 @@
-/** Open requests to etcd, each with the handler of its answer. Notices when etcd has lost data, or refuses access. */
+/** Tracks pending etcd requests and their response handlers. Detects when etcd has lost data or denies access. */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { EtcdAnswer, EtcdLogEffect, EtcdRequest } from './messages.ts';
 
 export type OnAnswer = (answer: EtcdAnswer, now: MonotonicMs, effects: EtcdLogEffect[]) => void;
 
-/** Kinds of requests that etcd can refuse independently of each other, by permissions or limits. */
+/** The kinds of requests that etcd can reject independently of each other, because of permissions or limits. */
 type Refusable = 'txn' | 'lease' | 'range' | 'watch';
 
 interface Open {
   readonly onAnswer: OnAnswer;
-  /** The newest revision known at the request: the answer must not be older. */
+  /** The latest revision that was known when the request was sent. The response must not be older. */
   readonly atLeast: number;
   readonly refusable: Refusable | undefined;
 }
@@ -24,7 +24,7 @@ export class EtcdRequests {
   readonly #refusals: Map<Refusable, string> = new Map();
   #failure = 'no response yet';
 
-  /** When etcd answered last. */
+  /** The time of etcd's most recent response. */
   get heardAt(): MonotonicMs {
     return this.#heardAt;
   }
@@ -34,12 +34,12 @@ export class EtcdRequests {
     return this.#failure;
   }
 
-  /** Why etcd refuses to let this node read, watch, write or lease; undefined if it does not. */
+  /** The reason why etcd rejects this node's reads, watches, writes or lease requests, if it does. */
   get refusal(): string | undefined {
     return this.#refusals.values().next().value;
   }
 
-  /** Set once etcd has lost data or was replaced by another one: then its answers are not used any more. */
+  /** Set once etcd has lost data or has been replaced by another cluster. Its responses are ignored from then on. */
   get wentBack(): string | undefined {
     return this.#wentBack;
   }
@@ -68,7 +68,7 @@ export class EtcdRequests {
     if (this.#wentBack === undefined) open?.onAnswer(answer, now, effects);
   }
 
-  /** The state of the watch: why it was refused, or undefined if it works. */
+  /** Records the state of the watch. `refusal` is the reason why it was rejected, or undefined if it works. */
   onWatch(refusal: string | undefined): void {
     this.#onRefusable('watch', refusal);
   }
@@ -88,7 +88,7 @@ export class EtcdRequests {
   }
 }
 
-/** A read at an old revision may fail because of compaction: that does not count as a refusal. */
+/** A read at an old revision may fail because of compaction, which does not count as a rejection. */
 function refusableOf(request: EtcdRequest): Refusable | undefined {
   if (request.kind === 'txn') return 'txn';
   if (request.kind === 'range') return request.revision === undefined ? 'range' : undefined;

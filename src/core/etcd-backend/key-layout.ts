@@ -1,17 +1,20 @@
 /**
- * The keys in etcd, below the prefix:
+ * The layout of the keys in etcd, relative to the prefix:
  *
- *   head/cluster              the cluster's id
- *   head/end                  the index of the last entry
- *   head/image/<index>        the header of an image of the state through that entry; the highest index counts
- *   head/seat                 the leadership key: the name of the leader, under its lease. The term is the revision that created it
- *   log/<index>               an entry: term, kind, data
- *   pieces/<index>/<piece>    the bytes of an image, in pieces; not watched
- *   nodes/<id>                the gossip address of the node of that id; not watched
+ * ```
+ * head/cluster            the cluster ID
+ * head/end                the index of the last entry
+ * head/image/<index>      the header of a state image up to that entry; the highest index is current
+ * head/seat               the leadership key, which holds the leader's name and is attached to its lease
+ * log/<index>             an entry's term, kind and data
+ * pieces/<index>/<piece>  the bytes of an image, in pieces (not watched)
+ * nodes/<id>              the gossip address of the node with that ID (not watched)
+ * ```
  *
- * A node watches `head` and `log` together, since the order of changes in both matters, and polls `head` to see whether the watch has missed any.
- * Every write except those of `head/seat` and `nodes` requires that `head/seat` still has the revision of this leadership: a former leader
- * cannot write.
+ * The term is the revision at which the leadership key was created. A node watches `head` and `log` together, because
+ * the order of changes across both matters, and polls `head` to detect changes that the watch has missed. Every write,
+ * except to `head/seat` and `nodes`, requires `head/seat` to still have the revision of the writer's term, so a former
+ * leader cannot write.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -20,9 +23,9 @@ import type { Entry, LogId } from '../../model/log.ts';
 import { readEntry, writeEntry } from '../../wire/raft/entry.ts';
 import type { KeyRange } from './messages.ts';
 
-/** etcd refuses requests of more than 1.5 MiB. */
+/** etcd rejects requests larger than 1.5 MiB. */
 export const IMAGE_PIECE_BYTES: number = 512 * 1024;
-/** More keys than there ever are below `head/`. */
+/** An upper bound on the number of keys under `head/`. */
 export const HEAD_KEYS = 16;
 const INDEX_DIGITS = 16;
 const FORMAT = 1;
@@ -33,7 +36,7 @@ export interface ImageHeader {
   /** The last entry that the image includes. */
   readonly lastLog: LogId;
   readonly pieces: number;
-  /** CRC-32C of all pieces together. */
+  /** The CRC-32C of the concatenated pieces. */
   readonly crc: number;
 }
 
@@ -41,7 +44,7 @@ export class KeyLayout {
   readonly cluster: string;
   readonly leader: string;
   readonly end: string;
-  /** The range that a node watches: `head` and `log`. */
+  /** The range that a node watches, which covers `head` and `log`. */
   readonly agreed: KeyRange;
   readonly head: KeyRange;
   readonly #prefix: string;
@@ -61,7 +64,7 @@ export class KeyLayout {
     this.agreed = { from: this.head.from, to: below(this.#log).to };
   }
 
-  /** The key with the gossip address of a node. */
+  /** Returns the key that holds a node's gossip address. */
   address(node: NodeId): string {
     return `${this.#prefix}/nodes/${node}`;
   }
@@ -70,7 +73,7 @@ export class KeyLayout {
     return this.#log + digits(index);
   }
 
-  /** The index of an entry's key; undefined for all other keys. */
+  /** Returns the index in an entry's key, or undefined for any other key. */
   indexOf(key: string): LogIndex | undefined {
     return indexBelow(this.#log, key);
   }
@@ -79,12 +82,15 @@ export class KeyLayout {
     return this.#images + digits(index);
   }
 
-  /** The index of an image's key; undefined for all other keys. */
+  /** Returns the index in an image's key, or undefined for any other key. */
   imageIndexOf(key: string): LogIndex | undefined {
     return indexBelow(this.#images, key);
   }
 
-  /** Entries that an image through `index` replaces. The last one stays: it identifies the log to nodes that have read it. */
+  /**
+   * Returns the range of entries that an image up to `index` replaces. The last entry is kept, because it identifies
+   * the log to nodes that have already read it.
+   */
   entriesBelow(index: number): KeyRange {
     return { from: this.#log, to: this.entry(index) };
   }
@@ -97,7 +103,7 @@ export class KeyLayout {
     return below(`${this.#pieces}${digits(index)}/`);
   }
 
-  /** Images older than the one at `index`, and their pieces. */
+  /** Returns the ranges of the images older than the one at `index`, and of their pieces. */
   imagesBelow(index: number): KeyRange[] {
     return [this.#images, this.#pieces].map((folder) => ({ from: folder, to: folder + digits(index) }));
   }
@@ -144,12 +150,12 @@ export function decodeIndex(value: Uint8Array): LogIndex {
   return index;
 }
 
-/** Undefined if it was not written by a node. */
+/** Decodes an index. Returns undefined if the value was not written by a node. */
 export function indexIn(value: Uint8Array): LogIndex | undefined {
   return decoded(() => decodeIndex(value));
 }
 
-/** Undefined if it cannot be decoded. */
+/** Calls `decode`, and returns undefined if it throws a `DecodeError`. */
 export function decoded<T>(decode: () => T): T | undefined {
   try {
     return decode();
@@ -172,7 +178,7 @@ function readerOf(value: Uint8Array): ByteReader {
   return reader;
 }
 
-/** All keys that begin with `folder`: in ASCII, `0` follows `/`. */
+/** Returns the range of all keys that start with `folder`. In ASCII, `0` follows `/`. */
 function below(folder: string): KeyRange {
   return { from: folder, to: `${folder.slice(0, -1)}0` };
 }

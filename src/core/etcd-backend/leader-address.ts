@@ -1,4 +1,7 @@
-/** Finds in etcd where the leader gossips, so that nodes which know nothing but etcd become members of one gossip. */
+/**
+ * Looks up the leader's gossip address in etcd, so that nodes that know only etcd's endpoints join the same gossip
+ * pool.
+ */
 import { fromUtf8 } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type MemberId, nodeIdOf } from '../../model/ids.ts';
@@ -6,14 +9,14 @@ import type { EtcdRequests } from './etcd-requests.ts';
 import { decoded, type KeyLayout } from './key-layout.ts';
 import type { EtcdAnswer, EtcdLogEffect } from './messages.ts';
 
-/** A new leader may lead before it has written its address. */
+/** The lookup is retried because a new leader may not have written its address yet. */
 const RETRY_MS = 1_000;
 
 export class LeaderAddress {
   readonly #layout: KeyLayout;
   readonly #requests: EtcdRequests;
   readonly #onFound: (address: string, now: MonotonicMs) => void;
-  /** Whose address is known, or asked for. */
+  /** The member whose address is known or being looked up. */
   #sought: MemberId | undefined;
   #retryAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
@@ -27,7 +30,7 @@ export class LeaderAddress {
     return this.#retryAt;
   }
 
-  /** `leader`: undefined while none is known, and when it is this node. */
+  /** `leader` is undefined if the leader is unknown or is this node. */
   tick(leader: MemberId | undefined, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     if (leader === undefined) this.#retryAt = Number.POSITIVE_INFINITY;
     if (leader === undefined || (leader === this.#sought && now < this.#retryAt)) return;

@@ -1,6 +1,7 @@
 /**
- * The leader is the node that has created the leadership key under its lease. etcd counts the lease from when it receives a keep-alive; this node
- * counts from when it *sent* it, minus the clock drift, and so stops before etcd lets another node create the key (docs/ownership.md, C-22).
+ * Elects the leader, which is the node that has created the leadership key and attached it to its lease. etcd measures
+ * the lease from when it receives a keep-alive. This node measures from when it *sent* the keep-alive, and subtracts
+ * the clock drift, so it steps down before etcd lets another node create the key (docs/ownership.md, C-22).
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import { randomBelow, type Random } from '../../base/random.ts';
@@ -8,18 +9,21 @@ import type { KeyLayout } from './key-layout.ts';
 import type { EtcdAnswer, EtcdKeyValue, EtcdLogEffect, EtcdRequest } from './messages.ts';
 import type { EtcdRequests } from './etcd-requests.ts';
 
-/** Random delay before a try, so that not all candidates come at once. */
+/** The maximum random delay before a campaign, so that candidates do not all campaign at once. */
 const SPREAD_MS = 150;
 const RETRY_MS = 500;
-/** Delay of a node that stepped down, so that another one becomes leader. */
+/** How long a node waits after stepping down, so that another node becomes the leader. */
 const REST_MS = 1_000;
-/** Keep-alives per lease time. They fail while etcd elects its own leader; with many of them one succeeds soon afterwards. */
+/**
+ * The number of keep-alives per TTL. They fail while etcd elects its own leader, and sending many ensures that one
+ * succeeds soon afterward.
+ */
 const KEEP_ALIVES_PER_LEASE = 15;
 
 export interface LeaderElectionConfig {
   readonly ttlSeconds: number;
   mayLead(): boolean;
-  /** The value of the key: the name of this node. */
+  /** This node's name, which is the value of the key. */
   readonly name: Uint8Array;
 }
 
@@ -29,16 +33,16 @@ export class LeaderElection {
   readonly #requests: EtcdRequests;
   readonly #random: Random;
   clockDrift: number;
-  /** How often this node has tried to become leader. */
+  /** The number of times that this node has campaigned. */
   tries = 0;
-  /** The lease of the newest try or of this leadership; 0 for none. */
+  /** The lease of the latest campaign or of the current leadership, or 0 if there is none. */
   #lease = 0;
   #until: MonotonicMs = Number.NEGATIVE_INFINITY;
   #isEmpty = false;
   #campaignAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #restsUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
   #keepAliveAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** All forward jumps of the wall clock together. */
+  /** The sum of all forward jumps of the wall clock. */
   #jumpedMs = 0;
 
   constructor(
@@ -52,12 +56,12 @@ export class LeaderElection {
     this.#random = random;
   }
 
-  /** Until when no other node can have created the leadership key; -Infinity without a lease. */
+  /** The time until which no other node can have created the leadership key, or -Infinity if this node has no lease. */
   get until(): MonotonicMs {
     return this.#until;
   }
 
-  /** Whether that key has the lease of this node. */
+  /** Returns true if the key is attached to this node's lease. */
   isOurs(leader: EtcdKeyValue): boolean {
     return this.#lease !== 0 && leader.lease === this.#lease;
   }
@@ -66,10 +70,10 @@ export class LeaderElection {
     return Math.min(this.#campaignAt, this.#keepAliveAt);
   }
 
-  /** The leadership key has changed; undefined: it is gone. */
+  /** Called when the leadership key has changed. `leader` is undefined if it was deleted. */
   onKeyChanged(leader: EtcdKeyValue | undefined, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     const isEmpty = leader === undefined;
-    // Another node was faster: the lease of our try is not needed.
+    // Another node won, so this node's lease is not needed.
     if (leader !== undefined && !this.isOurs(leader)) this.#giveBack(effects);
     if (this.#isEmpty === isEmpty) return;
     this.#isEmpty = isEmpty;
@@ -90,7 +94,10 @@ export class LeaderElection {
     this.#until -= byMs;
   }
 
-  /** Revokes the lease, which deletes the key: others need not wait for its end, and go first. */
+  /**
+   * Revokes the lease, which deletes the key. Other nodes then do not have to wait for it to expire, and get to
+   * campaign first.
+   */
   resign(now: MonotonicMs, effects: EtcdLogEffect[]): void {
     this.#restsUntil = now + REST_MS;
     this.#giveBack(effects);
@@ -114,7 +121,7 @@ export class LeaderElection {
   }
 
   #campaign(now: MonotonicMs, effects: EtcdLogEffect[]): void {
-    // No time limit: a new try would revoke the lease of one that may be about to succeed.
+    // There is no timeout, because a new campaign would revoke the lease of one that may be about to succeed.
     this.#campaignAt = Number.POSITIVE_INFINITY;
     this.#giveBack(effects);
     if (!this.#config.mayLead()) {
@@ -136,8 +143,8 @@ export class LeaderElection {
     const jumpedBefore = this.#jumpedMs;
     const onAnswer = (answer: EtcdAnswer, now: MonotonicMs, out: EtcdLogEffect[]): void => {
       if (lease !== this.#lease) return;
-      // A failed keep-alive does not end the leadership: an etcd member that hung may report a lease as expired that exists. If the lease is really
-      // over, the key is deleted.
+      // A failed keep-alive does not end the leadership, because an etcd member that was stalled may report a valid
+      // lease as expired. If the lease has really expired, the key is deleted.
       if (answer.kind !== 'lease' || answer.ttlSeconds <= 0) {
         if (request.kind === 'grant') this.#fail(now, out);
         return;
@@ -150,7 +157,7 @@ export class LeaderElection {
     this.#requests.send(request, onAnswer, effects);
   }
 
-  /** Creates the leadership key. The watch shows whether that succeeded. */
+  /** Tries to create the leadership key. The watch reports whether that succeeded. */
   #createKey(lease: number, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     this.#keepAliveAt = now + this.#everyMs;
     const { leader } = this.#layout;
@@ -163,7 +170,7 @@ export class LeaderElection {
     const onAnswer = (answer: EtcdAnswer, at: MonotonicMs, out: EtcdLogEffect[]): void => {
       if (lease !== this.#lease) return;
       if (answer.kind === 'failed' && answer.isRefused) this.#fail(at, out);
-      // The transaction may be lost, or still be under way. It cannot succeed any more after the end of the lease.
+      // The transaction may have been lost or may still be in flight. It cannot succeed after the lease has expired.
       else if (this.#isEmpty) this.#tryAt(Math.max(at, this.#until) + RETRY_MS);
     };
     this.#requests.send(request, onAnswer, effects);

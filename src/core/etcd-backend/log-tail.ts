@@ -1,6 +1,7 @@
 /**
- * Reads the log from etcd: first everything, then every change by a watch, in the order of etcd's revisions. A broken watch is resumed at the last
- * revision; if etcd has compacted that one, everything is read again, and must agree with what was read before.
+ * Reads the log from etcd. It first reads everything, and then watches for changes in revision order. A broken watch is
+ * resumed from the last revision. If etcd has compacted that revision, everything is read again, and must be consistent
+ * with what was read before.
  */
 import { concatBytes, fromUtf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
@@ -20,23 +21,23 @@ import type { EtcdAnswer, EtcdEvent, EtcdInput, EtcdKeyValue, EtcdLogEffect } fr
 import type { EtcdRequests } from './etcd-requests.ts';
 
 const RETRY_MS = 500;
-/** Keys per page; halved after a page that failed. */
+/** The number of keys per page. It is halved after a page fails. */
 const KEYS_AT_ONCE = 64;
 const PIECES_AT_ONCE = 2;
-/** Time between polls of `head`. They reveal a watch that has died without an error, and an etcd that is gone. */
+/** The interval between polls of `head`, which detect a silently broken watch and an unreachable etcd. */
 const POLL_MS = 1_000;
 
 export interface TailHost {
   onCluster(clusterId: ClusterId, effects: EtcdLogEffect[]): void;
   onImage(lastLog: LogId, bytes: Uint8Array, effects: EtcdLogEffect[]): void;
-  /** In order, without gaps. */
+  /** Entries are reported in order, without gaps. */
   onEntries(entries: readonly Entry[], now: MonotonicMs, effects: EtcdLogEffect[]): void;
   onLeader(leader: EtcdKeyValue | undefined, now: MonotonicMs, effects: EtcdLogEffect[]): void;
-  /** The keys in etcd contradict each other or what was read before: the node must stop. */
+  /** Called if the keys in etcd contradict each other or earlier reads, in which case the node must stop. */
   onBroken(reason: string, effects: EtcdLogEffect[]): void;
 }
 
-/** The result of a poll: the watch must have reported it by the next one. */
+/** The result of a poll, which the watch must have caught up with by the next poll. */
 interface Polled {
   readonly end: LogIndex;
   readonly leaderRevision: number | undefined;
@@ -57,19 +58,22 @@ export class LogTail {
   #imageIndex: LogIndex = NO_INDEX;
   #hasCluster = false;
   #leader: EtcdKeyValue | undefined;
-  /** Revision of the last change of the leadership key that was read. */
+  /** The revision of the last change to the leadership key that has been read. */
   #leaderKeyRevision = 0;
-  /** Everything through this revision was read; 0: nothing yet. */
+  /** The revision up to which everything has been read, or 0 if nothing has. */
   #revision = 0;
   #watch = 0;
   #isWatching = false;
   #keysAtOnce = KEYS_AT_ONCE;
-  /** Read everything: at the start, and after etcd has compacted revisions above `#revision`. */
+  /**
+   * Whether a full read is needed. This is the case at startup, and after etcd has compacted revisions above
+   * `#revision`.
+   */
   #mustRead = true;
   #resumeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #pollAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #polled: Polled | undefined;
-  /** A poll has failed since the watch began. */
+  /** Whether a poll has failed since the watch started. */
   #hasMissed = false;
 
   constructor(layout: KeyLayout, requests: EtcdRequests, host: TailHost) {
@@ -110,7 +114,7 @@ export class LogTail {
     for (const event of events) {
       const key = keyOf(event);
       if (key === this.#layout.leader) {
-        // Entries that were written before the change of leaders are reported before it.
+        // Report the entries that were written before the leader change first.
         this.#report(entries.splice(0), now, effects);
         this.#leaderKeyRevision = event.kind === 'put' ? event.kv.modRevision : event.modRevision;
         this.#setLeader(event.kind === 'put' ? event.kv : undefined, now, effects);
@@ -138,7 +142,7 @@ export class LogTail {
     this.#resumeAt = now + RETRY_MS;
   }
 
-  // Reading everything, as of one revision.
+  // Full read at a single revision
 
   #read(revision: number | undefined, before: readonly EtcdKeyValue[], effects: EtcdLogEffect[]): void {
     const last = before.at(-1)?.key;
@@ -222,7 +226,7 @@ export class LogTail {
     this.#watch += 1;
     this.#isWatching = true;
     this.#polled = undefined;
-    // Watches that break again and again do not put polls off: by their answers this node knows that etcd is there.
+    // A watch that keeps breaking must not postpone the polls, because their responses show that etcd is reachable.
     this.#pollAt = Math.min(this.#pollAt, now + POLL_MS);
     const range = this.#layout.agreed;
     effects.push({ kind: 'watchEtcd', watch: this.#watch, range, fromRevision: this.#revision + 1 });
@@ -244,7 +248,7 @@ export class LogTail {
       this.#host.onBroken(`entry ${index} has term ${entry.term}, but previously had term ${this.#lastTerm}`, effects);
     else if (index > before + 1)
       this.#host.onBroken(`the log has no entry ${before + 1}, but one at ${index}`, effects);
-    // Otherwise it was written twice, or an image includes it.
+    // An entry with a lower index was either written twice or is included in an image.
     else if (index === before + 1) entries.push(entry);
   }
 
@@ -279,13 +283,13 @@ export class LogTail {
     const watch = this.#watch;
     const onAnswer = (answer: EtcdAnswer, now: MonotonicMs, out: EtcdLogEffect[]): void => {
       if (watch !== this.#watch || !this.#isWatching) return;
-      // The watch may still work, or it has died of the same outage without an error.
+      // The watch may still work, or the same outage may have broken it silently.
       if (answer.kind !== 'range') {
         this.#hasMissed = true;
         this.#pollAt = now + RETRY_MS;
         return;
       }
-      // A watch is silent while nothing changes: only the comparison with polls shows whether it works.
+      // A watch is silent while nothing changes, so only a comparison with the polls shows whether it works.
       const lacks = this.#lacks(this.#polled);
       if (lacks || this.#hasMissed) {
         out.push({ kind: 'unwatchEtcd', watch });
@@ -303,7 +307,7 @@ export class LogTail {
     this.#requests.send(request, onAnswer, effects);
   }
 
-  /** Whether the watch has not reported what the last poll found. */
+  /** Returns true if the watch has not yet reported what the last poll found. */
   #lacks(polled: Polled | undefined): boolean {
     if (polled === undefined) return false;
     const { end, leaderRevision, revision } = polled;

@@ -1,7 +1,7 @@
 /**
- * Writes the log to etcd, on the leader: entries in order, one batch at a time, and images of the state. Each transaction requires the leadership
- * key of this term. A request without an answer is sent again, so etcd may execute it twice or late. That is harmless: each batch also requires
- * that `head/end` still has the index before it.
+ * Writes the leader's log entries to etcd, in order and one batch at a time, and writes state images. Each transaction
+ * is guarded by this term's leadership key. A request that gets no response is resent, so etcd may execute it twice or
+ * late. This is harmless, because each batch also requires `head/end` to still hold the preceding index.
  */
 import { utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
@@ -26,11 +26,11 @@ import type { EtcdRequests } from './etcd-requests.ts';
 const BATCH_ENTRIES = 100;
 const BATCH_BYTES = 1024 * 1024;
 const RETRY_MS = 100;
-/** Delay after a refusal by etcd: for lack of space or of permission. */
+/** The retry delay after etcd has rejected a request for lack of space or permission. */
 const REFUSED_MS = 1_000;
 const PENDING_MAX = 5_000;
 
-/** Longer commands are refused: etcd would not accept them. */
+/** Larger commands are rejected, because etcd would not accept them. */
 export const ETCD_COMMAND_BYTES_MAX: number = BATCH_BYTES;
 
 interface Pending {
@@ -48,7 +48,7 @@ interface ImageUnderWay {
 /** A request that was not committed when the leadership ended. */
 export interface UnfinishedRequest {
   readonly requestId: RequestId;
-  /** Its entries may be in the log, or may still be written. */
+  /** Whether its entries may be in the log, or may still be written. */
   readonly mayBeWritten: boolean;
 }
 
@@ -56,13 +56,13 @@ export class LogWriter {
   readonly #term: Term;
   readonly #layout: KeyLayout;
   readonly #requests: EtcdRequests;
-  /** The leadership key is gone or of another node. */
+  /** Called when the leadership key has been deleted or belongs to another node. */
   readonly #onDeposed: (now: MonotonicMs, effects: EtcdLogEffect[]) => void;
   #pending: Pending[] = [];
   #lastIndex: LogIndex;
-  /** Entries beyond this index were never sent. */
+  /** Entries after this index have never been sent. */
   #sentThrough: LogIndex;
-  /** Confirmed by etcd; `LogTail` may not have read them yet. */
+  /** The last index that etcd has confirmed. `LogTail` may not have read that far yet. */
   #writtenThrough: LogIndex;
   /** The value of `head/end`, as far as this node knows. */
   #end: LogIndex;
@@ -70,7 +70,7 @@ export class LogWriter {
   #sendAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #image: ImageUnderWay | undefined;
   #imageAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** The cluster id, written together with the first entry. */
+  /** The ID of a new cluster, which is written together with the first entry. */
   #creates: ClusterId | undefined;
   #isOver = false;
 
@@ -123,16 +123,16 @@ export class LogWriter {
     if (now >= this.#imageAt) this.#writeImage(effects);
   }
 
-  /** Returns the request that is complete with this entry, if any. */
+  /** Returns the request that this entry completes, if there is one. */
   onAgreed({ index }: Entry): RequestId | undefined {
     const first = this.#pending[0];
     if (first === undefined || first.entry.index !== index) return undefined;
     this.#pending.shift();
-    // A request with several items is complete with its last one.
+    // A request with several items is complete when its last item is committed.
     return this.#pending[0]?.requestId === first.requestId ? undefined : first.requestId;
   }
 
-  /** This leadership is over. Returns the requests that were not committed. */
+  /** Stops writing because the leadership has ended. Returns the requests that were not committed. */
   end(): UnfinishedRequest[] {
     this.#isOver = true;
     const unfinished = new Map<RequestId, UnfinishedRequest>();
@@ -143,7 +143,7 @@ export class LogWriter {
     return [...unfinished.values()];
   }
 
-  /** Writes an image of the state, then deletes the entries that it includes. One at a time. */
+  /** Writes a state image, and then deletes the entries that it includes. Only one image is written at a time. */
   keepImage(meta: SnapshotMeta, bytes: Uint8Array, now: MonotonicMs): void {
     const pieces: Uint8Array[] = [];
     for (let at = 0; at < bytes.length; at += IMAGE_PIECE_BYTES)
@@ -190,7 +190,7 @@ export class LogWriter {
       through = entry.index;
     }
     if (puts.length === 0) return;
-    // Before the entries: watches report the writes of a transaction in its order.
+    // The cluster ID must precede the entries, because watches report a transaction's writes in order.
     if (this.#creates !== undefined) puts.unshift({ key: this.#layout.cluster, value: utf8(this.#creates) });
     puts.push({ key: this.#layout.end, value: encodeIndex(through) });
     if (through > this.#sentThrough) this.#sentThrough = through;
@@ -201,7 +201,10 @@ export class LogWriter {
     this.#txn({ puts, after }, (answer, now) => this.#onSent(answer, through, now), effects);
   }
 
-  /** A guard has failed: either another node leads, or the batch was written by an earlier attempt. */
+  /**
+   * Finds out why a guard failed. Either another node is the leader, or an earlier attempt has already written the
+   * batch.
+   */
   #learnEnd(effects: EtcdLogEffect[]): void {
     const { head, leader, end } = this.#layout;
     const onAnswer = (answer: EtcdAnswer, now: MonotonicMs, out: EtcdLogEffect[]): void => {

@@ -1,12 +1,13 @@
 /**
- * Requests to a standalone etcd and its answers, in the terms of its v3 API: keys are text, revisions safe integers, the node chooses the id of a
- * lease. The runtime sends requests and watches; every request gets one answer, in any order.
+ * Requests to a standalone etcd and its responses, modeled on its v3 API. Keys are strings, revisions are safe
+ * integers, and the node chooses lease IDs. The runtime sends the requests and runs the watches. Every request gets
+ * exactly one response, in any order.
  */
 import type { ClusterId, LogIndex } from '../../model/ids.ts';
 import type { SnapshotMeta } from '../../model/log.ts';
 import type { RaftEffect } from '../raft/messages.ts';
 
-/** All keys from `from` up to, but without, `to`. */
+/** The keys from `from` (inclusive) to `to` (exclusive). */
 export interface KeyRange {
   readonly from: string;
   readonly to: string;
@@ -15,22 +16,22 @@ export interface KeyRange {
 export interface EtcdPut {
   readonly key: string;
   readonly value: Uint8Array;
-  /** The key is deleted at the end of this lease. */
+  /** The lease to attach the key to. The key is deleted when the lease expires. */
   readonly lease?: number;
 }
 
 export type EtcdGuard =
-  /** True if the key was created at this revision; 0: if there is no such key. */
+  /** Succeeds if the key was created at this revision. A revision of 0 requires the key not to exist. */
   | { readonly key: string; readonly createRevision: number }
-  /** True if the key exists and has this value. */
+  /** Succeeds if the key exists and has this value. */
   | { readonly key: string; readonly value: Uint8Array };
 
-/** Each may be executed repeatedly, and late: it must be harmless then. */
+/** A request may be executed late or more than once, so it must be safe in both cases. */
 export type EtcdRequest =
   | { readonly kind: 'grant'; readonly lease: number; readonly ttlSeconds: number }
   | { readonly kind: 'keepAlive'; readonly lease: number }
   | { readonly kind: 'revoke'; readonly lease: number }
-  /** Writes everything if all guards are true, else nothing. */
+  /** Performs all writes if every guard succeeds, and none otherwise. */
   | {
       readonly kind: 'txn';
       readonly guards: readonly EtcdGuard[];
@@ -42,9 +43,9 @@ export type EtcdRequest =
       readonly kind: 'range';
       readonly range: KeyRange;
       readonly limit: number;
-      /** The state at this revision; by default the newest. */
+      /** The revision to read at. Defaults to the latest. */
       readonly revision?: number;
-      /** The answer may be large: allow more time. */
+      /** Allows more time, because the response may be large. */
       readonly isPage?: boolean;
     };
 
@@ -53,15 +54,15 @@ export interface EtcdKeyValue {
   readonly value: Uint8Array;
   readonly createRevision: number;
   readonly modRevision: number;
-  /** 0 for none. */
+  /** The lease ID, or 0 if the key has no lease. */
   readonly lease: number;
 }
 
 export type EtcdAnswer =
-  /** `ttlSeconds`: the rest of the lease; 0 if it does not exist. */
+  /** `ttlSeconds` is the lease's remaining time, or 0 if the lease does not exist. */
   | { readonly kind: 'lease'; readonly ttlSeconds: number }
   | { readonly kind: 'revoked' }
-  /** `store`: identifies the etcd cluster that has answered. */
+  /** `store` identifies the etcd cluster that responded. */
   | { readonly kind: 'txn'; readonly succeeded: boolean; readonly revision: number; readonly store: number }
   | {
       readonly kind: 'range';
@@ -70,7 +71,7 @@ export type EtcdAnswer =
       readonly revision: number;
       readonly store: number;
     }
-  /** No answer, or an error. The request may have been executed, unless `isRefused`. */
+  /** The request got an error or no response. It may have been executed, unless `isRefused` is true. */
   | { readonly kind: 'failed'; readonly reason: string; readonly isRefused: boolean };
 
 export type EtcdEvent =
@@ -79,14 +80,17 @@ export type EtcdEvent =
 
 export type EtcdInput =
   | { readonly kind: 'etcdAnswer'; readonly id: number; readonly answer: EtcdAnswer }
-  /** All changes of one or more revisions, in order; `revision`: the last one. */
+  /** All changes in one or more revisions, in order. `revision` is the last of them. */
   | {
       readonly kind: 'etcdEvents';
       readonly watch: number;
       readonly events: readonly EtcdEvent[];
       readonly revision: number;
     }
-  /** `isCompacted`: etcd has deleted the history from which the watch would continue. `refusal`: why etcd does not let this node watch. */
+  /**
+   * `isCompacted` is true if etcd has deleted the history from which the watch would resume. `refusal` is the reason
+   * why etcd denied the watch.
+   */
   | {
       readonly kind: 'etcdWatchEnded';
       readonly watch: number;
@@ -97,7 +101,7 @@ export type EtcdInput =
 /** Effects for the runtime. */
 export type EtcdEffect =
   | { readonly kind: 'requestEtcd'; readonly id: number; readonly request: EtcdRequest }
-  /** Report every change in `range` from `fromRevision` on. */
+  /** Requests a report of every change in `range`, starting at `fromRevision`. */
   | {
       readonly kind: 'watchEtcd';
       readonly watch: number;
@@ -106,15 +110,15 @@ export type EtcdEffect =
     }
   | { readonly kind: 'unwatchEtcd'; readonly watch: number };
 
-/** The effects of Raft, and those that only etcd needs. */
+/** Raft's effects, plus those that only the etcd backend needs. */
 export type EtcdLogEffect =
   | RaftEffect
   | EtcdEffect
-  /** The id of the cluster; comes before all entries. `isCreator`: this node has just created it. */
+  /** Reports the cluster ID, before any entries. `isCreator` is true if this node has just created the cluster. */
   | { readonly kind: 'belongs'; readonly clusterId: ClusterId; readonly isCreator: boolean }
-  /** An image of the state through `meta.lastLog`, which replaces the present state. */
+  /** A state image up to `meta.lastLog`, which replaces the current state. */
   | { readonly kind: 'image'; readonly meta: SnapshotMeta; readonly bytes: Uint8Array }
-  /** etcd has an image of the state through that index, written by this or an earlier leader. */
+  /** etcd has a state image up to this index, written by the current leader or an earlier one. */
   | { readonly kind: 'imageKept'; readonly index: LogIndex }
-  /** The image of `keepImage` was not written completely. */
+  /** The image passed to `keepImage` was not written completely. */
   | { readonly kind: 'imageGivenUp' };

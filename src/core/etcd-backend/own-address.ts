@@ -1,6 +1,6 @@
 /**
- * Writes the gossip address of this node to etcd, under its name. Another process of the same name, perhaps started from a copy of the data, finds
- * that address there and can check whether this one is alive.
+ * Writes this node's gossip address to etcd under its name. Another process with the same name, perhaps started from a
+ * copy of the data, finds the address there and can check whether this process is alive.
  */
 import { equalBytes, fromUtf8, utf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -9,11 +9,11 @@ import type { EtcdAnswer, EtcdGuard, EtcdKeyValue, EtcdLogEffect } from './messa
 import type { EtcdRequests } from './etcd-requests.ts';
 
 export interface OwnAddressConfig {
-  /** The present gossip address, `host:port`. */
+  /** Returns the current gossip address, as `host:port`. */
   address(): string;
-  /** etcd had another address under this name: of an earlier or another process. */
+  /** Called if etcd had a different address under this name, which belongs to an earlier or concurrent process. */
   onOther(address: string, now: MonotonicMs): void;
-  /** Where the leader gossips, if it is another node. */
+  /** Called with the leader's gossip address, if the leader is another node. */
   onLeader?(address: string, now: MonotonicMs): void;
 }
 
@@ -48,7 +48,10 @@ export class OwnAddress {
     this.#requests.send({ kind: 'range', range, limit: 1 }, onAnswer, effects);
   }
 
-  /** Writes only if the value is still the one that was read: of two processes that start at once, the second one finds the address of the first. */
+  /**
+   * Writes the address only if the value has not changed since it was read. If two processes start at the same time,
+   * the second therefore finds the first one's address.
+   */
   #write(held: EtcdKeyValue | undefined, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     const address = this.#config.address();
     if (held !== undefined && equalBytes(held.value, utf8(address))) {
@@ -71,7 +74,7 @@ export class OwnAddress {
     try {
       address = fromUtf8(value);
     } catch (error) {
-      // Not written by a node: overwrite it.
+      // The value was not written by a node, so overwrite it.
       if (error instanceof DecodeError) return;
       throw error;
     }

@@ -1,6 +1,6 @@
 /**
- * Users and roles, what each role may do with which keys, and tokens. Users and roles change as in etcd 3.4, and with the same refusals. The servers
- * decide about requests.
+ * Stores users, roles, the roles' key permissions, and tokens. Changes to users and roles behave as in etcd 3.4, and
+ * fail with the same errors. The servers are responsible for authorizing requests.
  */
 import { unreachable } from '../../base/assert.ts';
 import { ByteReader, ByteWriter, compareBytes, equalBytes } from '../../base/bytes.ts';
@@ -32,14 +32,17 @@ import {
 } from '../../wire/kv/auth-change.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
 
-/** The first byte of an image of the store that has users and roles: they stand before what such an image holds without them. */
+/**
+ * The first byte of a store image that contains users and roles. They precede the rest of the image, which is
+ * unchanged.
+ */
 const IMAGE_WITH_AUTH = 16;
 const FIRST_REVISION = 1;
-/** Of all users and roles together: an answer with all of them must fit a message between nodes. */
+/** The maximum total size of all users and roles. A response that contains all of them must fit in one peer message. */
 const BYTES_MAX: number = 1024 * 1024;
-/** The user who may do everything, and its role. Every user may have the role, which need not be there. */
+/** The name of the superuser and of its role. The role can be granted to any user, even if it has not been created. */
 const ROOT = 'root';
-/** These make the store smaller, or leave it as large. */
+/** The changes that never increase the size of the store. */
 const FREEING: readonly AuthChange['kind'][] = [
   'deleteUser',
   'deleteRole',
@@ -67,17 +70,17 @@ export class Auth {
   #bytes = 0;
   #sum = 0;
 
-  /** There were users, roles or tokens once. */
+  /** Whether any users, roles or tokens have ever existed. */
   get isUsed(): boolean {
     return this.#revision > FIRST_REVISION;
   }
 
-  /** A checksum of everything. */
+  /** The checksum of the whole auth state. */
   get sum(): number {
     return this.#sum;
   }
 
-  /** The same object until the next change. */
+  /** A view of the auth state, which is cached until the next change. */
   get view(): AuthView {
     this.#view ??= {
       revision: this.#revision,
@@ -92,7 +95,9 @@ export class Auth {
     return this.#view;
   }
 
-  /** The text of the refusal, and then nothing has changed; undefined when it is done. */
+  /**
+   * Applies a change. Returns undefined on success, or an error message if the change was rejected and had no effect.
+   */
   apply(change: AuthChange): string | undefined {
     if (!FREEING.includes(change.kind) && this.#bytes + sizeOf(change) > BYTES_MAX)
       return `users and roles may have ${BYTES_MAX} bytes together`;
@@ -103,14 +108,17 @@ export class Auth {
     return undefined;
   }
 
-  /** After a restore: certificates name the revision at which they were issued, and those of the lost cluster must not pass for new ones. */
+  /**
+   * Raises the revision after a restore. Certificates contain the revision at which they were issued, and those from
+   * the lost cluster must not be mistaken for new ones.
+   */
   raiseRevision(revision: number): void {
     if (!this.isUsed || revision <= this.#revision) return;
     this.#revision = revision;
     this.#measure();
   }
 
-  /** The first part of an image of the store. */
+  /** Writes the first part of a store image. */
   writePart(out: ByteWriter): void {
     out.u8(IMAGE_WITH_AUTH).section((section) => this.write(section));
   }
@@ -140,7 +148,7 @@ export class Auth {
 
   /** Throws `DecodeError`. */
   static read(bytes: Uint8Array): Auth {
-    // Copied: a key would hold the whole image in memory.
+    // Copy the bytes, because a key would otherwise keep the whole image in memory.
     const reader = new ByteReader(new Uint8Array(bytes));
     const auth = new Auth();
     auth.#revision = reader.varint();
@@ -237,7 +245,7 @@ export class Auth {
     return undefined;
   }
 
-  /** Without this user nobody could change users. */
+  /** Returns true if the user is required, because users could not be managed without it. */
   #isNeeded(user: string): boolean {
     return this.#isEnabled && user === ROOT;
   }
@@ -309,7 +317,7 @@ export class Auth {
   }
 }
 
-/** Throws `DecodeError`. `rest`: the image without users and roles. */
+/** Splits an image into the auth state and the `rest`. Throws `DecodeError`. */
 export function readAuthPart(image: Uint8Array): { readonly auth: Auth; readonly rest: Uint8Array } {
   if (image[0] !== IMAGE_WITH_AUTH) return { auth: new Auth(), rest: image };
   const reader = new ByteReader(image);
@@ -334,7 +342,7 @@ function withoutRole(user: AuthUser, role: string): AuthUser | undefined {
 }
 
 function withPermission(permissions: readonly KeyPermission[], permission: KeyPermission): KeyPermission[] {
-  // The entry of the log, whose bytes these are, need not stay in memory.
+  // Copy the bytes, so that the log entry that contains them does not have to stay in memory.
   const { allows, key, rangeEnd } = permission;
   const copy = { allows, key: new Uint8Array(key), rangeEnd: new Uint8Array(rangeEnd) };
   const others = permissions.filter((other) => !isOfRange(other, permission));
@@ -349,7 +357,7 @@ function byName<T extends { readonly name: string }>(named: ReadonlyMap<string, 
   return [...named.values()].sort((a, b) => byText(a.name, b.name));
 }
 
-/** The same on every machine, whatever its language. */
+/** Compares strings identically on every machine, regardless of its locale. */
 function byText(a: string, b: string): number {
   return Number(a > b) - Number(a < b);
 }

@@ -1,20 +1,21 @@
 /**
- * Memory for many small pieces of bytes, outside the heap of JavaScript: as objects they would take three times the room, and the garbage collector would
- * visit each. Pieces of about the same size are cells of one page. A page without used cells is given back.
+ * A slab allocator that stores many small byte strings outside the JavaScript heap. As objects, they would take three
+ * times as much memory, and the garbage collector would visit each one. Each page is divided into cells of the same
+ * size. A page is released when none of its cells is in use.
  */
 import { assert } from '../../base/assert.ts';
 
-/** Of a cell: the number of its page, and the place in it in units of 8 bytes. {@link NO_CELL} is none. */
+/** A cell's page number and its offset within the page, in units of 8 bytes. {@link NO_CELL} is the null address. */
 export type CellAddress = number;
 export const NO_CELL: CellAddress = 0;
 
 const PLACE_BITS = 17;
 const PLACE_MASK: number = 2 ** PLACE_BITS - 1;
 const PAGES_MAX: number = 2 ** (32 - PLACE_BITS);
-/** The first page of a size is small, each further one as large as all before together. */
+/** The first page of each size class is small. Each additional page is as large as all earlier ones combined. */
 const PAGE_BYTES_MIN = 4 * 1024;
 const PAGE_BYTES_MAX: number = 8 * 2 ** PLACE_BITS;
-/** Larger cells have a page of their own. */
+/** Larger cells get a dedicated page. */
 const SHARED_BYTES_MAX: number = PAGE_BYTES_MAX / 4;
 
 /** Three views of the same memory. */
@@ -29,31 +30,31 @@ interface CellPage extends Page {
   readonly cellBytes: number;
   readonly capacity: number;
   used: number;
-  /** Cells from here on were never used. */
+  /** The index of the first cell that has never been used. */
   fresh: number;
-  /** The cell that was freed last, whose first word names the one freed before it. */
+  /** The head of the free list. The first word of each freed cell holds the address of the cell freed before it. */
   freed: CellAddress;
 }
 
-/** Pages of one cell size. */
+/** The pages that share one cell size. */
 interface SizeClass {
   bytes: number;
   readonly withRoom: CellPage[];
 }
 
 export class Cells {
-  /** By number; 0 is never used, so that no address is {@link NO_CELL}. */
+  /** The pages, indexed by number. Page 0 is never used, so that no address equals {@link NO_CELL}. */
   readonly #pages: (CellPage | undefined)[] = [undefined];
   readonly #unusedNumbers: number[] = [];
   readonly #classes: Map<number, SizeClass> = new Map();
   #bytes = 0;
 
-  /** Of all pages. */
+  /** The total size of all pages. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** A cell for so many bytes; what it held before is still in it. */
+  /** Allocates a cell of at least `bytes` bytes. Its previous contents are not cleared. */
   allocate(bytes: number): CellAddress {
     const cellBytes = cellBytesFor(bytes);
     const sizeClass = this.#classOf(cellBytes);
@@ -128,17 +129,20 @@ export class Cells {
   }
 }
 
-/** The next cell of its size would have to make such a page again. A small one is made at once. */
+/**
+ * Returns true if the next allocation of this size would have to create the page again. A size class's only page is not
+ * kept, because a small page is cheap to create.
+ */
 function isWorthKeeping({ bytes, capacity }: CellPage, sizeClass: SizeClass): boolean {
   return capacity > 1 && sizeClass.withRoom.length === 1 && sizeClass.bytes > bytes.length;
 }
 
-/** In units of 8 bytes from the beginning of the page. */
+/** Returns the cell's offset within its page, in units of 8 bytes. */
 export function placeOf(address: CellAddress): number {
   return address & PLACE_MASK;
 }
 
-/** Rounded up by an eighth at most, to a multiple of 8. */
+/** Returns the cell size for `bytes`, which is rounded up by at most an eighth and to a multiple of 8. */
 function cellBytesFor(bytes: number): number {
   const step = 1 << Math.max(3, 31 - Math.clz32(bytes) - 3);
   return Math.ceil(bytes / step) * step;

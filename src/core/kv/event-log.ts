@@ -1,4 +1,7 @@
-/** Addresses of the records of the kept history, in the order in which they were written: a ring that grows. */
+/**
+ * A growable ring buffer that holds the addresses of the records in the retained history, in the order in which they
+ * were written.
+ */
 import type { Revision } from '../../model/kv.ts';
 import type { CellAddress } from './cells.ts';
 import type { Records } from './records.ts';
@@ -19,7 +22,7 @@ export class EventLog {
     return this.#size;
   }
 
-  /** The `i`th oldest. */
+  /** Returns the address of the `i`th oldest record. */
   at(i: number): CellAddress {
     return this.#ring[(this.#head + i) & (this.#ring.length - 1)] as CellAddress;
   }
@@ -30,19 +33,19 @@ export class EventLog {
     this.#size += 1;
   }
 
-  /** Removes the newest. */
+  /** Removes the newest record. */
   pop(): void {
     this.#size -= 1;
   }
 
-  /** Removes the oldest. */
+  /** Removes the oldest record. */
   shift(): void {
     this.#head = (this.#head + 1) & (this.#ring.length - 1);
     this.#size -= 1;
     if (this.#size * 8 < this.#ring.length && this.#ring.length > CAPACITY_MIN) this.#resize(this.#ring.length / 4);
   }
 
-  /** The position of the first record of `revision` or later. */
+  /** Returns the position of the first record at or after `revision`. */
   positionOf(revision: Revision): number {
     let low = 0;
     let high = this.#size;

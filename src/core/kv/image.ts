@@ -1,6 +1,6 @@
 /**
- * The complete key-value state as bytes, for snapshots and backups. A state without history and leases is written in the first format, which members of
- * older versions read.
+ * Serializes the complete key-value state for snapshots and backups. A state without history or leases is written in
+ * the original format, which older versions can read.
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -14,17 +14,20 @@ import { type Mark, Retention } from './retention.ts';
 import { REPLIES_MAX, type Session, type Sessions, SESSIONS_MAX } from './sessions.ts';
 
 const PLAIN = 1;
-/** Has leases, and the history after the keys as they were before it. */
+/**
+ * The format that includes leases and history. It stores the keys as they were before the retained history, followed by
+ * that history.
+ */
 const EXTENDED = 2;
 
-/** In front of each key, event and lease of an extended image. */
+/** The tags that precede each key, event and lease in an extended image. */
 const END = 0;
 const KEY = 1;
 const LEASED_KEY = 2;
 const DELETION = 3;
 const LEASE = 4;
 const KIBIBYTE_BITS = 10;
-/** Far more than limits of age and bytes leave. */
+/** Far more marks than the age and size limits can leave. */
 const MARKS_MAX = 1_000;
 
 export interface KvImage {
@@ -37,18 +40,21 @@ export interface KvImage {
 
 export interface ImageOptions {
   readonly timeMs: number;
-  /** For an extended image only. */
+  /** Set only for an extended image. */
   readonly retention: Retention | undefined;
-  /** The length of a step: each key or event counts as one, and as one more for each KiB of its value. */
+  /** The amount of work per step. Each key or event counts as one unit, plus one for each KiB of its value. */
   readonly stepMax: number;
 }
 
-/** What a step has left. */
+/** The amount of work that a step may still do. */
 interface Budget {
   left: number;
 }
 
-/** Writes the state as it is at the first step, in several steps. The store may change between them, and keeps until the last one what this needs. */
+/**
+ * Serializes the state as of the first step, in several steps. The store may change between steps, and retains the data
+ * that the image needs until the last one.
+ */
 export function* writeKvImage(
   out: ByteWriter,
   keys: Keyspace,
@@ -56,7 +62,7 @@ export function* writeKvImage(
   { timeMs, retention, stepMax }: ImageOptions,
 ): Steps<void> {
   const { revision, compacted, eventsFrom } = keys;
-  // Sessions change with each request, and have no history.
+  // Serialize the sessions now, because they change with every request and have no history.
   const sessionBytes = imageOfSessions(sessions);
   const from = retention === undefined ? revision + 1 : Math.max(compacted, eventsFrom);
   const release = keys.keepFrom(from);
@@ -82,7 +88,7 @@ export function* writeKvImage(
   }
 }
 
-/** `write` writes a part, and returns where the next one begins; undefined at the end. */
+/** Calls `write` once per step. It writes one part and returns the start of the next, or undefined at the end. */
 function* inSteps<T>(first: T, stepMax: number, write: (next: T, budget: Budget) => T | undefined): Steps<void> {
   for (let next = write(first, { left: stepMax }); next !== undefined; next = write(next, { left: stepMax })) yield;
 }
@@ -115,7 +121,10 @@ function imageOfSessions(sessions: Sessions): Uint8Array {
   return out.finish();
 }
 
-/** In steps, as {@link writeKvImage}. Throws {@link DecodeError}. Nothing in the result is a view of `bytes`. */
+/**
+ * Decodes an image in steps, like {@link writeKvImage}. The result shares no memory with `bytes`. Throws
+ * {@link DecodeError}.
+ */
 export function* readKvImage(bytes: Uint8Array, stepMax: number): Steps<KvImage> {
   const reader = new ByteReader(bytes);
   const version = reader.u8();
@@ -128,7 +137,7 @@ export function* readKvImage(bytes: Uint8Array, stepMax: number): Steps<KvImage>
     ? readKeys(reader, { revision, count, stepMax })
     : readHistory(reader, revision, stepMax);
   if (keys.sum !== sum || keys.size !== count) throw new DecodeError('the keys of the image do not match its checksum');
-  // Copied: a stored reply would hold the whole image in memory.
+  // Copy the bytes, because a cached reply would otherwise keep the whole image in memory.
   return { keys, timeMs, retention, ...readSessions(new ByteReader(new Uint8Array(bytes.subarray(reader.at)))) };
 }
 
@@ -142,7 +151,7 @@ function readSessions(reader: ByteReader): Pick<KvImage, 'sessions' | 'trace'> {
   return { sessions, trace };
 }
 
-/** Counts what was read since the last step. */
+/** Tracks how much has been read in the current step. */
 class Pace {
   readonly #stepMax: number;
   #left: number;

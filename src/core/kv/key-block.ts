@@ -1,6 +1,7 @@
 /**
- * A few hundred keys in order, each with the address of its newest record. Beside the addresses lie the heads of the keys: the four bytes after those with
- * which all keys of the block begin. They lie side by side, so a search visits records, which are anywhere in memory, only where heads are equal.
+ * A block of a few hundred sorted keys, each with the address of its newest record. The block also stores each key's
+ * head, which is the four bytes that follow the prefix common to all its keys. Heads are contiguous and records are
+ * scattered in memory, so a search reads records only where heads are equal.
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
@@ -13,12 +14,12 @@ export class KeyBlock {
   readonly #records: Records;
   readonly addresses: Uint32Array = new Uint32Array(BLOCK_MAX);
   readonly #heads: Uint32Array = new Uint32Array(BLOCK_MAX);
-  /** All keys begin with it. */
+  /** The prefix that all keys in the block share. */
   #prefix: Uint8Array = EMPTY_BYTES;
-  /** No key of the block is below it, and none of the blocks before it is above. */
+  /** A lower bound for the keys in this block, and an upper bound for the keys in earlier blocks. */
   readonly lowest: Uint8Array;
   size = 0;
-  /** Keys that are not deleted. */
+  /** The number of keys that are not deleted. */
   live = 0;
 
   constructor(records: Records, lowest: Uint8Array) {
@@ -26,7 +27,7 @@ export class KeyBlock {
     this.lowest = lowest;
   }
 
-  /** The position of the first key that is not below `key`. */
+  /** Returns the position of the first key that is greater than or equal to `key`. */
   positionOf(key: Uint8Array): number {
     const prefix = this.#prefix;
     for (let i = 0; i < prefix.length; i++) {
@@ -39,14 +40,14 @@ export class KeyBlock {
     return this.#firstKeyFrom(key, low, head === 0xffff_ffff ? this.size : this.#firstHeadFrom(head + 1, low));
   }
 
-  /** The newest record of the key if it is at the position; else {@link NO_CELL}. */
+  /** Returns the key's newest record if the key is at this position, and {@link NO_CELL} otherwise. */
   newestAt(at: number, key: Uint8Array): CellAddress {
     if (at >= this.size) return NO_CELL;
     const newest = this.addresses[at] as CellAddress;
     return this.#records.isOfKey(newest, key) ? newest : NO_CELL;
   }
 
-  /** How many keys in [`first`, `stop`) are not deleted. */
+  /** Returns the number of keys in [`first`, `stop`) that are not deleted. */
   liveIn(first: number, stop: number): number {
     if (this.live === this.size) return stop - first;
     return stop - first === this.size ? this.live : this.#countLive(first, stop);
@@ -70,7 +71,7 @@ export class KeyBlock {
     this.size -= 1;
   }
 
-  /** Moves keys from position `from` on to the end of another block. */
+  /** Moves the keys from position `from` onward to the end of another block. */
   moveTo(block: KeyBlock, from: number): void {
     block.addresses.set(this.addresses.subarray(from, this.size), block.size);
     block.size += this.size - from;
@@ -113,12 +114,12 @@ export class KeyBlock {
     return low;
   }
 
-  /** Among keys with equal heads. */
+  /** Searches among keys whose heads are equal. */
   #firstKeyFrom(key: Uint8Array, from: number, to: number): number {
     const records = this.#records;
     let low = from;
     let high = to;
-    // What lies between two keys begins with all that both have in common with `key`.
+    // Every key between two bounds starts with the prefix that both bounds share with `key`.
     let equalLow = this.#prefix.length;
     let equalHigh = equalLow;
     while (low < high) {
@@ -135,7 +136,7 @@ export class KeyBlock {
   }
 }
 
-/** As a number that is ordered as the bytes are; a key that ends earlier has zeros there. */
+/** Returns a key's head as a number that sorts like its bytes. A short key is padded with zeros. */
 function headOf(key: Uint8Array, from: number, end: number): number {
   if (from + HEAD_BYTES <= end)
     return (
@@ -150,7 +151,7 @@ function headOf(key: Uint8Array, from: number, end: number): number {
   return head;
 }
 
-/** How many bytes in front are the same. */
+/** Returns the length of the common prefix. */
 function equalBytes(a: Uint8Array, b: Uint8Array): number {
   const shorter = Math.min(a.length, b.length);
   let i = 0;

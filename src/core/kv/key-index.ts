@@ -1,26 +1,27 @@
 /**
- * All keys in order, each with the address of its newest record: a list of sorted blocks. An insertion moves the addresses of one block at most. Keys whose
- * newest record is a deletion stay until their history is compacted.
+ * An ordered index of all keys, which maps each key to the address of its newest record. It is a list of sorted blocks,
+ * so an insertion shifts addresses within at most one block. A deleted key stays in the index until its history is
+ * compacted.
  */
 import { compareBytes, EMPTY_BYTES } from '../../base/bytes.ts';
 import { type CellAddress, NO_CELL } from './cells.ts';
 import { BLOCK_MAX, KeyBlock } from './key-block.ts';
 import type { Records } from './records.ts';
 
-/** Where a key is, or would be. It is good until the next insertion or removal. */
+/** The position at which a key is, or would be inserted. It is valid until the next insertion or removal. */
 export interface KeyPosition {
   readonly block: number;
   readonly at: number;
-  /** Of its newest record; {@link NO_CELL} if the key is not in the index. */
+  /** The address of the key's newest record, or {@link NO_CELL} if the key is not in the index. */
   readonly newest: CellAddress;
 }
 
 export class KeyIndex {
   readonly #records: Records;
-  /** There is one at least, and only a single one may be empty. */
+  /** There is always at least one block, and a block may be empty only if it is the only one. */
   readonly #blocks: KeyBlock[];
   #live = 0;
-  /** For each block the keys before it that are not deleted; undefined after a change. */
+  /** For each block, the number of live keys in earlier blocks. A change resets this cache to undefined. */
   #liveBefore: Uint32Array | undefined;
 
   constructor(records: Records) {
@@ -28,12 +29,12 @@ export class KeyIndex {
     this.#blocks = [new KeyBlock(records, EMPTY_BYTES)];
   }
 
-  /** Keys that are not deleted. */
+  /** The number of keys that are not deleted. */
   get live(): number {
     return this.#live;
   }
 
-  /** The newest record of a key; {@link NO_CELL} if it is not in the index. */
+  /** Returns a key's newest record, or {@link NO_CELL} if the key is not in the index. */
   newest(key: Uint8Array): CellAddress {
     const block = this.#blocks[this.#blockOf(key)] as KeyBlock;
     return block.newestAt(block.positionOf(key), key);
@@ -46,7 +47,7 @@ export class KeyIndex {
     return { block: number, at, newest: block.newestAt(at, key) };
   }
 
-  /** The same, faster for a key that comes after all others. */
+  /** Like `find`, but faster for a key that sorts after all others. */
   findLast(key: Uint8Array): KeyPosition {
     const number = this.#blocks.length - 1;
     const { addresses, size } = this.#blocks[number] as KeyBlock;
@@ -54,7 +55,7 @@ export class KeyIndex {
     return isLast ? { block: number, at: size, newest: NO_CELL } : this.find(key);
   }
 
-  /** Puts a newer record in the place of the key's newest, or another one if that is taken back. */
+  /** Replaces the key's newest record with a newer one, or with the previous one during a rollback. */
   replace({ block: number, at, newest }: KeyPosition, address: CellAddress): void {
     const block = this.#blocks[number] as KeyBlock;
     block.addresses[at] = address;
@@ -80,7 +81,10 @@ export class KeyIndex {
     else if (before !== undefined && isSmall(before, block)) this.#merge(number - 1);
   }
 
-  /** Visits the newest record of each key in [`from`, `end`), deletions too, until `visit` says false; without an end to the last. */
+  /**
+   * Visits the newest record of each key in [`from`, `end`), including deletions, until `visit` returns false. If `end`
+   * is undefined, the range is unbounded.
+   */
   visit(from: Uint8Array, end: Uint8Array | undefined, visit: (newest: CellAddress) => boolean): void {
     this.#visitParts(from, end, ({ addresses }, first, stop) => {
       for (let at = first; at < stop; at++) if (!visit(addresses[at] as CellAddress)) return false;
@@ -88,13 +92,13 @@ export class KeyIndex {
     });
   }
 
-  /** The newest records in [`from`, `end`) that are no deletions, the first `countMax` of them. */
+  /** Returns the newest records of the first `countMax` live keys in [`from`, `end`). */
   list(from: Uint8Array, end: Uint8Array | undefined, countMax: number): CellAddress[] {
     const found: CellAddress[] = [];
     this.#visitParts(from, end, ({ addresses, size, live }, first, stop) => {
       for (let at = first; live > 0 && at < stop && found.length < countMax; at++) {
         const address = addresses[at] as CellAddress;
-        // A record is looked at only where it may be a deletion: they are anywhere in memory.
+        // Records are scattered in memory, so read one only if it might be a deletion.
         if (live === size || !this.#records.isDeletion(address)) found.push(address);
       }
       return found.length < countMax;
@@ -102,7 +106,7 @@ export class KeyIndex {
     return found;
   }
 
-  /** How many keys in [`from`, `end`) are not deleted. */
+  /** Returns the number of keys in [`from`, `end`) that are not deleted. */
   count(from: Uint8Array, end: Uint8Array | undefined): number {
     if (end === undefined) return this.#live - this.#liveBelow(from);
     let count = 0;
@@ -120,7 +124,10 @@ export class KeyIndex {
     return (this.#liveBefore[number] as number) + block.liveIn(0, block.positionOf(key));
   }
 
-  /** Visits the blocks with keys in [`from`, `end`), each with the first position there and the one after the last, until `visit` says false. */
+  /**
+   * Visits each block that has keys in [`from`, `end`), until `visit` returns false. The callback also gets the start
+   * (inclusive) and end (exclusive) positions within the block.
+   */
   #visitParts(
     from: Uint8Array,
     end: Uint8Array | undefined,
@@ -146,7 +153,7 @@ export class KeyIndex {
   #withRoom({ block: number, at }: KeyPosition, address: CellAddress): { block: KeyBlock; at: number } {
     const block = this.#blocks[number] as KeyBlock;
     if (block.size < BLOCK_MAX) return { block, at };
-    // Keys that come in order fill their blocks.
+    // Keys that are inserted in ascending order fill their blocks completely.
     const isAfterAll = number === this.#blocks.length - 1 && at === block.size;
     const half = isAfterAll ? block.size : BLOCK_MAX / 2;
     const lowest = this.#records.keyView(isAfterAll ? address : (block.addresses[half] as CellAddress));
@@ -157,7 +164,7 @@ export class KeyIndex {
     return at > half || isAfterAll ? { block: upper, at: at - half } : { block, at };
   }
 
-  /** Moves all keys of the block after this one into it. */
+  /** Moves all keys from the next block into this one. */
   #merge(number: number): void {
     const [block, next] = this.#blocks.slice(number, number + 2) as [KeyBlock, KeyBlock];
     next.moveTo(block, 0);
@@ -165,7 +172,10 @@ export class KeyIndex {
     this.#liveBefore = undefined;
   }
 
-  /** The last block whose lowest key is not above `key`: the one that holds it, or would. */
+  /**
+   * Returns the number of the block that holds or would hold `key`, which is the last block whose lowest key is not
+   * above it.
+   */
   #blockOf(key: Uint8Array): number {
     let low = 0;
     let high = this.#blocks.length - 1;
@@ -178,7 +188,7 @@ export class KeyIndex {
   }
 }
 
-/** Whether two blocks are better one, which then has room for some time. */
+/** Returns true if two blocks are small enough to merge and still leave plenty of free space. */
 function isSmall(block: KeyBlock, next: KeyBlock): boolean {
   return block.size + next.size <= BLOCK_MAX / 4;
 }

@@ -1,11 +1,14 @@
 /**
- * The keys with their values and revisions, and the kept history of them. Revisions are as in etcd: the store's revision rises by one with each write that
- * changes something, a transaction is one write, and each key has its create revision, its mod revision and its version.
+ * Stores the keys with their values, revisions and retained history. Revisions work as in etcd: the store's revision
+ * increases by one with each write that changes something, a transaction is a single write, and each key has a create
+ * revision, a mod revision and a version.
  *
- *   index: key ──► newest record ──► the record before ──► ...     reads, at any kept revision
- *   events: the records written since the compacted revision       watches, compaction
+ * ```
+ * index: key ──► newest record ──► previous record ──► ...       reads at any retained revision
+ * events: the records written since the compacted revision       watches, compaction
+ * ```
  *
- * Compaction counts at once for who reads. The memory is freed in steps, at the writes that follow.
+ * Readers see a compaction immediately, but the memory is freed incrementally during subsequent writes.
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { KeyRange, KeyValue, KvEvent, LeaseId, Revision, StoreOperation, StoreQuery } from '../../model/kv.ts';
@@ -21,12 +24,17 @@ import type { ResultBudget } from './result-budget.ts';
 
 /** The revision of an empty store, as in etcd. */
 export const FIRST_REVISION = 1;
-/** Counted for each key beside its bytes, so that many small keys are limited as well. */
+/**
+ * The overhead that is charged for each key in addition to its bytes, so that the quota also limits many small keys.
+ */
 export const KEY_OVERHEAD_BYTES = 64;
-/** Records freed in one step, beside twice as many as were written since the last: a few milliseconds. */
+/**
+ * The number of records freed per step, which takes a few milliseconds. Each step also frees twice as many records as
+ * were written since the previous step.
+ */
 const FREED_AT_ONCE = 2_048;
 
-/** Of a range, as in etcd. */
+/** The range end that means "unbounded", as in etcd. */
 const NO_END = new Uint8Array(1);
 const DELETION = { value: EMPTY_BYTES, createRevision: 0, version: 0, lease: NO_LEASE } as const;
 
@@ -45,13 +53,13 @@ export class Keyspace {
   readonly #events: EventLog = new EventLog(this.#records);
   #revision: Revision;
   #compacted: Revision;
-  /** All events from this revision on are there. */
+  /** The first revision from which all events are retained. */
   #eventsFrom: Revision;
   #bytes = 0;
   /** The sum of the hashes of all keys, updated by every write. */
   #sum = 0;
   #written = 0;
-  /** Images in the making: of each, the first revision whose events it needs. */
+  /** For each image that is being written, the first revision whose events it needs. */
   readonly #keptFrom: Set<{ readonly revision: Revision }> = new Set();
   #recordsSinceFreed = 0;
 
@@ -65,12 +73,12 @@ export class Keyspace {
     return this.#revision;
   }
 
-  /** Reads below this revision are refused. */
+  /** The compacted revision. Reads below it are rejected. */
   get compacted(): Revision {
     return this.#compacted;
   }
 
-  /** Watches may begin at this revision. */
+  /** The earliest revision at which a watch can start. */
   get eventsFrom(): Revision {
     return this.#eventsFrom;
   }
@@ -79,7 +87,7 @@ export class Keyspace {
     return this.#index.live;
   }
 
-  /** Keys, values, and {@link KEY_OVERHEAD_BYTES} for each, without history. */
+  /** The size of all keys and values, plus {@link KEY_OVERHEAD_BYTES} per key. History is not included. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -88,19 +96,19 @@ export class Keyspace {
     return this.#sum;
   }
 
-  /** Bytes of memory that hold keys, values and their history. */
+  /** The number of bytes of memory used for keys, values and their history. */
   get memory(): number {
     return this.#records.bytes;
   }
 
-  /** {@link sum} as it was at a revision, which must be kept; 0: the newest. */
+  /** Returns {@link sum} as of a revision, which must not be compacted. Revision 0 means the latest. */
   sumAt(revision: Revision): number {
     if (this.#isNewest(revision)) return this.#sum;
     const found = this.#visible({ key: EMPTY_BYTES, rangeEnd: NO_END }, revision);
     return found.reduce((sum, address) => (sum + this.#records.hash(address)) >>> 0, 0);
   }
 
-  /** All bytes of keys and values that were ever written, with {@link KEY_OVERHEAD_BYTES} for each. */
+  /** The total size of all keys and values ever written, plus {@link KEY_OVERHEAD_BYTES} per write. */
   get written(): number {
     return this.#written;
   }
@@ -109,7 +117,7 @@ export class Keyspace {
     this.#written = bytes;
   }
 
-  /** By how much a put would change `bytes`. */
+  /** Returns the amount by which a put would change `bytes`. */
   growthBy(key: Uint8Array, value: Uint8Array): number {
     const held = this.#newest(key);
     if (held === NO_CELL) return key.length + value.length + KEY_OVERHEAD_BYTES;
@@ -120,7 +128,10 @@ export class Keyspace {
     return this.#newest(key) !== NO_CELL;
   }
 
-  /** Writes a key at `revision`, which {@link commit} then makes the store's. Copies the bytes. Returns the previous value if it is asked for and fits the budget. */
+  /**
+   * Writes a copy of a key and value at `revision`, which {@link commit} then makes the store's revision. Returns the
+   * previous value if it was requested and fits the budget.
+   */
   put(put: Extract<StoreOperation, { kind: 'put' }>, revision: Revision, budget: ResultBudget): KeyValue | undefined {
     const records = this.#records;
     const position = this.#index.find(put.key);
@@ -138,7 +149,10 @@ export class Keyspace {
     return prev;
   }
 
-  /** Deletes the range at `revision`, which {@link commit} then makes the store's. The budget limits only the previous values. */
+  /**
+   * Deletes the range at `revision`, which {@link commit} then makes the store's revision. The budget limits only the
+   * previous values.
+   */
   delete(
     range: KeyRange & { readonly prevKv: boolean },
     revision: Revision,
@@ -150,7 +164,7 @@ export class Keyspace {
     return { deleted: found.length, prevs };
   }
 
-  /** Ends a lease and deletes its keys, all as one write. False if there is no such lease. */
+  /** Revokes a lease and deletes its keys in a single write. Returns false if the lease does not exist. */
   revoke(id: LeaseId): boolean {
     if (!this.leases.has(id)) return false;
     for (const key of this.leases.eachKeyOf(id)) this.#deleteKey(key, this.#revision + 1);
@@ -159,13 +173,13 @@ export class Keyspace {
     return true;
   }
 
-  /** Ends a write: if it changed something, the revision rises. */
+  /** Completes a write, and increments the revision if the write changed something. */
   commit(): void {
     const { size } = this.#events;
     if (size > 0 && this.#records.modRevision(this.#events.at(size - 1)) > this.#revision) this.#revision += 1;
   }
 
-  /** Takes back what was written since the last {@link commit}. */
+  /** Undoes everything that was written since the last {@link commit}. */
   rollBack(): void {
     for (let last = this.#events.size - 1; last >= 0; last--) {
       const address = this.#events.at(last);
@@ -185,25 +199,28 @@ export class Keyspace {
     }
   }
 
-  /** Continues at a higher revision; whatever was read or watched below it is over. */
+  /** Advances to a higher revision, and compacts everything below it. */
   jumpTo(revision: Revision): void {
     this.#revision = revision;
     this.compact(revision);
   }
 
-  /** From now on reads below `revision` are refused. */
+  /** Makes reads below `revision` fail from now on. */
   compact(revision: Revision): void {
     this.#compacted = Math.max(this.#compacted, revision);
   }
 
-  /** Until the returned function is called, the events from `revision` on and the keys as they were before it are not freed. */
+  /**
+   * Retains the events from `revision` onward, and the keys as they were before it, until the returned function is
+   * called.
+   */
   keepFrom(revision: Revision): () => void {
     const kept = { revision };
     this.#keptFrom.add(kept);
     return () => this.#keptFrom.delete(kept);
   }
 
-  /** Frees a part of what was compacted. */
+  /** Frees some of the compacted records. */
   free(): void {
     const end = Math.min(this.#compacted, ...[...this.#keptFrom].map(({ revision }) => revision));
     const countMax = FREED_AT_ONCE + 2 * this.#recordsSinceFreed;
@@ -219,14 +236,18 @@ export class Keyspace {
         this.#records.setPrevious(address, NO_CELL);
         this.#records.free(previous);
       }
-      // If the key was written again since, reads may still have to see the deletion: the newer record frees it.
+      // If the key has been written again since, reads may still need to see the deletion. It is freed when the newer
+      // record is compacted.
       if (!this.#records.isDeletion(address) || this.#records.isSuperseded(address)) continue;
       this.#index.remove(this.#index.find(this.#records.keyView(address)));
       this.#records.free(address);
     }
   }
 
-  /** The revision that is asked for must be kept: see {@link compacted}. The result is meaningless if the budget is exceeded afterwards. */
+  /**
+   * Reads a range. The requested revision must not be below {@link compacted}. The result is meaningless if the budget
+   * is exceeded when the call returns.
+   */
   range(query: StoreQuery, budget: ResultBudget): Extract<KvResult, { kind: 'range' }> {
     const { found, more, count } = this.#select(query, budget);
     return { kind: 'range', kvs: this.#records.readAll(found, query.keysOnly), more, count };
@@ -254,7 +275,10 @@ export class Keyspace {
     return result;
   }
 
-  /** Visits keys from `from` on as they were at `revision`, in their order, until the budget is spent. Returns the key to go on with; undefined at the end. */
+  /**
+   * Visits keys in order, starting at `from` and as they were at `revision`, until the budget is spent. Returns the key
+   * to continue from, or undefined at the end.
+   */
   visitKeys(
     from: Uint8Array,
     revision: Revision,
@@ -275,7 +299,10 @@ export class Keyspace {
     return next;
   }
 
-  /** Visits the events of `from` and later revisions: whole revisions, until the budget is spent. Returns the first revision that it left out. */
+  /**
+   * Visits the events from revision `from` onward until the budget is spent, without splitting a revision. Returns the
+   * first revision that was not visited.
+   */
   visitEvents(from: Revision, budget: { left: number }, visit: (event: StoredEvent) => void): Revision {
     let last: Revision = from;
     for (let at = this.#events.positionOf(from); at < this.#events.size; at++) {
@@ -288,7 +315,7 @@ export class Keyspace {
     return Math.max(from, this.#revision + 1);
   }
 
-  /** For images: writes an event of the history again. */
+  /** Replays a history event from an image. */
   replay(
     event:
       | ({ readonly kind: 'put' } & KeyValue)
@@ -298,19 +325,21 @@ export class Keyspace {
     this.#write(this.#index.find(event.key), record);
   }
 
-  /** For images: adds a key as {@link visitKeys} gave it. False if there is such a key. */
+  /** Adds a key from an image, as produced by {@link visitKeys}. Returns false if the key already exists. */
   load(kv: KeyValue): boolean {
     const position = this.#index.findLast(kv.key);
     if (position.newest !== NO_CELL) return false;
     const { key, value, createRevision, modRevision, version, lease = NO_LEASE } = kv;
-    // Not `{ ...kv }`, which takes as long as all else here together.
+    // Avoid `{ ...kv }`, which takes as long as the rest of this method.
     const address = this.#records.add({ key, value, createRevision, modRevision, version, lease }, NO_CELL);
     this.#index.insert(position, address);
     this.#count(address, 1);
     return true;
   }
 
-  /** Finds the records that a range returns, and counts them against the budget. Returns none if the budget is exceeded. */
+  /**
+   * Finds the records that a range returns, and counts them against the budget. Returns none if the budget is exceeded.
+   */
   #select(query: StoreQuery, budget: ResultBudget): Selection {
     if (budget.isExceeded) return NO_SELECTION;
     const { key, rangeEnd, limit, countOnly } = query;
@@ -347,13 +376,13 @@ export class Keyspace {
     return this.#at(this.#index.newest(key));
   }
 
-  /** Whether a revision is none, or one after which nothing was written. */
+  /** Returns true if the revision is unspecified, or nothing was written after it. */
   #isNewest(revision = 0): boolean {
     const { size } = this.#events;
     return revision === 0 || size === 0 || this.#records.modRevision(this.#events.at(size - 1)) <= revision;
   }
 
-  /** The records in a range that a read at `revision` sees, the first `countMax` of them, in the order of the keys. */
+  /** Returns the first `countMax` records in a range that are visible at `revision`, in key order. */
   #visible({ key, rangeEnd }: KeyRange, revision?: Revision, countMax = Number.POSITIVE_INFINITY): CellAddress[] {
     if (rangeEnd.length === 0) {
       const address = this.#at(this.#index.newest(key), revision);
@@ -369,7 +398,7 @@ export class Keyspace {
     return found;
   }
 
-  /** What a read at `revision` sees of a key; {@link NO_CELL} if the key was not there. */
+  /** Returns the key's record that is visible at `revision`, or {@link NO_CELL} if the key did not exist then. */
   #at(newest: CellAddress, revision?: Revision): CellAddress {
     const records = this.#records;
     let address = newest;
@@ -393,7 +422,7 @@ export class Keyspace {
     this.#recordsSinceFreed += 1;
   }
 
-  /** Adds a newest record to the totals and to its lease, or takes it away. */
+  /** Adds a key's newest record to the totals and attaches it to its lease, or does the reverse. */
   #count(address: CellAddress, sign: 1 | -1): void {
     const records = this.#records;
     if (records.isDeletion(address)) return;
@@ -410,7 +439,7 @@ export class Keyspace {
   }
 }
 
-/** An event that is read from its record when it is asked for: good until the next write. */
+/** An event that is read lazily from its record. It is valid until the next write. */
 export class StoredEvent {
   readonly #records: Records;
   readonly #address: CellAddress;
@@ -438,12 +467,15 @@ export class StoredEvent {
     return this.#records.read(this.#address);
   }
 
-  /** The same without copying: the bytes are good until the store changes. */
+  /** Like `kv`, but without copying. The bytes are valid until the store changes. */
   get view(): KeyValue {
     return this.#records.view(this.#address);
   }
 
-  /** What the key held before the revision. Undefined if that is compacted, or if the event made the key, even if the same revision had deleted it. */
+  /**
+   * The key's value before this revision. It is undefined if that value is compacted, or if this event created the key,
+   * even if the same revision had deleted it first.
+   */
   get prev(): KeyValue | undefined {
     const { revision } = this;
     if (revision <= this.#compacted || this.#records.createRevision(this.#address) === revision) return undefined;

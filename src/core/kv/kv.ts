@@ -1,12 +1,19 @@
 /**
- * The replicated key-value store, a state machine over the log. In: batches of requests, in log order (`apply`), and reads (`range`). Out: one reply
- * for each request. Replicas that have applied the same entries have the same state and gave the same replies. raft.md 6.4 and 13; keys, revisions
- * and transactions work as in etcd. Begin with `transaction.ts`.
+ * The replicated key-value store, which is a state machine over the log (raft.md 6.4 and 13). Its inputs are batches of
+ * requests in log order (`apply`) and reads (`range`), and it returns one reply per request. Replicas that have applied
+ * the same entries have the same state and have returned the same replies. Keys, revisions and transactions work as in
+ * etcd. Start reading at `transaction.ts`.
  *
- *   log entry ── batch ──► sessions: seen before? ──► transaction ──► keyspace (revision + 1)
- *                                   └── yes: the stored reply ◄──────────┘
+ * ```
+ * log entry ── batch ──► sessions: seen before? ──► transaction ──► keyspace (revision + 1)
+ *                                 └── yes: the stored reply ◄──────────┘
+ * ```
  *
- * Invariants: a request of a session takes effect at most once (I-23); a refused request changes nothing; log time never goes back.
+ * Invariants:
+ *
+ * - A request in a session takes effect at most once (I-23).
+ * - A rejected request changes nothing.
+ * - Log time never decreases.
  */
 import { assert, unreachable } from '../../base/assert.ts';
 import { ByteWriter } from '../../base/bytes.ts';
@@ -42,12 +49,15 @@ import {
 
 export { ResultLimits };
 
-/** What was read from an image. */
+/** A decoded image. */
 export interface RestoredKv extends KvImage {
   readonly auth: Auth;
 }
 
-/** Keys in one step of writing or reading an image: about a millisecond, and several where the kernel is slow to give memory. */
+/**
+ * The number of keys per step when writing or reading an image. A step takes about a millisecond, or several if the
+ * kernel is slow to allocate memory.
+ */
 const STEP_MAX = 500;
 
 /** Reads an image in steps, for {@link Kv.replaceBy}. Throws {@link DecodeError}. */
@@ -56,16 +66,22 @@ export function* readKv(bytes: Uint8Array): Steps<RestoredKv> {
   return { auth, ...(yield* readKvImage(rest, STEP_MAX)) };
 }
 
-/** Version 0.1.0, which reads no history, refuses what goes beyond it: members must decide alike. */
+/**
+ * The quota of version 0.1.0, which does not support history. It applies while history is off, because all members must
+ * reject the same writes.
+ */
 const BYTES_MAX_WITHOUT_HISTORY: number = 64 * 1024 * 1024;
 
-/** What is answered to a request that has nothing to tell. */
+/** The result of a request that returns no data. */
 const NOTHING: KvResult = { kind: 'session', session: 0 };
 
-/** Once the results of writes add up to this many limits in one turn, further writes return only small results. */
+/**
+ * Once the results of writes in one turn add up to this multiple of the limit, further writes return only small
+ * results.
+ */
 const WRITE_LOAD_MAX = 2;
 
-/** The limits for the results of an entry, or `none` if no caller waits for them on this node. */
+/** The limits for the results of an entry, or `none` if no caller on this node is waiting for them. */
 export type WantedResults = ResultLimits | 'none';
 
 type WriteItem = Extract<KvItem, { kind: 'mutate' | 'store' }>;
@@ -73,7 +89,7 @@ type StoreItem = Exclude<KvItem, { kind: 'mutate' | 'store' | 'openSession' | 'c
 
 export class Kv {
   #keys: Keyspace = new Keyspace();
-  /** They are given what is applied here. */
+  /** The watchers, which receive the changes that are applied to this store. */
   readonly watchers: Watchers = new Watchers(() => this.#keys);
   #retention: Retention = new Retention();
   #auth: Auth = new Auth();
@@ -81,7 +97,7 @@ export class Kv {
   readonly #ownBytesMax: number | undefined;
   #timeMs = 0;
 
-  /** `bytesMax`: for tests, in place of the limits of a cluster. */
+  /** Tests can pass `bytesMax` to override the cluster's quota. */
   constructor(bytesMax?: number) {
     this.#ownBytesMax = bytesMax;
   }
@@ -94,7 +110,7 @@ export class Kv {
     return this.#keys.revision;
   }
 
-  /** Reads below this revision are refused. */
+  /** The compacted revision. Reads below it are rejected. */
   get compacted(): Revision {
     return this.#keys.compacted;
   }
@@ -104,18 +120,18 @@ export class Kv {
     return { revision, keys: size, bytes, bytesMax: this.#bytesMax, sessions: this.#sessions.size };
   }
 
-  /** No request was ever applied. */
+  /** Whether no request has ever been applied. */
   get isUntouched(): boolean {
     return this.#timeMs === 0 && this.#keys.revision === FIRST_REVISION;
   }
 
-  /** How long the least recently used session has been idle at `nowMs`; 0 without sessions. */
+  /** Returns how long the least recently used session has been idle at `nowMs`, or 0 if there are no sessions. */
   idleMs(nowMs: number): number {
     const oldest = this.#sessions.oldestActiveMs;
     return oldest === undefined ? 0 : Math.max(0, nowMs - oldest);
   }
 
-  /** Returns one reply for each request, in their order. A write whose result was not built has the reply {@link replyGone}. */
+  /** Returns one reply per request, in order. A write whose result was not built gets the reply {@link replyGone}. */
   apply(
     index: LogIndex,
     term: Term,
@@ -130,13 +146,16 @@ export class Kv {
     return replies;
   }
 
-  /** For `node.kv`. A result beyond the limits is refused. */
+  /** Reads a range for `node.kv`. The request is rejected if its result exceeds the limits. */
   range(query: RangeQuery, limits: ResultLimits = new ResultLimits()): KvReply {
     const budget = limits.budgetFor('range', this.#keys.bytes);
     return this.#answerRead(this.#keys.range(query, budget), budget, limits);
   }
 
-  /** For clients of etcd: a range, or a transaction that only reads. A result beyond the limits is refused. */
+  /**
+   * Performs a range request or a read-only transaction for an etcd client. The request is rejected if its result
+   * exceeds the limits.
+   */
   read(operation: StoreOperation, limits: ResultLimits = new ResultLimits()): KvReply {
     assert(isReadOnly(operation), 'requests that change the store must go through the log');
     const budget = limits.budgetFor(operation.kind, this.#keys.bytes);
@@ -152,18 +171,18 @@ export class Kv {
     return budget;
   }
 
-  /** By how much the request, as the next one, would change `stats.bytes`, but for what it deletes. */
+  /** Returns the amount by which the request would change `stats.bytes` if it were applied next, ignoring deletions. */
   growthBy(item: KvItem): number {
     if (item.kind === 'mutate') return growthBy(this.#keys, item.mutation);
     return item.kind === 'store' ? growthBy(this.#keys, item.operation) : 0;
   }
 
-  /** Users and roles. */
+  /** The users and roles. */
   get auth(): AuthView {
     return this.#auth.view;
   }
 
-  /** Old revisions can be read. */
+  /** Whether old revisions can be read. */
   get keepsHistory(): boolean {
     return this.#retention.isOn;
   }
@@ -184,17 +203,20 @@ export class Kv {
     return this.#keys.leases.all();
   }
 
-  /** The keys that a lease holds, in their order; undefined if there is no such lease. */
+  /** Returns the keys attached to a lease in sorted order, or undefined if the lease does not exist. */
   keysOfLease(id: LeaseId): Uint8Array[] | undefined {
     return this.#keys.leases.keysOf(id);
   }
 
-  /** A checksum of the keys as they were at a revision, 0 for the newest; equal in replicas that have it. Or why there is none. */
+  /**
+   * Returns a checksum of the keys as of a revision (0 for the latest), which is equal on all replicas that have that
+   * revision. Returns an error message if the revision is not available.
+   */
   hash(revision: Revision): number | string {
     return problemOfRevision(this.#keys, revision) ?? this.#keys.sumAt(revision);
   }
 
-  /** A checksum of the state, equal in replicas that have applied the same entries. Takes constant time. */
+  /** Returns a checksum of the state in constant time. It is equal on replicas that have applied the same entries. */
   digest(): number {
     const { revision, size, bytes, sum } = this.#keys;
     const { trace, size: sessions } = this.#sessions;
@@ -214,8 +236,8 @@ export class Kv {
   }
 
   /**
-   * The same in steps, each of which takes a few milliseconds at most. The store may change between them: the image is of the state at the first one.
-   * `stepMax`: see {@link ImageOptions}.
+   * Like `writeImage`, but works in steps of at most a few milliseconds. The store may change between steps, and the
+   * image reflects the state at the first one. See {@link ImageOptions} for `stepMax`.
    */
   *imageSteps(out: ByteWriter, stepMax: number = STEP_MAX): Steps<void> {
     const retention = this.#isExtended ? this.#retention : undefined;
@@ -223,17 +245,20 @@ export class Kv {
     yield* writeKvImage(out, this.#keys, this.#sessions, { timeMs: this.#timeMs, retention, stepMax });
   }
 
-  /** An image has hardly more: memory for it can be reserved. */
+  /** An estimate of the image size, for preallocating memory. An image is at most slightly larger. */
   get imageBytes(): number {
     return this.#keys.memory + this.#sessions.bytes;
   }
 
-  /** Replaces everything. Throws {@link DecodeError}, and then nothing has changed. */
+  /** Replaces the whole state. If it throws {@link DecodeError}, nothing has changed. */
   restore(bytes: Uint8Array): void {
     this.replaceBy(inOneTurn(readKv(bytes)));
   }
 
-  /** Replaces everything by what {@link readKv} has returned, which must not be used again: the state goes on in it. */
+  /**
+   * Replaces the whole state with the result of {@link readKv}. The store takes ownership of that object, so it must
+   * not be reused.
+   */
   replaceBy({ auth, keys, timeMs, sessions, trace, retention }: RestoredKv): void {
     this.#auth = auth;
     this.#keys = keys;
@@ -253,8 +278,9 @@ export class Kv {
   }
 
   /**
-   * The state was restored into a new cluster: raises the revisions of keys and of users above those that the old cluster may have reached since,
-   * and ends all sessions, since their last requests may be missing here (raft.md 14, R-4 and R-5).
+   * Prepares a state that was restored into a new cluster. Raises the key and auth revisions above any that the old
+   * cluster may have reached since, and closes all sessions, because their last requests may be missing from this state
+   * (raft.md 14, R-4 and R-5).
    */
   jump(by: number, authRevision = 0): void {
     this.#auth.raiseRevision(authRevision);
@@ -275,7 +301,8 @@ export class Kv {
         this.#sessions.close(item.session);
         return this.#done({ kind: 'session', session: item.session });
       case 'expireSessions':
-        // Ignored if the leader that proposed it has lost its term: its time may be wrong (raft.md 6.5).
+        // Ignore the command if the leader that proposed it has lost its term, because its time may be wrong (raft.md
+        // 6.5).
         if (item.term === term) this.#sessions.expire(this.#timeMs, item.idleMs);
         return this.#done(NOTHING);
       default:
@@ -297,14 +324,14 @@ export class Kv {
           item.limits.revisions > 0 ? new Retention(item.limits, this.#retention.marks) : new Retention();
         return NOTHING;
       case 'grantLease':
-        // The server chooses an ID for a client that names none.
+        // The server assigns an ID if the client does not specify one.
         if (item.id === NO_LEASE) return invalid(STORE_ERRORS.leaseNotFound);
         if (item.ttlSeconds > LEASE_SECONDS_MAX) return invalid(STORE_ERRORS.leaseTooLong);
         if (keys.leases.has(item.id)) return invalid(STORE_ERRORS.leaseExists);
         keys.leases.grant({ id: item.id, ttlSeconds: item.ttlSeconds, remainingMs: item.ttlSeconds * 1_000 });
         return NOTHING;
       case 'revokeLease':
-        // As with sessions: the clock of a leader that has lost its term may be wrong.
+        // As with sessions, the clock of a leader that has lost its term may be wrong.
         if (item.term !== undefined && item.term !== term) return NOTHING;
         return keys.revoke(item.id) ? NOTHING : invalid(STORE_ERRORS.leaseNotFound);
       case 'checkpointLeases':
@@ -320,14 +347,14 @@ export class Kv {
     }
   }
 
-  /** What was written before there was history, or is beyond its limits, is compacted. */
+  /** Compacts the history that exceeds the retention limits, or all of it if history is off. */
   #limitHistory(): void {
     const { revision, written } = this.#keys;
     const now = { revision, timeMs: this.#timeMs, written };
     this.#keys.compact(this.#retention.isOn ? this.#retention.next(now) : revision);
   }
 
-  /** There is something that members of older versions do not know. */
+  /** Whether the state contains anything that older versions do not support. */
   get #isExtended(): boolean {
     return this.#retention.isOn || this.#keys.leases.size > 0;
   }
@@ -375,7 +402,10 @@ export class Kv {
   }
 }
 
-/** The index of the entry and the position in it. It stays a safe integer, and so repeats after 2^43 entries. */
+/**
+ * Derives a session ID from the entry's index and the position within it. The ID must be a safe integer, so it wraps
+ * around after 2^43 entries.
+ */
 function sessionIdOf(index: LogIndex, at: number): number {
   assert(at < KV_BATCH_ITEMS_MAX, 'a batch must not exceed its size limit');
   return (index % (2 ** 53 / KV_BATCH_ITEMS_MAX)) * KV_BATCH_ITEMS_MAX + at;

@@ -1,6 +1,7 @@
 /**
- * Leases: keys that are deleted together when their holder is silent for too long. Which leases there are, and the keys of each, is replicated; the time is
- * counted by the leader, which writes down what is left of it from time to time, for the leader after it.
+ * Leases, whose attached keys are deleted together when the holder has been silent for too long. The set of leases and
+ * their keys are replicated. Only the leader tracks their remaining time, which it periodically checkpoints for its
+ * successor.
  */
 import { binaryText, utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
@@ -34,17 +35,20 @@ export class Leases {
     return this.#leases.get(id);
   }
 
-  /** In the order in which they were granted. */
+  /** Returns all leases, in the order in which they were granted. */
   all(): Lease[] {
     return [...this.#leases.values()].map(({ id, ttlSeconds, remainingMs }) => ({ id, ttlSeconds, remainingMs }));
   }
 
-  /** The keys of a lease, in their order; undefined if there is no such lease. */
+  /** Returns the keys attached to a lease in sorted order, or undefined if the lease does not exist. */
   keysOf(id: LeaseId): Uint8Array[] | undefined {
     return this.#leases.has(id) ? [...this.eachKeyOf(id)] : undefined;
   }
 
-  /** Yields the same one at a time, so that a lease with many keys needs little memory. Keys may be detached meanwhile. */
+  /**
+   * Like `keysOf`, but yields one key at a time, so that a lease with many keys needs little memory. Keys may be
+   * detached during iteration.
+   */
   *eachKeyOf(id: LeaseId): Generator<Uint8Array> {
     for (const text of [...(this.#leases.get(id)?.keys ?? [])].sort()) yield bytesOfText(text);
   }
@@ -60,7 +64,7 @@ export class Leases {
     this.#add(hashOf(lease));
   }
 
-  /** The keys must be deleted already. */
+  /** The lease's keys must already have been deleted. */
   remove(id: LeaseId): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
@@ -93,7 +97,7 @@ function hashOf({ id, ttlSeconds, remainingMs }: Lease): number {
   return crc32c(utf8(`${id} ${ttlSeconds} ${remainingMs}`));
 }
 
-/** What {@link binaryText} made a text of. */
+/** The inverse of {@link binaryText}. */
 function bytesOfText(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length);
   for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);

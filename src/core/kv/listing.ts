@@ -1,4 +1,7 @@
-/** Which of the keys in a range an answer lists, and in which order: as etcd 3.4 does it, with its oddity about a limit without an order. */
+/**
+ * Filters and sorts the keys of a range for a response. This matches etcd 3.4, including its quirk when a limit is
+ * given without a sort order.
+ */
 import { unreachable } from '../../base/assert.ts';
 import { compareBytes } from '../../base/bytes.ts';
 import type { StoreQuery } from '../../model/kv.ts';
@@ -6,14 +9,14 @@ import type { CellAddress } from './cells.ts';
 import type { Records } from './records.ts';
 
 /**
- * Whether the limit is applied to the keys in their order, before anything else. etcd does so when a target is named without an order, too: then the
- * first keys are sorted, not the smallest targets found.
+ * Returns true if the limit is applied in key order, before anything else. etcd also does this when a sort target is
+ * given without a sort order. It then sorts the first keys instead of finding those with the smallest targets.
  */
 export function isLimitedFirst(query: StoreQuery): boolean {
   return query.limit > 0 && query.order === undefined && !hasFilter(query);
 }
 
-/** Returns whether every key of the range must be examined to find the few that the answer lists. */
+/** Returns true if every key in the range must be examined to find the few that the response contains. */
 export function needsFullScan(query: StoreQuery): boolean {
   return hasFilter(query) || (query.limit > 0 && query.order !== undefined);
 }

@@ -1,12 +1,12 @@
-/** Types of the key-value state machine: requests in wire/kv/batch.ts, replies in model/kv.ts. */
+/** The types of the key-value state machine. Requests are defined in wire/kv/batch.ts, and replies in model/kv.ts. */
 export type { KvReply, KvResult } from '../../model/kv.ts';
 export type { KvBatch, KvItem } from '../../wire/kv/batch.ts';
 import type { WatchOutcome } from '../../model/store-request.ts';
 
-/** Chosen by who opens the watch; never that of another open one. */
+/** The ID of a watch. The caller that opens the watch chooses it, and it must be unique among open watches. */
 export type WatchId = number;
 
-/** Watches that need the same are given the same object, so that it can be encoded once. */
+/** Watches that need the same outcome share one object, so that it is encoded only once. */
 export interface WatchOutput {
   readonly watches: readonly WatchId[];
   readonly outcome: WatchOutcome;

@@ -1,8 +1,10 @@
 /**
- * Versions of keys: what each write made of a key, with a link to the version before. A deletion is a version too, without a value.
+ * Stores the versions of keys. Each write produces a record, which links to the key's previous record. A deletion is a
+ * record without a value.
  *
- * A record is 48 bytes, then key and value: mod revision, create revision (0 for a deletion), version; then, in words of 4 bytes, the address of the
- * previous record, the length of the key (its highest bit: there is a newer record), the length of the value, the hash, and the lease.
+ * A record consists of a 48-byte header, the key and the value. The header starts with the mod revision, the create
+ * revision (0 for a deletion) and the version. They are followed, in 4-byte words, by the address of the previous
+ * record, the key length (whose highest bit is set if a newer record exists), the value length, the hash and the lease.
  */
 import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
@@ -20,9 +22,9 @@ const NO_LEASE_WORDS = [0, 0] as const;
 const SUPERSEDED = 0x8000_0000;
 const LENGTH_MASK = 0x7fff_ffff;
 const SHARED_COPIES_BYTES = 8 * 1024;
-/** Records whose copies share their memory. */
+/** The maximum number of records whose copies share one buffer. */
 const COPIED_TOGETHER = 1_024;
-/** From here on a call of the platform is faster than a loop. */
+/** From this size on, a native copy is faster than a loop. */
 const LONG_COPY_BYTES = 512;
 
 export interface NewRecord {
@@ -34,7 +36,7 @@ export interface NewRecord {
   readonly lease: LeaseId;
 }
 
-/** Memory for copies that are given away. */
+/** A buffer for the copies that are returned to callers. */
 interface Copies {
   readonly bytes: Uint8Array;
   readonly words: Uint32Array;
@@ -44,15 +46,15 @@ interface Copies {
 export class Records {
   readonly #cells: Cells = new Cells();
   #copies: Copies = newCopies(0);
-  /** Bytes in front that were equal in the last {@link compareKey}. */
+  /** The length of the common prefix that the last {@link compareKey} found. */
   equal = 0;
 
-  /** Memory that is held, with room for further records. */
+  /** The allocated memory, including free space for more records. */
   get bytes(): number {
     return this.#cells.bytes;
   }
 
-  /** Copies key and value. `previous`: the record before this one of the same key. */
+  /** Adds a record with a copy of the key and value. `previous` is the key's preceding record. */
   add(record: NewRecord, previous: CellAddress): CellAddress {
     const { key, value, lease } = record;
     const address = this.#cells.allocate(HEADER_BYTES + key.length + value.length);
@@ -83,7 +85,7 @@ export class Records {
     return this.#cells.pageOf(address).numbers[placeOf(address)] as number;
   }
 
-  /** 0 for a deletion. */
+  /** Returns 0 for a deletion. */
   createRevision(address: CellAddress): Revision {
     return this.#cells.pageOf(address).numbers[placeOf(address) + 1] as number;
   }
@@ -104,7 +106,7 @@ export class Records {
     this.#cells.pageOf(address).words[placeOf(address) * 2 + PREVIOUS] = previous;
   }
 
-  /** Whether there is a newer record of the same key. */
+  /** Returns true if the key has a newer record. */
   isSuperseded(address: CellAddress): boolean {
     return this.#word(address, KEY_LENGTH) >= SUPERSEDED;
   }
@@ -127,7 +129,7 @@ export class Records {
       : leaseOfWords(words[at] as number, words[at + 1] as number);
   }
 
-  /** Of key and value. */
+  /** Returns the combined length of the key and the value. */
   length(address: CellAddress): number {
     return this.#keyLength(address) + this.#word(address, VALUE_LENGTH);
   }
@@ -137,8 +139,9 @@ export class Records {
   }
 
   /**
-   * Negative, zero or positive, as the key of the record comes before, is, or comes after `key`. The first `equal` bytes are known to be equal; how many
-   * are is then in {@link equal}, so that a search compares no byte of a common prefix twice.
+   * Returns a negative number, zero or a positive number if the record's key is less than, equal to or greater than
+   * `key`. The first `equal` bytes must be known to match. The length of the common prefix is stored in {@link equal},
+   * so that a search never compares those bytes twice.
    */
   compareKey(address: CellAddress, key: Uint8Array, equal = 0): number {
     const { bytes, words } = this.#cells.pageOf(address);
@@ -161,24 +164,27 @@ export class Records {
     return true;
   }
 
-  /** A view, which is good until the record is freed. */
+  /** Returns a view of the key, which is valid until the record is freed. */
   keyView(address: CellAddress): Uint8Array {
     const start = placeOf(address) * 8 + HEADER_BYTES;
     return this.#cells.pageOf(address).bytes.subarray(start, start + this.#keyLength(address));
   }
 
-  /** A view, which is good until the record is freed. */
+  /** Returns a view of the value, which is valid until the record is freed. */
   valueView(address: CellAddress): Uint8Array {
     const start = placeOf(address) * 8 + HEADER_BYTES + this.#keyLength(address);
     return this.#cells.pageOf(address).bytes.subarray(start, start + this.#word(address, VALUE_LENGTH));
   }
 
-  /** A copy. */
+  /** Returns a copy of the record. */
   read(address: CellAddress): KeyValue {
     return this.readAll([address])[0] as KeyValue;
   }
 
-  /** Copies, which share their memory: many small pieces of it would cost more than what is in them. */
+  /**
+   * Returns copies of the records. They share buffers, because the overhead of many small buffers would exceed their
+   * contents.
+   */
   readAll(addresses: readonly CellAddress[], isKeyOnly = false): KeyValue[] {
     const kvs: KeyValue[] = [];
     for (let from = 0; from < addresses.length; from += COPIED_TOGETHER)
@@ -208,14 +214,17 @@ export class Records {
     }
   }
 
-  /** A few small copies share it with those of later calls, as Node.js does it with its buffers: memory of its own would take longer than all else. */
+  /**
+   * Returns a buffer for copies. Small requests share a pool across calls, as Node.js buffers do, because a separate
+   * allocation would take longer than everything else.
+   */
   #memoryFor(size: number): Copies {
     if (size > SHARED_COPIES_BYTES / 4) return newCopies(size);
     if (this.#copies.used + size > this.#copies.bytes.length) this.#copies = newCopies(SHARED_COPIES_BYTES);
     return this.#copies;
   }
 
-  /** The same without copying: the bytes are good until the record is freed. */
+  /** Like `read`, but without copying. The bytes are valid until the record is freed. */
   view(address: CellAddress): KeyValue {
     const page = this.#cells.pageOf(address);
     return described(page, placeOf(address) * 2, this.keyView(address), this.valueView(address));
@@ -230,7 +239,7 @@ export class Records {
   }
 }
 
-/** Part of the replicated state: replicas of two versions must agree on it. */
+/** This hash is part of the replicated state, so all versions must compute it identically. */
 function hashOf({ key, value, createRevision, modRevision, version, lease }: NewRecord): number {
   const seed = Math.imul(modRevision >>> 0, 0x9e3779b1) ^ Math.imul(createRevision >>> 0, 0x85ebca6b) ^ version;
   const hash = crc32c(value, crc32c(key, seed >>> 0));
@@ -250,7 +259,7 @@ function described({ words, numbers }: Page, word: number, key: Uint8Array, valu
   return { ...kv, lease: leaseOfWords(words[word + LEASE] as number, words[word + LEASE + 1] as number) };
 }
 
-/** V8 keeps a number that was read from an array of doubles in an object of its own, unless it is made a whole number of 32 bits. */
+/** V8 boxes a number that is read from an array of doubles, unless it is converted to a 32-bit integer. */
 function compactNumber(value: number): number {
   return value <= 0x7fff_ffff ? value | 0 : value;
 }
@@ -264,7 +273,7 @@ function newCopies(size: number): Copies {
   return { bytes, words: new Uint32Array(bytes.buffer), used: 0 };
 }
 
-/** Whole words: `from` and `to` are multiples of 4, and up to 3 bytes more than `length` are copied. */
+/** Copies whole words. `from` and `to` must be multiples of 4, and up to 3 bytes beyond `length` are copied. */
 function copyWords({ bytes, words }: Page, from: number, copies: Copies, to: number, length: number): void {
   if (length >= LONG_COPY_BYTES) {
     copies.bytes.set(bytes.subarray(from, from + length), to);

@@ -1,23 +1,24 @@
 /**
- * Limits on the results of requests. A small request can ask for a huge result, so each result is measured before it is built. The limits are local to a
- * node: they decide what a caller receives, and never what a write does to the replicated state.
+ * Limits on the results of requests. A small request can ask for a huge result, so each result is measured before it is
+ * built. The limits are local to a node: they decide what a caller receives, and never what a write does to the
+ * replicated state.
  */
 import type { StoreOperation } from '../../model/kv.ts';
 import { KV_RESULT_BYTES_MAX, KV_SCANNED_KEYS_MAX } from '../../wire/kv/limits.ts';
 import { resultLimitText } from '../../wire/kv/store-errors.ts';
 
 export interface ResultSize {
-  /** Key-value pairs in the result. */
+  /** The number of key-value pairs in the result. */
   readonly keys: number;
-  /** Their size, counted as the quota counts it. */
+  /** The size of those pairs, measured in the same way as for the quota. */
   readonly bytes: number;
-  /** Keys that are examined to produce the result. */
+  /** The number of keys that are examined to produce the result. */
   readonly scanned: number;
 }
 
-/** The limit where no caller waits for a result. */
+/** The limit that applies when no caller is waiting for the result. */
 export const NO_RESULT: ResultSize = { keys: 0, bytes: 0, scanned: 0 };
-/** Every reply that a session can keep (`sessions.ts`) fits this limit, so all replicas build such a reply. */
+/** Every reply that a session can cache (`sessions.ts`) fits within this limit, so all replicas build those replies. */
 export const SESSION_RESULT: ResultSize = { keys: 128, bytes: 8_192, scanned: Number.POSITIVE_INFINITY };
 const DEFAULT_KEYS_MAX = 1_000_000;
 
@@ -45,28 +46,28 @@ export class ResultBudget {
     return this.#limit.scanned - this.scanned;
   }
 
-  /** Names the exceeded limit and the remedy. */
+  /** A message that names the exceeded limit and the remedy. */
   get problem(): string {
     const { keys, bytes, scanned } = this.#limit;
     if (this.keys > keys) return resultLimitText(`return more than ${keys} keys`);
     return resultLimitText(this.bytes > bytes ? `return more than ${bytes} bytes` : `scan more than ${scanned} keys`);
   }
 
-  /** Counts pairs of the result. Returns false if the limit is exceeded. */
+  /** Adds key-value pairs to the count. Returns false if the limit is exceeded. */
   add(keys: number, bytes: number): boolean {
     this.keys += keys;
     this.bytes += bytes;
     return !this.isExceeded;
   }
 
-  /** Counts keys that are examined. Returns false if the limit is exceeded. */
+  /** Adds examined keys to the count. Returns false if the limit is exceeded. */
   scan(keys: number): boolean {
     this.scanned += keys;
     return !this.isExceeded;
   }
 }
 
-/** The limits of one node, and how much it has built since the last {@link reset}. */
+/** A node's result limits, and the amount of results that it has built since the last {@link reset}. */
 export class ResultLimits {
   readonly keysMax: number;
   /** The sum of {@link shareOf} over all results. */

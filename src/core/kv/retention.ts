@@ -1,15 +1,18 @@
-/** How far back history is kept. A function of the log: revisions, log time and bytes written are the same on all replicas. */
+/**
+ * Determines how much history is retained. This is a function of the log, because revisions, log time and bytes written
+ * are the same on all replicas.
+ */
 import type { HistoryLimits, Revision } from '../../model/kv.ts';
 
 export const NO_HISTORY: HistoryLimits = { revisions: 0, ageMs: 0, bytes: 0 };
-/** Age and bytes are looked at in steps of this part of their limit. */
+/** The age and size limits are enforced with a granularity of 1/`STEPS` of the limit. */
 const STEPS = 16;
 
-/** Where the store was at some time. */
+/** The store's position at a point in time. */
 export interface Mark {
   readonly revision: Revision;
   readonly timeMs: number;
-  /** Bytes that had been written. */
+  /** The number of bytes that had been written. */
   readonly written: number;
 }
 
@@ -26,12 +29,12 @@ export class Retention {
     return this.limits.revisions > 0;
   }
 
-  /** The oldest first. */
+  /** The marks, oldest first. */
   get marks(): readonly Mark[] {
     return this.#marks;
   }
 
-  /** What the store is to be compacted to, now that it is at `now`. */
+  /** Returns the revision to compact to, given the store's current position `now`. */
   next(now: Mark): Revision {
     const { revisions, ageMs, bytes } = this.limits;
     let revision = now.revision - revisions;

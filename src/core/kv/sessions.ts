@@ -1,17 +1,18 @@
 /**
- * Client sessions: they store the reply to each request until the client acknowledges it, so that a repeated request takes effect only once.
- * raft.md 6.4; Ongaro's dissertation 6.3. They expire by log time, which is the same on all replicas.
+ * Client sessions, which cache the reply to each request until the client acknowledges it, so that a retried request
+ * takes effect only once (raft.md 6.4; Ongaro's dissertation 6.3). Sessions expire by log time, which is the same on
+ * all replicas.
  */
 import type { KeyValue, KvReply, KvResult, Revision, SessionMark } from '../../model/kv.ts';
 
 export const SESSIONS_MAX = 10_000;
 export const REPLIES_MAX = 64;
-/** Of a longer reply only the fact that the request was applied is stored. `SESSION_RESULT` depends on this limit. */
+/** For a larger reply, only the fact that the request was applied is stored. `SESSION_RESULT` depends on this limit. */
 const REPLY_BYTES_MAX = 4_096;
-/** Limit for the stored replies of all sessions together. */
+/** The maximum total size of the cached replies of all sessions. */
 const ALL_REPLIES_BYTES_MAX = 16 * 1024 * 1024;
 const REPLY_OVERHEAD_BYTES = 64;
-/** At the limit of sessions, those idle for this long are closed. */
+/** When the session limit is reached, sessions that have been idle for this long are closed. */
 const SPARE_AFTER_MS = 60_000;
 
 type Refused = Extract<KvReply, { kind: 'refused' }>;
@@ -24,17 +25,17 @@ export interface Session {
 }
 
 export class Sessions {
-  /** In the order of their last activity. */
+  /** The sessions, least recently active first. */
   readonly #sessions: Map<number, Session> = new Map();
   #replyBytes = 0;
-  /** A hash of all changes to sessions: it differs between replicas that have diverged. */
+  /** A hash of all changes to sessions, which differs between replicas that have diverged. */
   #trace = 0;
 
   get size(): number {
     return this.#sessions.size;
   }
 
-  /** In an image, or a little less. */
+  /** The size of the sessions in an image, which may be slightly underestimated. */
   get bytes(): number {
     return this.#replyBytes + this.#sessions.size * REPLY_OVERHEAD_BYTES;
   }
@@ -43,7 +44,7 @@ export class Sessions {
     return this.#trace;
   }
 
-  /** The last activity of the least recently used session, in log time; undefined without sessions. */
+  /** The log time at which the least recently used session was last active, or undefined if there are no sessions. */
   get oldestActiveMs(): number | undefined {
     for (const session of this.#sessions.values()) return session.lastActiveMs;
     return undefined;
@@ -69,7 +70,7 @@ export class Sessions {
     return true;
   }
 
-  /** Closes sessions idle for longer than `idleMs`; returns how many. */
+  /** Closes the sessions that have been idle for longer than `idleMs`, and returns their number. */
   expire(timeMs: number, idleMs: number): number {
     let count = 0;
     for (const session of this.#sessions.values()) {
@@ -80,7 +81,10 @@ export class Sessions {
     return count;
   }
 
-  /** The stored reply or a refusal, without applying the request; undefined if the request is new. */
+  /**
+   * Returns the cached reply or a rejection, in which case the request must not be applied. Returns undefined if the
+   * request is new.
+   */
   begin({ session: id, seq, ackedBelow }: SessionMark, timeMs: number): KvReply | undefined {
     const session = this.#sessions.get(id);
     if (session === undefined)
@@ -95,12 +99,12 @@ export class Sessions {
     return { kind: 'refused', code: 'SESSION_WINDOW', reason: `${REPLIES_MAX} replies are unacknowledged` };
   }
 
-  /** Returns whether the request was applied before, and its reply is still stored. */
+  /** Returns true if the request has already been applied and its reply is still cached. */
   hasReply({ session, seq }: SessionMark): boolean {
     return this.#sessions.get(session)?.replies.has(seq) === true;
   }
 
-  /** Stores the reply to a request that was new. */
+  /** Caches the reply to a new request. */
   keep({ session: id, seq }: SessionMark, reply: KvReply): void {
     const session = this.#sessions.get(id);
     if (session === undefined) return;
@@ -110,7 +114,7 @@ export class Sessions {
     this.#mix(id, seq);
   }
 
-  /** Replaces all sessions; they must come in the order of their last activity. */
+  /** Replaces all sessions. They must be ordered by their last activity. */
   reset(sessions: readonly Session[], trace: number): void {
     this.#sessions.clear();
     this.#replyBytes = 0;
@@ -158,7 +162,7 @@ export class Sessions {
 
 /** Returns the reply to a write that took effect, but whose result is not available. */
 export function replyGone(revision: Revision): Refused {
-  // Part of the replicated state: replicas of two versions must agree on this text.
+  // This text is part of the replicated state, so it must be identical in all versions.
   const reason = `the request took effect by revision ${revision}; its answer was too large to be kept`;
   return { kind: 'refused', code: 'REPLY_GONE', reason };
 }

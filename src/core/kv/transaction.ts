@@ -1,10 +1,12 @@
 /**
- * Applies a mutation to the keys, as one write: it takes effect as a whole, or not at all. Mutations of `node.kv` and those of etcd's clients differ in
- * what is checked before, and in the texts of refusals.
+ * Applies a mutation to the keys as a single atomic write. Mutations from `node.kv` and from etcd clients differ in
+ * their validation and their error messages.
  *
- * A budget limits the result that is built, and never changes what is written. If it is exceeded afterwards, the result is incomplete.
+ * A budget limits the result that is built, and never affects what is written. If the budget has been exceeded on
+ * return, the result is incomplete.
  *
- * Sessions store refusals with their text, so the texts here are part of the replicated state: replicas of two versions must agree on them.
+ * Sessions cache rejections together with their messages. The messages in this file are therefore part of the
+ * replicated state, and must be identical in all versions.
  */
 import { unreachable } from '../../base/assert.ts';
 import { binaryText, compareBytes, EMPTY_BYTES } from '../../base/bytes.ts';
@@ -28,7 +30,7 @@ export type Refused = { readonly kind: 'refused'; readonly code: 'INVALID' | 'NO
 
 type Put = Extract<StoreOperation, { kind: 'put' }>;
 
-/** What is to be done, after all compares are decided. */
+/** An operation to perform, with all comparisons already evaluated. */
 type Step = Exclude<StoreOperation, { kind: 'txn' }> | Branch;
 interface Branch {
   readonly kind: 'branch';
@@ -36,7 +38,7 @@ interface Branch {
   readonly steps: readonly Step[];
 }
 
-/** A mutation of `node.kv`. If it is refused, nothing has changed. */
+/** Applies a mutation from `node.kv`. If it is rejected, nothing changes. */
 export function mutate(
   keys: Keyspace,
   mutation: KvMutation,
@@ -48,7 +50,7 @@ export function mutate(
   return write(keys, stepOf(keys, mutation), { bytesMax, noSpace: `the store may hold ${bytesMax} bytes` }, budget);
 }
 
-/** A mutation of a client of etcd. If it is refused, nothing has changed. */
+/** Applies a mutation from an etcd client. If it is rejected, nothing changes. */
 export function mutateStore(
   keys: Keyspace,
   operation: StoreOperation,
@@ -58,7 +60,7 @@ export function mutateStore(
   const problem = problemOfRequest(operation);
   if (problem !== undefined) return invalid(problem);
   const step = stepOf(keys, operation);
-  // etcd looks for the lease of a single put first, and for the keys first in a transaction.
+  // etcd checks the lease first for a single put, but the keys first in a transaction.
   const missing =
     (step.kind === 'put' ? problemOfLease(keys, step) : undefined) ??
     problemOfPuts(keys, step) ??
@@ -68,7 +70,7 @@ export function mutateStore(
     : invalid(missing);
 }
 
-/** Performs an operation that only reads. Unlike in a write, its comparisons count against the budget. */
+/** Performs a read-only operation. Unlike in a write, its comparisons count against the budget. */
 export function readStore(keys: Keyspace, operation: StoreOperation, budget: ResultBudget): KvResult | Refused {
   const problem = problemOfRequest(operation);
   if (problem !== undefined) return invalid(problem);
@@ -77,7 +79,10 @@ export function readStore(keys: Keyspace, operation: StoreOperation, budget: Res
   return missing === undefined ? perform(keys, step, keys.revision, budget) : invalid(missing);
 }
 
-/** Counts a write against the budget without performing it. Each of its operations is measured on the state before the write. */
+/**
+ * Counts a write against the budget without performing it. Each of its operations is measured on the state before the
+ * write.
+ */
 export function estimate(keys: Keyspace, operation: StoreOperation, budget: ResultBudget): void {
   const step = stepOf(keys, operation, budget);
   if (problemOfReads(keys, step) === undefined) measure(keys, step, budget);
@@ -93,7 +98,7 @@ function measure(keys: Keyspace, step: Step, budget: ResultBudget): void {
   } else if (step.kind === 'delete') budget.scan(keys.count(step));
 }
 
-/** Why a read at the revision is refused; undefined if it can be answered. */
+/** Returns the reason why a read at the revision is rejected, or undefined if it can be served. */
 export function problemOfRevision({ revision: now, compacted }: Keyspace, revision = 0): string | undefined {
   if (revision === 0) return undefined;
   if (revision > now) return STORE_ERRORS.futureRevision;
@@ -104,7 +109,10 @@ export function invalid(reason: string): Refused {
   return { kind: 'refused', code: 'INVALID', reason };
 }
 
-/** With a budget, comparisons beyond it are not evaluated: the request is then refused. */
+/**
+ * Evaluates an operation's comparisons. Comparisons that exceed the budget, if there is one, are skipped, and the
+ * request is then rejected.
+ */
 function stepOf(keys: Keyspace, operation: StoreOperation, budget?: ResultBudget): Step {
   if (operation.kind !== 'txn') return operation;
   const succeeded = operation.compares.every((compare) => holds(keys, compare, budget));
@@ -112,7 +120,7 @@ function stepOf(keys: Keyspace, operation: StoreOperation, budget?: ResultBudget
   return { kind: 'branch', succeeded, steps: branch.map((part) => stepOf(keys, part, budget)) };
 }
 
-/** By how much it would change `keys.bytes`, but for what it deletes. */
+/** Returns the amount by which the operation would change `keys.bytes`, ignoring deletions. */
 export function growthBy(keys: Keyspace, operation: StoreOperation): number {
   return growthOf(keys, stepOf(keys, operation));
 }
@@ -123,7 +131,7 @@ function write(
   { bytesMax, noSpace }: { readonly bytesMax: number; readonly noSpace: string },
   budget: ResultBudget,
 ): KvResult | Refused {
-  // Far from the limit a put needs no second search for its key.
+  // A put that is well within the quota does not need a second key lookup.
   const fits = step.kind === 'put' && keys.bytes + step.key.length + step.value.length + KEY_OVERHEAD_BYTES <= bytesMax;
   const growth = fits ? 0 : growthOf(keys, step);
   if (growth > 0 && keys.bytes + growth > bytesMax) return { kind: 'refused', code: 'NO_SPACE', reason: noSpace };
@@ -141,7 +149,7 @@ function growthOf(keys: Keyspace, step: Step): number {
 function perform(keys: Keyspace, step: Step, revision: number, budget: ResultBudget): KvResult | Refused {
   switch (step.kind) {
     case 'put': {
-      // It was there before the transaction, which may have deleted it since.
+      // The key existed before the transaction, but an earlier step may have deleted it.
       if (isUpdate(step) && !keys.has(step.key)) return invalid(STORE_ERRORS.keyNotFound);
       return { kind: 'put', prev: keys.put(step, revision, budget) };
     }
@@ -163,12 +171,12 @@ function perform(keys: Keyspace, step: Step, revision: number, budget: ResultBud
   }
 }
 
-/** The put keeps a part of what is there. */
+/** Returns true if the put keeps the key's existing value or lease. */
 function isUpdate({ ignoreValue, ignoreLease }: Put): boolean {
   return ignoreValue === true || ignoreLease === true;
 }
 
-/** Of all puts, before anything changes; in etcd's order. */
+/** Validates all puts before anything changes, in the same order as etcd. */
 function problemOfPuts(keys: Keyspace, step: Step): string | undefined {
   if (step.kind === 'branch') return firstOf(step.steps, (part) => problemOfPuts(keys, part));
   if (step.kind !== 'put') return undefined;
@@ -200,7 +208,7 @@ function holds(keys: Keyspace, compare: StoreCompare, budget: ResultBudget | und
   return keys.every(range, (kv) => holdsFor(kv, compare)) ?? (target !== 'value' && holdsFor(undefined, compare));
 }
 
-/** Of a key that is not there, the lease, the revisions and the version are 0. */
+/** For a key that does not exist, the lease, the revisions and the version are 0. */
 function holdsFor(kv: KeyValue | undefined, compare: StoreCompare): boolean {
   const { target, operand, relation } = compare;
   if (target === 'value') return relates(compareBytes(kv?.value ?? EMPTY_BYTES, operand), relation);
@@ -224,7 +232,7 @@ function relates(difference: number, relation: KvRelation): boolean {
   }
 }
 
-/** Why a mutation of `node.kv` is invalid in any state; undefined if it is valid. */
+/** Returns the reason why a mutation from `node.kv` is invalid regardless of the state, or undefined if it is valid. */
 function problemOf(mutation: KvMutation): string | undefined {
   if (mutation.kind !== 'txn') return problemOfOperation(mutation);
   const { compares, success, failure } = mutation;
@@ -244,7 +252,7 @@ function problemOfOperation({ key }: KvOperation): string | undefined {
   return key.length > KV_KEY_BYTES_MAX ? `a key may have ${KV_KEY_BYTES_MAX} bytes` : undefined;
 }
 
-/** Refused as in etcd: the version and revision of the key would not be defined. */
+/** Writing a key twice is rejected, as in etcd, because its version and revision would be undefined. */
 function writesTwice(operations: readonly KvOperation[]): boolean {
   const puts = new Set<string>();
   for (const operation of operations) {

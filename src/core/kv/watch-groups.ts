@@ -1,6 +1,7 @@
 /**
- * Watches that are given the same: of one range, with the same options. A key finds the groups that want it without a look at the others: those of single
- * keys by their key, those of ranges in a tree, which is an array sorted by the beginnings of the ranges with the middle as its root.
+ * Groups watches that have the same range and options, and therefore receive the same events. The groups that match a
+ * key are found without scanning the others. Single-key groups are indexed by key, and range groups are stored in an
+ * interval tree, which is an array sorted by range start whose middle element is the root.
  */
 import { binaryText } from '../../base/bytes.ts';
 import type { KvEvent } from '../../model/kv.ts';
@@ -10,27 +11,27 @@ import type { WatchId } from './messages.ts';
 export interface WatchGroup {
   readonly name: string;
   readonly from: string;
-  /** Undefined: without end. */
+  /** The end of the range, or undefined if it is unbounded. */
   readonly end: string | undefined;
   readonly isKey: boolean;
   readonly prevKv: boolean;
   readonly without: readonly KvEvent['kind'][];
-  /** Those that are given events as they are applied. */
+  /** The watches that receive events as they are applied. */
   readonly live: Set<WatchId>;
-  /** All watches, in whatever state. */
+  /** The number of watches, in any state. */
   size: number;
 }
 
 export class WatchGroups {
   readonly #all: Map<string, WatchGroup> = new Map();
-  /** Of single keys, by key. */
+  /** The single-key groups, indexed by key. */
   readonly #ofKey: Map<string, WatchGroup[]> = new Map();
-  /** Of ranges, by their beginning. */
+  /** The range groups, sorted by range start. */
   readonly #ranges: WatchGroup[] = [];
-  /** Of each range, the last end of all in its part of the tree. Empty: to be made again. */
+  /** For each range, the greatest end in its subtree. An empty array means that it must be rebuilt. */
   #ends: (string | undefined)[] = [];
 
-  /** The group for a new watch. */
+  /** Adds a new watch to its group, and returns the group. */
   join(request: WatchRequest): WatchGroup {
     const { key, rangeEnd, prevKv, without = [] } = request;
     const from = binaryText(key);
@@ -46,7 +47,7 @@ export class WatchGroups {
     return group;
   }
 
-  /** A watch has ended. */
+  /** Removes a closed watch from its group. */
   leave(group: WatchGroup): void {
     group.size -= 1;
     if (group.size > 0) return;
@@ -61,7 +62,7 @@ export class WatchGroups {
     else this.#ofKey.set(group.from, others);
   }
 
-  /** Visits the groups whose range has this key. */
+  /** Visits the groups whose range contains the key. */
   visit(key: Uint8Array, visit: (group: WatchGroup) => void): void {
     const text = binaryText(key);
     for (const group of this.#ofKey.get(text) ?? []) visit(group);
@@ -87,7 +88,7 @@ export class WatchGroups {
     this.#ends = [];
   }
 
-  /** Of the part of the tree from `low` up to `high`. */
+  /** Computes the greatest ends for the subtree from `low` up to `high`. */
   #findEnds(low: number, high: number): string | undefined {
     if (low >= high) return '';
     const middle = (low + high) >>> 1;

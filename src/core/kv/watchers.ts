@@ -1,9 +1,11 @@
 /**
- * Watches. Each is given the events of its range from a revision on: all of them, once, in order, and a revision never in two parts.
+ * Delivers events to watches. Each watch receives every event in its range from its start revision onward, exactly once
+ * and in order. A revision is never split.
  *
- * A watch that has everything is live: it is given events as they are applied. One that begins in the past, was paused, or saw the state replaced by a
- * snapshot, is behind: it reads the history in steps of bounded size, which the caller takes between other work, so that live watches never wait for it.
- * One that begins in the future waits.
+ * A watch that is up to date is *live*, and receives events as they are applied. A watch is *behind* if it starts in
+ * the past or was paused, or if a snapshot has replaced the state. It then reads the history in bounded steps, which
+ * the caller runs between other work, so that it never delays live watches. A watch that starts in the future is
+ * *waiting*.
  */
 import type { KeyValue, KvEvent, Revision } from '../../model/kv.ts';
 import type { WatchRequest } from '../../model/store-request.ts';
@@ -15,31 +17,37 @@ interface Watch {
   readonly id: WatchId;
   readonly group: WatchGroup;
   state: 'live' | 'waiting' | 'behind' | 'paused';
-  /** The next revision that it needs, unless it is live. */
+  /** The next revision that the watch needs. It is not maintained while the watch is live. */
   next: Revision;
 }
 
-/** What a step of those that are behind costs, in events that are looked at: each watch that is given one, and each piece of a value that is copied. */
+/**
+ * The costs within a catch-up step, in units of one examined event: the cost of delivering an event to one watch, and
+ * the number of copied bytes that count as one unit.
+ */
 const COST_OF_GIVING = 0.25;
 const BYTES_COPIED_FOR_ONE = 2_048;
 
 /** A reference to an event takes far less memory than the event. */
 const REFERENCES_FOR_ONE = 32;
-/** A watch that is given no more events than this at once is never ended for their number. */
+/** A watch that receives at most this many events at once is never canceled for having too many. */
 const FEW_EVENTS = 1_024;
 
 interface Collected {
   readonly collected: ReadonlyMap<WatchGroup, KvEvent[]>;
-  /** Groups with too many events, and the last revision that each has missed. */
+  /** The groups that have too many events, each with the last revision that it missed. */
   readonly overflowed: ReadonlyMap<WatchGroup, Revision>;
-  /** The first revision that was left out. */
+  /** The first revision that was not collected. */
   readonly next: Revision;
 }
 
 export class Watchers {
-  /** The most events that are built at once. A revision cannot be split, so watches that would need more are ended as compacted. */
+  /**
+   * The maximum number of events that are built at once. A revision cannot be split, so watches that would need more
+   * are canceled as compacted.
+   */
   eventsMax: number = Number.POSITIVE_INFINITY;
-  /** The store as it is at the time: a snapshot replaces it. */
+  /** Returns the current keyspace, which a snapshot can replace. */
   readonly #keys: () => Keyspace;
   readonly #watches: Map<WatchId, Watch> = new Map();
   readonly #groups: WatchGroups = new WatchGroups();
@@ -47,9 +55,9 @@ export class Watchers {
   readonly #waiting: Set<Watch> = new Set();
   #liveCount = 0;
   #output: WatchOutput[] = [];
-  /** Live watches have all events up to this revision. */
+  /** The revision up to which live watches have received all events. */
   #published: Revision;
-  /** Where the next step of those that are behind begins. */
+  /** The revision at which the next catch-up step starts. */
   #cursor: Revision = 0;
 
   constructor(keys: () => Keyspace) {
@@ -61,17 +69,20 @@ export class Watchers {
     return this.#watches.size;
   }
 
-  /** Whether {@link catchUp} has something to do. */
+  /** Whether {@link catchUp} has work to do. */
   get isBehind(): boolean {
     return this.#behind.size > 0;
   }
 
-  /** Whether {@link take} has something to give. */
+  /** Whether {@link take} has output to return. */
   get hasOutput(): boolean {
     return this.#output.length > 0;
   }
 
-  /** The caller chooses an ID that no open watch has. If the watch is to start in the compacted past, its first output is that it has ended. */
+  /**
+   * Opens a watch. The caller must choose an ID that no open watch has. If the start revision is compacted, the watch's
+   * first output reports that it was canceled.
+   */
   open(id: WatchId, request: WatchRequest): void {
     const next = request.startRevision === 0 ? this.#published + 1 : request.startRevision;
     const watch: Watch = { id, group: this.#groups.join(request), state: 'paused', next };
@@ -87,13 +98,13 @@ export class Watchers {
     this.#groups.leave(watch.group);
   }
 
-  /** Ends these watches, or all. */
+  /** Cancels the given watches, or all watches by default. */
   end(reason: string, watches: readonly WatchId[] = [...this.#watches.keys()]): void {
     for (const id of watches) this.close(id);
     if (watches.length > 0) this.#output.push({ watches, outcome: { kind: 'ended', reason } });
   }
 
-  /** For a client that does not read: nothing is collected for it until {@link resume}. */
+  /** Pauses a watch whose client is not reading. No events are collected for it until {@link resume}. */
   pause(id: WatchId): void {
     const watch = this.#watches.get(id);
     if (watch !== undefined) this.#halt(watch);
@@ -104,21 +115,21 @@ export class Watchers {
     if (watch?.state === 'paused') this.#goOn(watch);
   }
 
-  /** The watch has all events up to this revision; undefined if there is no such watch. */
+  /** Returns the revision up to which the watch has received all events, or undefined if the watch does not exist. */
   progressOf(id: WatchId): Revision | undefined {
     const watch = this.#watches.get(id);
     if (watch === undefined) return undefined;
     return watch.state === 'live' ? this.#published : Math.min(this.#published, watch.next - 1);
   }
 
-  /** What happened since the last call, in order. */
+  /** Returns the output since the last call, in order. */
   take(): WatchOutput[] {
     const output = this.#output;
     this.#output = [];
     return output;
   }
 
-  /** Entries were applied: live watches are given what they did. */
+  /** Delivers the events of newly applied entries to the live watches. */
   publish(): void {
     const { revision } = this.#keys();
     const from = this.#published + 1;
@@ -136,7 +147,7 @@ export class Watchers {
     for (const [group, missed] of overflowed) this.#endAsCompacted([...group.live], missed + 1);
   }
 
-  /** The state was replaced by a snapshot: what lies between is in its history, or compacted. */
+  /** Called when a snapshot has replaced the state. The skipped revisions are either in its history or compacted. */
   onReplaced(): void {
     const from = this.#published + 1;
     this.#published = this.#keys().revision;
@@ -145,7 +156,10 @@ export class Watchers {
         this.#moveTo(watch, watch.state === 'live' ? from : watch.next);
   }
 
-  /** One step for those that are behind: reads and gives about `countMax` events, and whole revisions. */
+  /**
+   * Runs one catch-up step for the watches that are behind. It reads and delivers about `countMax` events, without
+   * splitting a revision.
+   */
   catchUp(countMax: number): void {
     const keys = this.#keys();
     const from = this.#startOfStep(keys);
@@ -171,7 +185,10 @@ export class Watchers {
     if (watches.length > 0) this.#output.push({ watches, outcome: { kind: 'compacted', compacted } });
   }
 
-  /** Ends watches whose history is gone. Each of the others gets its turn: a step goes on where the last one ended, and then begins again with the oldest. */
+  /**
+   * Cancels the watches whose history is compacted, and returns the revision at which the step starts. To be fair to
+   * all watches, each step continues where the last one ended, and eventually wraps around to the oldest.
+   */
   #startOfStep(keys: Keyspace): Revision | undefined {
     const kept = Math.max(keys.compacted, keys.eventsFrom);
     let [first, further] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
@@ -188,7 +205,7 @@ export class Watchers {
     return further === Number.POSITIVE_INFINITY ? first : further;
   }
 
-  /** Events from a revision on, for each group that wants some. */
+  /** Collects the events from a revision onward for each group that wants them. */
   #collect(
     from: Revision,
     countMax: number,
@@ -221,7 +238,7 @@ export class Watchers {
     return { collected, overflowed, next };
   }
 
-  /** Gives each of these watches what it needs of the events that were collected for its group. */
+  /** Delivers to each watch the events that it needs out of those collected for its group. */
   #giveRest(
     watches: readonly Watch[],
     collected: ReadonlyMap<WatchGroup, readonly KvEvent[]>,
@@ -279,13 +296,13 @@ export class Watchers {
   }
 }
 
-/** One event as the groups want it, copied once for all of them. */
+/** Copies one event in the forms that the groups need, and shares the copies among them. */
 class Copies {
   readonly #event: StoredEvent;
   #plain: KvEvent | undefined;
   #withPrev: KvEvent | undefined;
   bytes = 0;
-  /** Key-value pairs that were copied. */
+  /** The number of key-value pairs that were copied. */
   count = 0;
 
   constructor(event: StoredEvent) {

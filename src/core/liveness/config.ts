@@ -1,23 +1,38 @@
-/** Settings of the liveness checker. Source: clusterfunk's pkg/funk/liveness.go, unless said otherwise. */
+/** The liveness checker's settings. They come from clusterfunk's pkg/funk/liveness.go, unless noted otherwise. */
 
 export interface LivenessConfig {
-  /** Time between probes of a peer that answers (`--liveness-interval`, clusterfunk v0.0.1). Half of it after a miss. */
+  /**
+   * The interval between probes of a responsive peer (`--liveness-interval`, clusterfunk v0.0.1). It is halved after a
+   * miss.
+   */
   readonly intervalMs: number;
-  /** A peer is dead after this many more misses than echoes; a healthy peer can have as many echoes in credit (`--liveness-retries`). */
+  /**
+   * A peer is dead when its misses exceed its echoes by this number. A healthy peer can build up a credit of the same
+   * number of echoes (`--liveness-retries`).
+   */
   readonly retries: number;
-  /** Time between probes of a dead peer. */
+  /** The interval between probes of a dead peer. */
   readonly deadIntervalMs: number;
-  /** A probe is missed after this many times the average round trip, */
+  /** A probe counts as missed after this multiple of the average round-trip time. */
   readonly deadlineFactor: number;
-  /** but never sooner than this. */
+  /** The minimum time before a probe counts as missed. */
   readonly deadlineMinMs: number;
-  /** Weight of the newest round trip in the average. */
+  /** The weight of the latest round-trip time in the moving average. */
   readonly averageWeight: number;
-  /** Peers watched at once; our limit, far beyond what one checker should probe. */
+  /**
+   * The maximum number of watched peers. This limit is specific to funknode, and far exceeds what one checker should
+   * probe.
+   */
   readonly watchedMax: number;
-  /** Open probes of a peer whose late echo still counts; our limit. At twice the usual rate they span more than a second. */
+  /**
+   * The maximum number of outstanding probes per peer for which a late echo still counts. This limit is specific to
+   * funknode. At twice the usual probe rate, it covers more than a second.
+   */
   readonly probesKeptMax: number;
-  /** Echoes sent to one source per second; our limit, above the rate of any checker. It ends endless exchanges between two endpoints. */
+  /**
+   * The maximum number of echoes sent to one source per second, which breaks echo loops between two endpoints. This
+   * limit is specific to funknode, and exceeds any checker's probe rate.
+   */
   readonly echoesPerSourceMax: number;
 }
 
@@ -33,7 +48,7 @@ export const DEFAULT_LIVENESS_CONFIG: LivenessConfig = {
   echoesPerSourceMax: 200,
 };
 
-/** Every problem at once; empty when there is none. */
+/** Returns all problems with the configuration, or an empty list if it is valid. */
 export function validateLivenessConfig(config: LivenessConfig): string[] {
   const problems: string[] = [];
   const inRange = (name: keyof LivenessConfig, low: number, high: number): void => {

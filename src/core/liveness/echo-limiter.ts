@@ -1,6 +1,7 @@
 /**
- * Limits the echoes per source and second. A forged packet can make two echo endpoints answer each other endlessly; that ends with the first packet
- * without an answer. Sources share a fixed number of buckets, so a flood of forged sources takes no memory and hardly affects the real ones.
+ * Limits the rate of echoes per source. A forged packet can make two echo endpoints respond to each other indefinitely,
+ * and dropping a single response breaks the loop. Sources share a fixed number of buckets, so a flood of forged sources
+ * uses no extra memory and barely affects real ones.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 
@@ -16,7 +17,7 @@ export class EchoLimiter {
     this.#perSourceMax = perSourceMax;
   }
 
-  /** Counts one echo to `source`; false if it is above the limit. */
+  /** Counts one echo to `source`. Returns false if it would exceed the limit. */
   admit(source: string, now: MonotonicMs): boolean {
     if (now >= this.#windowEnd) {
       this.#counts.fill(0);
@@ -30,7 +31,7 @@ export class EchoLimiter {
   }
 }
 
-/** FNV-1a (Fowler, Noll, Vo). */
+/** Hashes the source with FNV-1a (Fowler, Noll, Vo). */
 function bucketOf(source: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < source.length; i++) hash = Math.imul(hash ^ source.charCodeAt(i), 0x01000193);

@@ -1,6 +1,6 @@
 import { FunkError } from '../../base/errors.ts';
 
-/** A setting of the liveness checker, or an address to check, is not valid. Nothing changed. */
+/** Thrown when a liveness checker setting, or an address to check, is invalid. The call has no effect. */
 export class LivenessSettingsError extends FunkError {
   readonly code = 'FUNK_LIVENESS_SETTINGS';
 }

@@ -1,13 +1,20 @@
 /**
- * The liveness checker: it sends short UDP probes to every watched peer, which echoes them (as in clusterfunk), and reports peers as
- * dead or alive. It is both sides of the protocol on one socket: it also echoes the probes of others.
+ * The liveness checker sends short UDP probes to every watched peer, which echoes them (as in clusterfunk), and reports
+ * peers as dead or alive. It implements both sides of the protocol on one socket, so it also echoes other nodes'
+ * probes.
  *
- * In: peers to watch, packets (`LivenessInput`). Out: packets, events `alive` and `dead` (`LivenessEffect`). Begin with `watched-peer.ts`.
+ * Its inputs are the peers to watch and incoming packets (`LivenessInput`). Its outputs are packets and the `alive` and
+ * `dead` events (`LivenessEffect`). Start reading at `watched-peer.ts`.
  *
- *   watch -> alive --(misses outweigh echoes by `retries`)--> dead --(echoes have made up for it)--> alive
+ * ```
+ * watch -> alive --(misses exceed echoes by `retries`)--> dead --(echoes make up for the misses)--> alive
+ * ```
  *
- * Invariants: an echo counts only from the watched endpoint and only once per probe; an echo is never echoed, and never longer than its probe;
- * `dead` and `alive` of an id alternate, beginning with `dead`.
+ * Invariants:
+ *
+ * - An echo counts only if it comes from the watched endpoint, and only once per probe.
+ * - An echo is never echoed, and is never longer than its probe.
+ * - The `dead` and `alive` events for an ID alternate, starting with `dead`.
  */
 import { assert } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
@@ -22,7 +29,10 @@ import { WatchedPeer, type Verdict } from './watched-peer.ts';
 
 export { echoOf } from '../../wire/liveness/packet.ts';
 
-/** The secret that makes probes unpredictable: random in a node, from the seed in a simulation. */
+/**
+ * The size of the secret that makes probes unpredictable. A real node generates the secret randomly, and a simulation
+ * derives it from the seed.
+ */
 export const LIVENESS_SECRET_BYTES = 32;
 
 export class Liveness implements Machine<LivenessInput, LivenessEffect> {
@@ -30,13 +40,13 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
   readonly #secret: Uint8Array;
   readonly #limiter: EchoLimiter;
   readonly #peers: Map<string, WatchedPeer> = new Map();
-  /** Several ids may share an address. */
+  /** Several IDs may share an address. */
   readonly #byAddress: Map<string, Set<WatchedPeer>> = new Map();
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
   readonly #stats: LivenessStats = { watched: 0, alive: 0, checksSent: 0, echoesReceived: 0, deaths: 0, dropped: 0 };
   #sequence = 0;
 
-  /** `config` has passed `validateLivenessConfig`. */
+  /** `config` must have passed `validateLivenessConfig`. */
   constructor(config: LivenessConfig, secret: Uint8Array) {
     assert(secret.length >= LIVENESS_SECRET_BYTES, 'a liveness secret must have at least 32 bytes');
     this.#config = config;
@@ -48,7 +58,7 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     return this.#stats;
   }
 
-  /** Undefined if `id` is not watched. A new peer counts as alive. */
+  /** Returns undefined if `id` is not watched. A new peer is considered alive. */
   isAlive(id: string): boolean | undefined {
     return this.#peers.get(id)?.alive;
   }
@@ -164,7 +174,8 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
       this.#drop(candidates === undefined ? 'an echo from an unknown address' : 'an echo without a probe', effects);
       return;
     }
-    // clusterfunk sends no probes from its echo endpoint, and those of a funknode are longer: this is an echo that came too late.
+    // This must be a late echo, because clusterfunk sends no probes from its echo endpoint and funknode's probes are
+    // longer.
     if (candidates !== undefined && bytes.length <= SHORT_ECHO_BYTES) {
       this.#drop('an echo without a probe', effects);
       return;
@@ -205,7 +216,10 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
     effects.push({ kind: 'notify', event: { kind: 'dropped', reason } });
   }
 
-  /** A deadline that is late by more than an interval means that this process was paused: missed echoes do not count then. */
+  /**
+   * A deadline that is overdue by more than one interval means that this process was paused, so missed echoes are not
+   * counted.
+   */
   #forgivePause(now: MonotonicMs): void {
     if (now - this.#deadlines.next() <= this.#config.intervalMs) return;
     for (const peer of this.#peers.values()) {
@@ -232,11 +246,11 @@ export class Liveness implements Machine<LivenessInput, LivenessEffect> {
 interface Received {
   readonly from: Endpoint;
   readonly bytes: Uint8Array;
-  /** `from` as text. */
+  /** `from`, formatted as a string. */
   readonly source: string;
 }
 
-/** The same text for an IPv4 address and its IPv6 form, which dual-stack sockets report. */
+/** Returns the same key for an IPv4 address and for its IPv4-mapped IPv6 form, which dual-stack sockets report. */
 function addressKey(endpoint: Endpoint): string {
   const host = endpoint.host.toLowerCase();
   return formatEndpoint({ host: host.startsWith('::ffff:') ? host.slice(7) : host, port: endpoint.port });

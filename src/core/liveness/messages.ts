@@ -2,11 +2,11 @@
 import type { Endpoint } from '../../model/endpoint.ts';
 
 export type LivenessInput =
-  /** Probe `id` at `endpoint`, also if it was watched at another endpoint before. */
+  /** Starts probing `id` at `endpoint`, replacing any endpoint at which it was watched before. */
   | { readonly kind: 'watch'; readonly id: string; readonly endpoint: Endpoint }
   | { readonly kind: 'unwatch'; readonly id: string }
   | { readonly kind: 'clear' }
-  /** Another message of `id` has arrived: while that continues, it is probed as seldom as a dead peer. */
+  /** Reports other traffic from `id`. As long as that continues, the peer is probed as rarely as a dead one. */
   | { readonly kind: 'heard'; readonly id: string }
   | { readonly kind: 'datagram'; readonly from: Endpoint; readonly bytes: Uint8Array };
 

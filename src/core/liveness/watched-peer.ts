@@ -1,7 +1,9 @@
 /**
- * One watched peer: its open probes, and the counter that decides whether it is alive (as in clusterfunk). A miss adds one, an echo subtracts one, within
- * plus and minus `retries`; a peer is dead at plus `retries`, and alive again at zero. An echo after its deadline also cancels the miss: the deadline
- * is only estimated from earlier round trips, and a link that has become slow must not look dead for ever.
+ * Tracks one watched peer's outstanding probes, and the counter that determines whether it is alive (as in
+ * clusterfunk). A miss adds one and an echo subtracts one, and the counter is clamped to ±`retries`. The peer is dead
+ * when the counter reaches `retries`, and alive again when it returns to zero. An echo that arrives after its deadline
+ * also cancels the miss, because the deadline is only an estimate from earlier round trips, and a link that has become
+ * slow must not appear dead forever.
  */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -12,7 +14,7 @@ import type { LivenessConfig } from './config.ts';
 interface Probe {
   readonly bytes: Uint8Array;
   readonly sentAt: MonotonicMs;
-  /** Infinity once the miss is counted. */
+  /** The time at which the probe counts as missed, or Infinity once the miss has been counted. */
   missAt: MonotonicMs;
 }
 
@@ -21,7 +23,7 @@ export type Verdict = 'alive' | 'dead' | 'unchanged';
 export class WatchedPeer {
   readonly id: string;
   readonly #config: LivenessConfig;
-  /** Oldest first. */
+  /** The outstanding probes, oldest first. */
   #probes: Probe[] = [];
   #endpoint: Endpoint;
   #counter = 0;
@@ -29,7 +31,10 @@ export class WatchedPeer {
   #averageMs: number | undefined;
   #nextAt: MonotonicMs;
   #probedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** It has echoed a complete probe before, so it is not a clusterfunk: echoes of two bytes do not count any more. */
+  /**
+   * Whether the peer has ever echoed a complete probe. If so, it is not a clusterfunk node, and two-byte echoes are
+   * ignored.
+   */
   #echoesWhole = false;
 
   constructor(id: string, endpoint: Endpoint, config: LivenessConfig, now: MonotonicMs) {
@@ -47,7 +52,7 @@ export class WatchedPeer {
     return this.#alive;
   }
 
-  /** When {@link judge} or {@link probe} is due next. */
+  /** The time at which {@link judge} or {@link probe} is next due. */
   get wakeAt(): MonotonicMs {
     let at = this.#nextAt;
     for (const probe of this.#probes) at = Math.min(at, probe.missAt);
@@ -58,7 +63,7 @@ export class WatchedPeer {
     return this.#nextAt <= now;
   }
 
-  /** The peer has another address: the measured round trips are void, its state stays. */
+  /** Changes the peer's address. This discards the measured round-trip times, but keeps the peer's state. */
   move(endpoint: Endpoint, now: MonotonicMs): void {
     this.#endpoint = endpoint;
     this.#probes = [];
@@ -68,7 +73,7 @@ export class WatchedPeer {
     this.#nextAt = now;
   }
 
-  /** Records that the probe `bytes` is sent now. */
+  /** Records that the probe `bytes` is being sent. */
   probe(bytes: Uint8Array, now: MonotonicMs): void {
     this.#probes.push({ bytes, sentAt: now, missAt: now + this.#deadlineMs() });
     if (this.#probes.length > this.#config.probesKeptMax) this.#probes.shift();
@@ -77,20 +82,21 @@ export class WatchedPeer {
   }
 
   /**
-   * Another message of the peer has arrived: no probe is needed before it has been silent for an interval. Still it is probed every
-   * `deadIntervalMs`, to know that UDP works. A peer in doubt is probed as before. True if the next probe was postponed.
+   * Handles other traffic from the peer, which makes a probe unnecessary until the peer has been silent for an
+   * interval. It is still probed every `deadIntervalMs` to verify that UDP works. A peer that has recently missed
+   * probes is probed as usual. Returns true if the next probe was postponed.
    */
   onHeard(now: MonotonicMs): boolean {
     const { intervalMs, deadIntervalMs, retries } = this.#config;
     if (!this.#alive || this.#counter > -retries) return false;
     const nextAt = Math.min(now + intervalMs, this.#probedAt + deadIntervalMs);
-    // Postponing it for every message would cost more than the probe.
+    // Rescheduling on every message would cost more than the probe itself.
     if (nextAt - this.#nextAt < intervalMs / 3) return false;
     this.#nextAt = nextAt;
     return true;
   }
 
-  /** Counts the probes past their deadline as missed. */
+  /** Counts the probes that are past their deadline as missed. */
   judge(now: MonotonicMs): Verdict {
     let verdict: Verdict = 'unchanged';
     for (const probe of this.#probes) {
@@ -101,7 +107,7 @@ export class WatchedPeer {
     return verdict;
   }
 
-  /** Undefined if `bytes` is not the echo of an open probe. */
+  /** Returns undefined if `bytes` is not the echo of an outstanding probe. */
   onEcho(bytes: Uint8Array, now: MonotonicMs): Verdict | undefined {
     const whole = isWholeEcho(bytes);
     if (!whole && this.#echoesWhole) return undefined;
@@ -120,7 +126,10 @@ export class WatchedPeer {
     return 'alive';
   }
 
-  /** This process was paused: open probes get another interval, since their echoes may wait in the socket. */
+  /**
+   * Extends the deadlines of outstanding probes by an interval after this process was paused, because their echoes may
+   * be queued in the socket.
+   */
   forgivePause(now: MonotonicMs): void {
     for (const probe of this.#probes) {
       if (probe.missAt !== Number.POSITIVE_INFINITY) {
@@ -137,12 +146,12 @@ export class WatchedPeer {
     assert(this.#probes.length <= probesKeptMax, 'the number of pending probes must not exceed its limit');
   }
 
-  /** True if the peer is dead by this miss. */
+  /** Returns true if this miss makes the peer dead. */
   #onMiss(probe: Probe, now: MonotonicMs): boolean {
     const { retries, intervalMs, deadIntervalMs } = this.#config;
     this.#counter = Math.min(retries, this.#counter + 1);
     if (this.#counter === retries) this.#nextAt = now + deadIntervalMs;
-    // Probing faster while in doubt: even a peer with full credit is dead after about `retries` intervals.
+    // Probe faster after a miss, so that even a peer with full credit is declared dead after about `retries` intervals.
     else this.#nextAt = Math.min(this.#nextAt, Math.max(now, probe.sentAt + intervalMs / 2));
     if (!this.#alive || this.#counter < retries) return false;
     this.#alive = false;

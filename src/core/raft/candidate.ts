@@ -1,4 +1,7 @@
-/** Elections: first the pre-vote, which asks whether a campaign would succeed, then the campaign. raft.md 4.4; dissertation 9.6. */
+/**
+ * Runs elections. A pre-vote first checks whether a campaign would succeed, and the campaign follows (raft.md 4.4;
+ * dissertation 9.6).
+ */
 import { randomBetween } from '../../base/random.ts';
 import type { MemberId, Term } from '../../model/ids.ts';
 import { becomeFollower } from './follower.ts';
@@ -8,16 +11,16 @@ import { voteOutcome, votersOf } from './quorum.ts';
 import type { RaftState } from './state.ts';
 
 /**
- * After an undecided election the next try comes sooner than a follower's timeout, so that it still falls inside the node leases.
- * The voters' stickiness is not touched by this. raft.md 4.1.
+ * After a split vote, the next attempt starts sooner than a follower's timeout, so that it still completes before the
+ * shard leases expire. This does not affect the voters' leader stickiness (raft.md 4.1).
  */
 const RETRY_FROM = 0.4;
 
-/** The election timer is due. No term changes until a quorum has granted the pre-vote. */
+/** Starts a pre-vote when the election timer fires. No term changes until a quorum has granted it. */
 export function startPreVote(state: RaftState): void {
   drawRetry(state);
   state.counters.electionsStarted += 1;
-  // A pre-candidate has no leader: otherwise pre-vote and stickiness could block each other (P-12).
+  // A pre-candidate must have no leader, or pre-vote and stickiness could block each other (P-12).
   const votes = new Map<MemberId, boolean>([[state.self, true]]);
   state.setRole({ kind: 'preCandidate', votes });
   const nextTerm = (state.term + 1) as Term;
@@ -27,13 +30,14 @@ export function startPreVote(state: RaftState): void {
   settle(state);
 }
 
-/** `transferSeq` is 0 unless a leader hands over; then there was no pre-vote. */
+/** Starts a campaign. `transferSeq` is 0 except during a leadership transfer, which skips the pre-vote. */
 export function startCampaign(state: RaftState, transferSeq: number): void {
   drawRetry(state);
   if (transferSeq > 0) state.counters.electionsStarted += 1;
   state.adoptTerm((state.term + 1) as Term, state.self);
   state.setRole({ kind: 'candidate', votes: new Map() });
-  // Held until term and log are durable: otherwise votes could be won for entries that a crash removes (P-4).
+  // Hold the requests until the term and the log are durable. Otherwise, the node could win votes based on entries that
+  // a crash removes (P-4).
   for (const voter of othersOf(state)) {
     state.sendDurably(voter, { kind: 'voteReq', term: state.term, lastLog: state.log.lastLog, transferSeq });
   }
@@ -50,7 +54,7 @@ export function onPreVoteResp(
   settle(state);
 }
 
-/** The caller has matched the terms: an answer to an older candidacy never counts (P-5). */
+/** The caller has checked that the terms match, so a response to an earlier campaign never counts (P-5). */
 export function onVote(state: RaftState, from: MemberId, granted: boolean): void {
   if (state.role.kind !== 'candidate') return state.drop();
   state.role.votes.set(from, granted);

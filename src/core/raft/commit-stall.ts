@@ -1,6 +1,7 @@
 /**
- * A leader that cannot commit. CheckQuorum is satisfied by heartbeats, which pass a link that loses everything large; so the leader also watches
- * whether its entries get anywhere, and makes room for a voter with better links if they do not. raft.md 4.7, I-36.
+ * Detects a leader that cannot commit. CheckQuorum is satisfied by heartbeats, which get through a link that drops all
+ * large packets. The leader therefore also monitors whether its entries make progress, and steps down in favor of a
+ * better connected voter if they do not (raft.md 4.7, I-36).
  */
 import type { LogIndex } from '../../model/ids.ts';
 import { becomeFollower } from './follower.ts';
@@ -10,18 +11,21 @@ import { hasQuorum, isVoter } from './quorum.ts';
 import type { RaftState } from './state.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
-/** The limit is the longer of these two. */
+/** The time limit is the longer of these two. */
 const STALL_MS_MIN = 3_000;
 const STALL_TIMEOUTS = 5;
-/** The limit doubles with each step-down that no commit follows, at most this often. */
+/** The limit doubles with each step-down that is not followed by a commit, up to this many times. */
 const DOUBLINGS_MAX = 5;
-/** Election timeouts in which the former leader does not campaign: its longer log would win. The others need two, and more after a split vote. */
+/**
+ * The number of election timeouts for which the former leader does not campaign, because its longer log would win. The
+ * other voters need two, or more after a split vote.
+ */
 const ABSTAIN_TIMEOUTS = 8;
 
 export class CommitStall {
   readonly #state: RaftState;
   readonly #leadership: Leadership;
-  /** Healthy time. */
+  /** The time of the last progress, in healthy time. */
   #progressAt: number;
 
   constructor(state: RaftState, leadership: Leadership) {
@@ -30,7 +34,10 @@ export class CommitStall {
     this.#progressAt = state.clock.healthyMs;
   }
 
-  /** `before`: the peer's `match` before its answer. A voter that the next commit waits for is progress while it catches up. */
+  /**
+   * Counts it as progress if a voter that the next commit needs is catching up. `before` is the peer's `match` before
+   * its response.
+   */
   onAcknowledged(peer: Progress, before: LogIndex): void {
     if (peer.match > before && before < this.#nextCommit && isVoter(this.#state.configuration, peer.id))
       this.onProgress();
@@ -40,7 +47,7 @@ export class CommitStall {
     this.#progressAt = this.#state.clock.healthyMs;
   }
 
-  /** With each heartbeat. */
+  /** Runs at each heartbeat. */
   stepDownIfStalled(): void {
     const state = this.#state;
     const { clock, config, term } = state;
@@ -54,15 +61,15 @@ export class CommitStall {
     becomeFollower(state, { term, leader: undefined, reason });
   }
 
-  /** Nothing can be committed before a quorum has this entry. */
+  /** The index that a quorum must have before anything more can be committed. */
   get #nextCommit(): number {
     return Math.max(this.#state.commitIndex + 1, this.#leadership.noopIndex);
   }
 
-  /** Entries wait for something that another leader might do better. */
+  /** Returns true if entries are blocked by a problem that another leader might not have. */
   #isStalled(): boolean {
     const { log, commitIndex, configuration, self } = this.#state;
-    // With one or two voters no other node can be elected without this one.
+    // With one or two voters, no other node can be elected without this one.
     if (log.lastIndex === commitIndex || !hasQuorum(configuration, (member) => member !== self)) return false;
     return !hasQuorum(configuration, (member) => {
       const peer = this.#leadership.progressOf(member);
@@ -70,7 +77,7 @@ export class CommitStall {
     });
   }
 
-  /** Any leader would have to wait for its disk, or for its snapshot. */
+  /** Returns true if any leader would have to wait for this peer's disk or snapshot. */
   #isExcused(peer: Progress): boolean {
     const { clock, config } = this.#state;
     const isReceivingSnapshot = peer.state.kind === 'snapshot' && !peer.hasSnapshotFailed;

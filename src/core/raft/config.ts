@@ -1,35 +1,41 @@
-/** Settings of the Raft core. Reasons and anchors: raft.md sections 4.1, 5.4, 6.3 and 15. */
+/** The Raft core's settings. raft.md sections 4.1, 5.4, 6.3 and 15 give the rationale. */
 
 export interface RaftConfig {
-  /** H. One heartbeat round per interval. At least 20 ms. */
+  /** The heartbeat interval, H. It must be at least 20 ms. */
   readonly heartbeatMs: number;
-  /** E. Election timeouts are drawn from [E, 2E). At least 150 ms, and at least five heartbeats. */
+  /**
+   * The election timeout, E. Actual timeouts are chosen at random from [E, 2E). It must be at least 150 ms and at least
+   * five heartbeat intervals.
+   */
   readonly electionMs: number;
-  /** d. Bound on the rate error of any clock in the cluster, as a fraction. The leader lease rests on it. */
+  /** The maximum rate error of any clock in the cluster, d, as a fraction. The leader lease depends on it. */
   readonly clockDrift: number;
-  /** One append carries at most this much, or a single larger entry. */
+  /** The maximum size of an append, unless it consists of a single larger entry. */
   readonly appendBytesMax: number;
   readonly appendEntriesMax: number;
-  /** Appends to one peer that are sent and not yet acknowledged. */
+  /** The maximum number of unacknowledged appends per peer. */
   readonly inflightMessagesMax: number;
   readonly inflightBytesMax: number;
   readonly commandBytesMax: number;
-  /** Beyond these a proposal is refused as BUSY. */
+  /** Beyond these limits, a proposal is rejected with BUSY. */
   readonly uncommittedBytesMax: number;
   readonly uncommittedEntriesMax: number;
   readonly unappliedBytesMax: number;
-  /** Waiting requests of each kind (proposals, reads). */
+  /** The maximum number of pending requests of each kind (proposals and reads). */
   readonly waitingRequestsMax: number;
-  /** Read barriers under way at once; later reads share the next one. */
+  /** The maximum number of concurrent read barriers. Later reads share the next one. */
   readonly readRoundsMax: number;
-  /** Batches handed to storage and not yet durable; later writes are merged into the next one. */
+  /**
+   * The maximum number of batches that have been passed to storage but are not yet durable. Later writes are merged
+   * into the next batch.
+   */
   readonly batchesInFlightMax: number;
   readonly learnersMax: number;
-  /** After this time without a result a snapshot stream is given up. */
+  /** A snapshot transfer is abandoned if it has no result after this time. */
   readonly snapshotTimeoutMs: number;
 }
 
-/** The `fast` profile: one site, round trip below 10 ms. raft.md 4.1. */
+/** The `fast` profile, for a single site with round-trip times below 10 ms (raft.md 4.1). */
 export const DEFAULT_RAFT_CONFIG: RaftConfig = {
   heartbeatMs: 50,
   electionMs: 250,
@@ -49,7 +55,7 @@ export const DEFAULT_RAFT_CONFIG: RaftConfig = {
   snapshotTimeoutMs: 60_000,
 };
 
-/** For busy or shared hosts, and several sites. raft.md 4.1. */
+/** The `steady` profile, for busy or shared hosts, or several sites (raft.md 4.1). */
 export const STEADY_RAFT_CONFIG: RaftConfig = { ...DEFAULT_RAFT_CONFIG, heartbeatMs: 100, electionMs: 1_000 };
 
 export type RaftProfile = 'fast' | 'steady';
@@ -59,11 +65,12 @@ export const RAFT_PROFILES: Readonly<Record<RaftProfile, RaftConfig>> = {
   steady: STEADY_RAFT_CONFIG,
 };
 
-/** Every problem at once; empty when the configuration is good. */
+/** Returns all problems with the configuration, or an empty list if it is valid. */
 export function validateRaftConfig(config: RaftConfig): string[] {
   const problems: string[] = [];
   if (!(config.heartbeatMs >= 20)) problems.push(`heartbeatMs is ${config.heartbeatMs}; it must be at least 20`);
-  // A garbage collection was measured to stall a loop for 57 ms; below 150 ms that alone would start elections.
+  // Garbage collection has been measured to stall the event loop for 57 ms. Below 150 ms, that alone would trigger
+  // elections.
   if (!(config.electionMs >= 150)) problems.push(`electionMs is ${config.electionMs}; it must be at least 150`);
   if (!(config.electionMs >= 5 * config.heartbeatMs)) {
     problems.push(
@@ -83,7 +90,10 @@ export function validateRaftConfig(config: RaftConfig): string[] {
   return problems;
 }
 
-/** LL = E·(1 − d)/(1 + d): how long after its sending an echoed heartbeat round keeps every voter from voting. raft.md 7.2. */
+/**
+ * Returns LL = E·(1 − d)/(1 + d), which is how long an acknowledged heartbeat round prevents voters from voting,
+ * measured from when it was sent (raft.md 7.2).
+ */
 export function leaderLeaseMs(config: RaftConfig): number {
   return (config.electionMs * (1 - config.clockDrift)) / (1 + config.clockDrift);
 }

@@ -1,4 +1,4 @@
-/** The follower: handles appends and heartbeats of the leader. raft.md 5.2, 5.3; Raft §5.3. */
+/** The follower role, which handles appends and heartbeats from the leader (raft.md 5.2, 5.3; Raft §5.3). */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex, MemberId, Term } from '../../model/ids.ts';
 import type { LogId } from '../../model/log.ts';
@@ -8,13 +8,13 @@ import type { RaftState } from './state.ts';
 
 type Heartbeat = Extract<RaftMessage, { kind: 'heartbeat' }>;
 
-/** A write that has taken this long is reported to the leader: well before it would step down (raft.md 4.7). */
+/** A write that has taken this long is reported to the leader, well before the leader would step down (raft.md 4.7). */
 const SLOW_WRITE_MS = 1_000;
 
 export interface Following {
   readonly term: Term;
   readonly leader: MemberId | undefined;
-  /** Why a leader steps down, for its event and its clients. */
+  /** The reason why a leader steps down, which is reported in its event and to its clients. */
   readonly reason: string;
 }
 
@@ -30,10 +30,13 @@ export function becomeFollower(state: RaftState, following: Following): void {
   if (was.kind === 'leader') was.onSteppedDown(following.reason);
 }
 
-/** Accepts `from` as the leader of our term; false if that is impossible, and the message must be dropped. */
+/**
+ * Accepts `from` as the leader of the current term. Returns false if that is impossible, in which case the message must
+ * be dropped.
+ */
 export function followLeader(state: RaftState, from: MemberId): boolean {
   const { role } = state;
-  // There cannot be two leaders in one term: ignore the claim.
+  // There cannot be two leaders in one term, so ignore the claim.
   if (role.kind === 'leader') return false;
   if (role.kind !== 'follower' || role.leader === undefined) {
     state.timeoutMs = state.drawTimeout();
@@ -51,7 +54,8 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
   noteLeaderMessage(state, from, message);
   // A log that is about to be replaced by a snapshot accepts no entries. The leader sends them again.
   if (state.install !== undefined) return state.drop();
-  // Nor does a full disk: the leader sends them again, and commits with the others meanwhile (raft.md 11.6).
+  // A node with a full disk accepts no entries either. The leader resends them, and commits with the other voters in
+  // the meantime (raft.md 11.6).
   if (state.diskSpace === 'full' && message.entries.length > 0) return state.drop();
   const ok = (match: LogIndex): void => {
     const answer = {
@@ -60,13 +64,13 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
       match,
       readSeq: message.readSeq,
     } as const;
-    // A commit notice tells the leader nothing new when it is answered.
+    // The response to a commit notice tells the leader nothing new, so it is not urgent.
     if (message.entries.length === 0 && state.outbox.isDurable) state.sendSoon(from, answer);
     else state.sendDurably(from, answer);
   };
 
   const end = (message.prev.index + message.entries.length) as LogIndex;
-  // What is committed here is in the leader's log as well, so its terms are not compared again (P-17).
+  // Committed entries are also in the leader's log, so their terms are not compared again (P-17).
   if (end <= state.commitIndex) return ok(state.commitIndex);
   const skipped = Math.max(0, state.commitIndex - message.prev.index);
   if (skipped === 0 && !state.log.has(message.prev)) return reject(state, from, message);
@@ -74,13 +78,13 @@ export function onAppend(state: RaftState, from: MemberId, message: AppendReq): 
   for (let i = skipped; i < message.entries.length; i++) {
     const entry = message.entries[i];
     if (entry === undefined || state.log.has(entry)) continue;
-    // Only a conflict takes entries away. A shorter append is an old one, not a correction (P-7).
+    // Truncate only on a conflict. A shorter append is a delayed message, not a correction (P-7).
     if (entry.index <= state.log.lastIndex) truncateFrom(state, entry.index);
     const before = state.log.latest;
     state.log.append(entry);
     if (state.log.latest !== before) state.announceConfiguration();
   }
-  // No further than this message has verified; our own tail may be another leader's (P-6).
+  // Commit no further than this message has verified, because the rest of the log may come from another leader (P-6).
   const commit = Math.min(message.commit, end) as LogIndex;
   if (commit > state.commitIndex) state.commitTo(commit);
   ok(end);
@@ -107,7 +111,10 @@ function isWaitingForDisk({ diskSpace, install, outbox, clock }: RaftState): boo
   return diskSpace === 'full' || install !== undefined || clock.now - since >= SLOW_WRITE_MS;
 }
 
-/** The leader, if any, whose node served on its leader lease in `term`: both halves of ownership.md O-15. */
+/**
+ * Returns the leader that was serving under its leader lease in `term`, if there was one. This checks the first two
+ * conditions of ownership.md O-15.
+ */
 export function leaseRestedOn(state: RaftState, term: Term): MemberId | undefined {
   const heard = state.heardCommit;
   if (heard === undefined || heard.term !== term) return undefined;
@@ -146,7 +153,10 @@ function truncateFrom(state: RaftState, index: LogIndex): void {
   if (state.log.latest !== before) state.announceConfiguration();
 }
 
-/** The leader caps a heartbeat's commit at what we acknowledged as durable, so our disk has lost something (P-21, R-2). */
+/**
+ * Stops the node because its disk has lost data. The leader caps a heartbeat's commit index at what this node has
+ * acknowledged as durable, so that index can never be beyond an intact log (P-21, R-2).
+ */
 function loseData(state: RaftState, commit: LogIndex): void {
   const reason = `the leader recorded entry ${commit} as durable on this node, but the log ends at ${state.log.lastIndex}`;
   state.notify({ kind: 'dataLost', reason });

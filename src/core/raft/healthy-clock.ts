@@ -1,15 +1,17 @@
 /**
- * A monotonic clock with two readings. `now` is the time; leases use it. `healthyMs` counts pauses of this process only in small part; elections use
- * it, so that a node that was paused for three seconds does not conclude that its leader was silent for three seconds. raft.md 4.1 and 12.3.
+ * A monotonic clock with two readings. Leases use `now`, which is the actual time. Elections use `healthyMs`, which
+ * counts only a small part of any pause of this process, so that a node that was paused for three seconds does not
+ * conclude that its leader was silent for three seconds (raft.md 4.1 and 12.3).
  *
- * Each call adds at most the planned sleep plus a margin. So a distant timer needs no wake-ups in between, and still a pause alone never makes it due:
- * sleeps end early (see `sleepFor`), and the rest is slept in short steps, between which the loop reads its sockets.
+ * Each call advances healthy time by at most the planned sleep plus a margin. A distant timer therefore needs no
+ * intermediate wake-ups, and yet a pause alone never makes it fire. Sleeps end early (see `sleepFor`), and the
+ * remainder is slept in short steps, between which the loop reads its sockets.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 
-/** A call may add at least this much, whatever was planned. */
+/** A call can always advance healthy time by this much, regardless of the planned sleep. */
 const STEP_MAX_MS = 50;
-/** A wake-up may be this late and still count in full. */
+/** A wake-up can be this late and still count in full. */
 const LATENESS_MS = 25;
 const SHORT_SLEEP_MS = 25;
 
@@ -43,7 +45,10 @@ export class HealthyClock {
     this.#plannedWake = wakeAt;
   }
 
-  /** How long to sleep towards a deadline in `leftMs` of healthy time: first until `marginMs` before it, then in short steps. */
+  /**
+   * Returns how long to sleep when a deadline is `leftMs` of healthy time away. The node sleeps until `marginMs` before
+   * the deadline, and then in short steps.
+   */
   sleepFor(leftMs: number, marginMs: number): number {
     return Math.max(Math.min(leftMs, SHORT_SLEEP_MS), leftMs - marginMs);
   }

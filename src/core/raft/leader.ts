@@ -1,8 +1,9 @@
 /**
- * The leader: everything that exists only while this node leads its term. raft.md sections 4.5, 4.6, 5, 6, 7.4 and 9; Raft §5.3, §5.4.
+ * The leader role, which holds all state that exists only while this node leads its term (raft.md sections 4.5, 4.6, 5,
+ * 6, 7.4 and 9; Raft §5.3, §5.4).
  *
- * The order in a term: elected, a `noop` of the own term is appended, it is committed and leaves as a `commit` effect, and from then on
- * the leader is *ready*: only now it reads, changes members, and holds a lease.
+ * After its election, the leader appends a `noop` in its own term. Once that entry has been committed and emitted in a
+ * `commit` effect, the leader is *ready*. Only then does it serve reads, change the membership and hold a lease.
  */
 import { assert } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
@@ -24,17 +25,19 @@ import { Rounds } from './rounds.ts';
 import type { RaftState } from './state.ts';
 import { Transfer } from './transfer.ts';
 
-/** For how many election timeouts a removed member still gets messages, so that it learns of its removal. */
+/**
+ * The number of election timeouts for which a removed member still receives messages, so that it learns of its removal.
+ */
 const REMOVAL_TIMEOUTS = 4;
 
 /**
- * How long the others may learn later that entries are committed. The next entries tell them as well: while clients write, no message is sent for it
- * alone.
+ * The maximum delay before peers are notified of a new commit index. The next entries also carry it, so no separate
+ * message is needed while clients are writing.
  */
 export const COMMIT_NOTICE_MS = 3;
 
 const FULL = "the leader's disk is full: free disk space, or transfer leadership to another node";
-/** Newest heartbeat rounds that are always kept: more than fall into a leader lease. */
+/** The number of recent heartbeat rounds that are always kept, which is more than fit in a leader lease. */
 const ROUNDS_KEPT = 16;
 
 type PeerAnswer = Extract<RaftMessage, { kind: 'appendOk' | 'appendRejected' | 'heartbeatResp' }>;
@@ -45,7 +48,7 @@ interface Proposal {
   readonly last: LogIndex;
 }
 
-/** The last needed vote has been counted in this step. */
+/** Called in the step in which the deciding vote is counted. */
 export function becomeLeader(state: RaftState): void {
   const restedOnLease = leaseRestedOn(state, state.log.lastLog.term);
   const leadership = new Leadership(state);
@@ -68,18 +71,18 @@ export class Leadership {
   readonly #state: RaftState;
   readonly #reads: ReadBarriers;
   readonly #stall: CommitStall;
-  /** Sorted by id, so that effects do not depend on history. */
+  /** The peers, sorted by ID so that the order of effects does not depend on history. */
   #peers: Progress[] = [];
   #byId: ReadonlyMap<MemberId, Progress> = new Map();
-  /** Our own contribution to commits: durable, under this term (I-12). */
+  /** This node's own contribution to commits, which is the index that is durable in this term (I-12). */
   #selfMatch: LogIndex;
   #proposals: Proposal[] = [];
   #change: { readonly requestId: RequestId; readonly index: LogIndex } | undefined;
   #nextHeartbeatAt: MonotonicMs;
-  /** When peers that lack the commit index are told; Infinity when none does. */
+  /** The time at which to notify peers that lack the commit index, or Infinity if none does. */
   #commitNoticeAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  /** When entries leave that are gathered for a peer; Infinity when none are. */
+  /** The time at which entries that are being batched for a peer are sent, or Infinity if there are none. */
   #gatheredUntil: MonotonicMs = Number.POSITIVE_INFINITY;
 
   constructor(state: RaftState) {
@@ -90,12 +93,12 @@ export class Leadership {
     this.#selfMatch = state.outbox.durableIndex;
     this.#nextHeartbeatAt = state.clock.now + state.config.heartbeatMs;
     this.#alignPeers();
-    // The first round begins with the leadership: answers to the `noop` count for it.
+    // The first round starts with the leadership, so that responses to the `noop` count toward it.
     this.rounds.begin(state.clock.now);
     this.noopIndex = this.#append('noop', EMPTY_BYTES);
   }
 
-  /** The own `noop` is committed and has left to be applied. */
+  /** Whether this leader's `noop` has been committed and emitted to the state machine. */
   get isReady(): boolean {
     return this.#state.emittedIndex >= this.noopIndex;
   }
@@ -108,14 +111,16 @@ export class Leadership {
     return this.#peers;
   }
 
-  /** The lowest index that a peer needs after its present snapshot stream; Infinity without any stream. */
+  /**
+   * The lowest index that any peer needs after its current snapshot transfer, or Infinity if there are no transfers.
+   */
   get compactFloor(): number {
     return Math.min(
       ...this.#peers.map((peer) => (peer.state.kind === 'snapshot' ? peer.state.index + 1 : Number.POSITIVE_INFINITY)),
     );
   }
 
-  /** Requests that are not answered yet. */
+  /** The number of pending requests. */
   get waitingCount(): number {
     return (
       this.#proposals.length +
@@ -129,7 +134,10 @@ export class Leadership {
     return this.#byId.get(member);
   }
 
-  /** raft.md 7.2: counts from the beginning of the newest round that a quorum has echoed. The only voter needs no echo (ownership.md C-15). */
+  /**
+   * Returns the expiry of the leader lease, which is measured from the start of the latest round that a quorum has
+   * acknowledged (raft.md 7.2). A sole voter needs no acknowledgement (ownership.md C-15).
+   */
   leaseUntil(): MonotonicMs {
     if (!this.isReady || this.transfer.hasSentTimeoutNow) return Number.NEGATIVE_INFINITY;
     const round = this.#quorumRound();
@@ -157,9 +165,10 @@ export class Leadership {
     if (state.diskSpace === 'full') return state.refuse(requestId, 'STORAGE_FULL', FULL);
     if (this.transfer.isUnderWay)
       return state.refuse(requestId, 'TRANSFER_IN_PROGRESS', 'leadership is being transferred');
-    // Both are the guard of raft.md 9.2 rule 2. Without the first, two leaders could commit by majorities that do not meet (P-32).
+    // This check and the next implement raft.md 9.2 rule 2. Without this one, two leaders could commit with majorities
+    // that do not overlap (P-32).
     if (!this.isReady) return state.refuse(requestId, 'NOT_READY', 'the leader was only just elected: try again');
-    // A change that is committed, but not emitted, is not answered yet.
+    // A change that is committed but not yet emitted is still pending.
     if (latest.index > state.commitIndex || this.#change !== undefined) {
       return state.refuse(requestId, 'CONFIG_PENDING', 'another membership change is in progress: try again later');
     }
@@ -170,14 +179,15 @@ export class Leadership {
     });
     if (plan.kind === 'refused') return state.refuse(requestId, plan.code, plan.reason);
     if (plan.kind === 'none') return state.reply(requestId, { kind: 'changed', configuration: latest.configuration });
-    // A configuration counts at once, so it could not be committed: the cluster would stand still until enough voters return.
+    // A configuration takes effect immediately. If it could not be committed, the cluster would stall until enough
+    // voters returned.
     if (!this.#hearsQuorum(plan.configuration))
       return state.refuse(requestId, 'NOT_READY', 'a majority of the new voters is not reachable: start them first');
     this.#change = { requestId, index: this.#configure(plan.configuration) };
     this.advanceCommit();
   }
 
-  /** Appends a configuration, which counts from here on, committed or not (raft.md 9.1). */
+  /** Appends a configuration, which takes effect immediately, whether or not it is committed (raft.md 9.1). */
   #configure(configuration: Configuration): LogIndex {
     const index = this.#append('config', encodeConfiguration(configuration));
     this.#alignPeers();
@@ -186,8 +196,8 @@ export class Leadership {
   }
 
   /**
-   * raft.md 9.2 rule 4: the leader ends a committed joint configuration, also one of an earlier leader. A leader that is only in the outgoing half does
-   * so too, and steps down when that is committed.
+   * Leaves a committed joint configuration, even one that an earlier leader entered (raft.md 9.2 rule 4). A leader that
+   * is only in the outgoing half also does this, and steps down when the new configuration is committed.
    */
   #leaveJoint(): void {
     const { log, commitIndex } = this.#state;
@@ -195,7 +205,7 @@ export class Leadership {
     const isCommitted = index <= commitIndex && this.noopIndex <= commitIndex;
     if (!isJoint(configuration) || !isCommitted || this.transfer.isUnderWay) return;
     const left = this.#configure(leftJoint(configuration));
-    // The request for the change is answered when the final configuration is committed.
+    // The change request gets its response when the final configuration is committed.
     if (this.#change?.index === index) this.#change = { ...this.#change, index: left };
     this.advanceCommit();
   }
@@ -247,24 +257,24 @@ export class Leadership {
     if (peer?.state.kind !== 'snapshot') return;
     peer.hasSnapshotFailed = !ok;
     peer.becomeProbe(ok ? ((peer.state.index + 1) as LogIndex) : NO_INDEX);
-    // Replication continues with its acknowledgement, or with its answer to the next heartbeat.
+    // Replication resumes when the peer acknowledges the snapshot or responds to the next heartbeat.
     peer.state = { kind: 'probe', sent: true };
   }
 
-  /** This node's log is durable through `durableIndex`, by a write of this term. */
+  /** Called when a write in this term has made this node's log durable up to `durableIndex`. */
   onSelfDurable(durableIndex: LogIndex): void {
     this.#selfMatch = durableIndex;
     this.advanceCommit();
   }
 
-  /** Begins a heartbeat round if it is due, with the checks that belong to it. */
+  /** Starts a heartbeat round if one is due, and runs the associated checks. */
   tick(): void {
     const state = this.#state;
     const { now, healthyMs } = state.clock;
     if (now < this.#nextHeartbeatAt) return;
     this.#nextHeartbeatAt = now + state.config.heartbeatMs;
     if (!this.#hearsQuorum()) {
-      // CheckQuorum, with a clock per peer (raft.md 4.5).
+      // CheckQuorum, which tracks the last contact with each peer separately (raft.md 4.5).
       return becomeFollower(state, {
         term: state.term,
         leader: undefined,
@@ -281,12 +291,13 @@ export class Leadership {
       const isOverdue = peer.state.kind === 'snapshot' && now - peer.state.since >= state.config.snapshotTimeoutMs;
       if (isOverdue) peer.becomeProbe();
     }
-    // The newest rounds are always kept: if this node is the only voter, those of a learner count as soon as it is promoted.
+    // Always keep the latest rounds. If this node is the only voter, a learner's acknowledgements count as soon as it
+    // is promoted.
     this.rounds.forgetBefore(Math.min(this.#quorumRound(), this.rounds.newest - ROUNDS_KEPT));
     this.#beginRound();
   }
 
-  /** The end of a turn: reads of the turn share a round, entries of the turn share an append per peer. */
+  /** Runs at the end of a turn. The turn's reads share one round, and its entries share one append per peer. */
   flush(): void {
     const isRead = this.isReady && this.#reads.wantsRound;
     if (isRead) {
@@ -297,7 +308,7 @@ export class Leadership {
     const state = this.#state;
     const { now } = state.clock;
     const isNoticeDue = now >= this.#commitNoticeAt;
-    // A read at a peer waits for the entries before it, and so does the successor of this leader.
+    // Do not delay entries during a read or a transfer, because a reading peer and the next leader both wait for them.
     const mayGather = !isRead && !isNoticeDue && !this.transfer.isUnderWay;
     let isNoticeOwed = false;
     this.#gatheredUntil = Number.POSITIVE_INFINITY;
@@ -313,7 +324,10 @@ export class Leadership {
     else if (this.#commitNoticeAt === Number.POSITIVE_INFINITY) this.#commitNoticeAt = now + COMMIT_NOTICE_MS;
   }
 
-  /** Entries through `emittedIndex` were emitted to be applied: answers their proposals. */
+  /**
+   * Responds to the proposals whose entries have been emitted to the state machine, which are those up to
+   * `emittedIndex`.
+   */
   onEmitted(): void {
     const { emittedIndex } = this.#state;
     let done = 0;
@@ -326,7 +340,10 @@ export class Leadership {
     if (this.#change !== undefined && this.#change.index <= emittedIndex) this.#replyChanged(this.#change);
   }
 
-  /** raft.md 6.1: a majority has it durably, and it is of our own term (Raft §5.4.2, figure 8; P-8). */
+  /**
+   * Commits an entry once it is durable on a majority and belongs to the current term (raft.md 6.1; Raft §5.4.2, figure
+   * 8; P-8).
+   */
   advanceCommit(): void {
     const state = this.#state;
     const reached = quorumValue(state.configuration, (member) => this.#matchOf(member));
@@ -338,13 +355,14 @@ export class Leadership {
     if (state.role !== this) return;
     const { latest } = state.log;
     if (latest.index <= state.commitIndex && !isVoter(latest.configuration, state.self)) {
-      // E-9, P-33. First sends the commit index to the others, who would otherwise need an election to learn it.
+      // Send the commit index to the peers first, because they would otherwise need an election to learn it (E-9,
+      // P-33).
       for (const peer of this.#peers) replicateTo(state, this, peer, true);
       becomeFollower(state, { term: state.term, leader: undefined, reason: 'no longer a voter' });
     }
   }
 
-  /** Reports it, and answers all waiting requests (I-22, P-65). The role has changed already. */
+  /** Reports the step-down and responds to all pending requests (I-22, P-65). The role has already changed. */
   onSteppedDown(reason: string): void {
     const state = this.#state;
     state.counters.stepDowns += 1;
@@ -432,7 +450,7 @@ export class Leadership {
     return member === this.#state.self ? this.#selfMatch : (this.#byId.get(member)?.match ?? 0);
   }
 
-  /** The newest round that a quorum has echoed; Infinity when this node is the only voter. */
+  /** Returns the latest round that a quorum has acknowledged, or Infinity if this node is the only voter. */
   #quorumRound(): number {
     const { self, configuration } = this.#state;
     return quorumValue(configuration, (member) =>
@@ -440,7 +458,10 @@ export class Leadership {
     );
   }
 
-  /** The member has answered a heartbeat of this term, and was heard within the last election timeout. */
+  /**
+   * Returns true if the member has responded to a heartbeat in this term, and has been heard from within the last
+   * election timeout.
+   */
   hears(member: MemberId): boolean {
     const { clock, config } = this.#state;
     const peer = this.#byId.get(member);
@@ -467,14 +488,17 @@ export class Leadership {
     const round = this.rounds.begin(state.clock.now);
     const cancelledTransfers = this.transfer.cancelledSeq;
     for (const peer of this.#peers) {
-      // Only what the peer is known to have: a heartbeat does not compare logs.
+      // A heartbeat does not compare logs, so cap the commit index at what the peer is known to have.
       const commit = Math.min(peer.match, state.commitIndex) as LogIndex;
       peer.sentCommit = Math.max(peer.sentCommit, commit) as LogIndex;
       state.send(peer.id, { kind: 'heartbeat', term: state.term, commit, readSeq: round, cancelledTransfers });
     }
   }
 
-  /** Keeps a `Progress` for each member of the newest configuration, and for removed members until they know of it. */
+  /**
+   * Maintains a `Progress` for each member of the latest configuration, and for removed members until they have learned
+   * of their removal.
+   */
   #alignPeers(): void {
     const { log, self, configuration, clock, config } = this.#state;
     const kept = this.#peers.filter((peer) => isMember(configuration, peer.id) || !peer.isRemovalDone(clock.healthyMs));

@@ -1,6 +1,6 @@
 /**
- * The log since the last compaction, in memory, and the history of configurations in it. Configurations count from the moment they are
- * in the log, so truncating entries takes theirs back. raft.md sections 3.4, 5 and 9.1.
+ * The in-memory log since the last compaction, and the history of the configurations in it. A configuration takes
+ * effect as soon as it is in the log, so truncating its entry reverts it (raft.md sections 3.4, 5 and 9.1).
  */
 import { assert, present } from '../../base/assert.ts';
 import { NO_INDEX, NO_TERM } from '../../model/ids.ts';
@@ -15,14 +15,14 @@ export interface ConfigurationRecord {
 }
 
 export class Log {
-  /** The entry before the first one in memory: only its term and index are known. */
+  /** The entry that precedes the first one in memory. Only its term and index are known. */
   #base: LogId = { term: NO_TERM, index: NO_INDEX };
   #entries: Entry[] = [];
-  /** Running total of the bytes of all entries ever appended, per entry; `#baseBytes` is the total at the base. */
+  /** For each entry, the cumulative size of all entries appended up to it. `#baseBytes` is the total at the base. */
   #bytesThrough: number[] = [];
   #baseBytes = 0;
   #snapshot: SnapshotMeta | undefined;
-  /** Ascending by index. The first one is in force at the base. */
+  /** The configurations in ascending index order. The first is the one in effect at the base. */
   #configurations: ConfigurationRecord[] = [{ index: NO_INDEX, configuration: EMPTY_CONFIGURATION }];
 
   constructor(recovered: RecoveredLog) {
@@ -32,7 +32,7 @@ export class Log {
       this.#startAt(meta);
       const first = entries[0];
       if (first !== undefined && first.index <= meta.lastLog.index) {
-        // The term before the first kept entry is not recorded, so that entry itself becomes the base.
+        // The term before the first retained entry is not recorded, so that entry itself becomes the base.
         this.#base = { term: first.term, index: first.index };
         entries = entries.slice(1);
       }
@@ -73,23 +73,23 @@ export class Log {
     return this.#bytesAt(this.lastIndex) - this.#baseBytes;
   }
 
-  /** The newest configuration, committed or not: the one that counts for every quorum. */
+  /** The latest configuration, whether or not it is committed. All quorums are based on it. */
   get latest(): ConfigurationRecord {
     return present(this.#configurations.at(-1), 'the log must always have a configuration');
   }
 
-  /** The newest configuration at or below `index`. */
+  /** Returns the latest configuration at or below `index`. */
   configurationAt(index: LogIndex): ConfigurationRecord {
     const record = this.#configurations.findLast((candidate) => candidate.index <= index);
     return record ?? present(this.#configurations[0], 'the log must always have a configuration');
   }
 
-  /** Configurations in (`after`, `through`], ascending. */
+  /** Returns the configurations in (`after`, `through`], in ascending order. */
   configurationsBetween(after: LogIndex, through: LogIndex): ConfigurationRecord[] {
     return this.#configurations.filter((record) => record.index > after && record.index <= through);
   }
 
-  /** Undefined when the index is compacted away or not written yet. */
+  /** Returns undefined if the index has been compacted or has not been written yet. */
   termAt(index: number): Term | undefined {
     if (index === this.#base.index) return this.#base.term;
     return this.#entries[index - this.#base.index - 1]?.term;
@@ -103,13 +103,13 @@ export class Log {
     return present(this.#entries[index - this.#base.index - 1], `entry ${index} must be in the log`);
   }
 
-  /** Entries of [`from`, `to`]. */
+  /** Returns the entries in [`from`, `to`]. */
   slice(from: number, to: number): Entry[] {
     assert(from > this.#base.index && to <= this.lastIndex, 'a slice must be within the log');
     return this.#entries.slice(from - this.#base.index - 1, to - this.#base.index);
   }
 
-  /** From `from` on, as many as fit the limits, but at least one. */
+  /** Returns as many entries starting at `from` as fit within the limits, but at least one. */
   sliceWithin(from: number, limits: { readonly bytesMax: number; readonly entriesMax: number }): Entry[] {
     const taken: Entry[] = [];
     let bytes = 0;
@@ -122,7 +122,7 @@ export class Log {
     return taken;
   }
 
-  /** Bytes of the entries in (`after`, `through`]. */
+  /** Returns the total size of the entries in (`after`, `through`]. */
   bytesBetween(after: LogIndex, through: LogIndex): number {
     return this.#bytesAt(through) - this.#bytesAt(after);
   }
@@ -139,7 +139,7 @@ export class Log {
     }
   }
 
-  /** Drops `index` and all after it. */
+  /** Drops the entry at `index` and all later entries. */
   truncateFrom(index: LogIndex): void {
     assert(index > this.#base.index, 'I-21: the compacted prefix must never be truncated');
     this.#entries.length = index - this.#base.index - 1;
@@ -147,12 +147,12 @@ export class Log {
     while (this.#configurations.length > 1 && this.latest.index >= index) this.#configurations.pop();
   }
 
-  /** A snapshot through `meta.lastLog` is durable; entries before `firstIndex` are dropped. */
+  /** Records that a snapshot up to `meta.lastLog` is durable, and drops the entries before `firstIndex`. */
   compact(meta: SnapshotMeta, firstIndex: LogIndex): void {
     assert(meta.lastLog.index <= this.lastIndex, 'a snapshot must end at an entry of the log');
     assert(meta.lastLog.index >= this.snapshotIndex, 'a snapshot must not be older than the previous one');
     this.#snapshot = meta;
-    // Entries that no snapshot includes stay: a follower could not get them otherwise.
+    // Keep the entries that no snapshot includes, because a follower has no other way to get them.
     const first = Math.min(firstIndex, this.snapshotIndex + 1);
     if (first <= this.firstIndex) return;
     const base = {
@@ -168,14 +168,17 @@ export class Log {
     this.#configurations = this.#configurations.filter((record) => record.index >= governing.index);
   }
 
-  /** The log becomes exactly this snapshot. */
+  /** Replaces the whole log with this snapshot. */
   resetTo(meta: SnapshotMeta): void {
     this.#entries = [];
     this.#bytesThrough = [];
     this.#startAt(meta);
   }
 
-  /** The largest index at or below `limit` whose term is at most `term`; never below the base. raft.md 5.3. */
+  /**
+   * Returns the highest index at or below `limit` whose term is at most `term`, but never an index below the base
+   * (raft.md 5.3).
+   */
   lastWithTermAtMost(limit: number, term: Term): LogIndex {
     let low = this.#base.index as number;
     let high = Math.min(limit, this.lastIndex);
@@ -187,14 +190,17 @@ export class Log {
     return low as LogIndex;
   }
 
-  /** The first index of `term` in this log; undefined if there is none. */
+  /** Returns the first index of `term` in this log, or undefined if there is none. */
   firstOfTerm(term: Term): LogIndex | undefined {
     if (this.#base.term === term && this.#base.index > 0) return this.#base.index;
     const candidate = this.lastWithTermAtMost(this.lastIndex, (term - 1) as Term) + 1;
     return this.termAt(candidate) === term ? (candidate as LogIndex) : undefined;
   }
 
-  /** Whether `other` is at least as up to date as this log: by term first, then by index. Raft §5.4.1. */
+  /**
+   * Returns true if `other` is at least as up to date as this log, comparing terms first and then indexes (Raft
+   * §5.4.1).
+   */
   isMatchedBy(other: LogId): boolean {
     const own = this.lastLog;
     return other.term > own.term || (other.term === own.term && other.index >= own.index);

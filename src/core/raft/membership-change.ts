@@ -1,7 +1,9 @@
 /**
- * Plans a membership change: the next configuration, or why the change is refused. Pure. If one voter changes, any majorities of the old and the new
- * configuration share a member, and one entry is enough. If more change, the next configuration is joint: every decision needs a majority of the old and
- * one of the new voters, until the leader ends it (dissertation 4.3). The leader checks further conditions (raft.md 9.2 rule 2, P-32).
+ * A pure function that plans a membership change, and returns the next configuration or the reason for rejecting the
+ * change. If one voter changes, any majority of the old configuration overlaps with any majority of the new one, so a
+ * single entry is enough. If more change, the next configuration is joint: until the leader leaves it, every decision
+ * needs a majority of both the old and the new voters (dissertation 4.3). The leader checks additional conditions
+ * (raft.md 9.2 rule 2, P-32).
  */
 import { unreachable } from '../../base/assert.ts';
 import type { MemberId } from '../../model/ids.ts';
@@ -11,14 +13,14 @@ import { isJoint, majorityOf } from './quorum.ts';
 
 export type ChangePlan =
   | { readonly kind: 'change'; readonly configuration: Configuration }
-  /** Nothing to change. */
+  /** The configuration already has the requested state. */
   | { readonly kind: 'none' }
   | { readonly kind: 'refused'; readonly code: RaftRefusal; readonly reason: string };
 
 export interface ChangeContext {
   readonly leader: MemberId;
   readonly learnersMax: number;
-  /** The last round of replication to this learner took less than an election timeout (raft.md 9.3). */
+  /** Returns true if the last round of replication to this learner took less than an election timeout (raft.md 9.3). */
   isCaughtUp(learner: MemberId): boolean;
 }
 
@@ -57,7 +59,7 @@ export function planChange(from: Configuration, change: MembershipChange, contex
   }
 }
 
-/** Promotes and removes at once. If only one voter changes, no joint configuration is needed. */
+/** Promotes and removes members in one step. If only one voter changes, no joint configuration is needed. */
 function planExchange(
   from: Configuration,
   { promote, remove }: Extract<MembershipChange, { kind: 'exchange' }>,
@@ -84,14 +86,14 @@ function planExchange(
   return to({ ...from, votersOutgoing: from.voters, autoLeave: true }, { voters, learners });
 }
 
-/** The configuration that follows a joint one (raft.md 9.2 rule 4). */
+/** Returns the configuration that follows a joint one (raft.md 9.2 rule 4). */
 export function leftJoint(joint: Configuration): Configuration {
   const { voters, learners, learnersNext } = joint;
   const all = [...new Set([...learners, ...learnersNext])].sort();
   return { voters, votersOutgoing: [], learners: all, learnersNext: [], autoLeave: false };
 }
 
-/** A leader cannot remove or demote itself: it transfers leadership first (raft.md 9.2 rule 6, P-70). */
+/** A leader cannot remove or demote itself, and must transfer leadership first (raft.md 9.2 rule 5, P-70). */
 function withoutVoter(
   from: Configuration,
   member: MemberId,

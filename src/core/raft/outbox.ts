@@ -1,6 +1,7 @@
 /**
- * Writes on their way to the disk, and messages that must wait for them. Writes during `batchesInFlightMax` open batches are merged into the next one.
- * Votes and acknowledgements wait for the batch with everything that was written before them. raft.md 3.3.
+ * Tracks pending disk writes, and the messages that must wait for them. While `batchesInFlightMax` batches are in
+ * flight, further writes are merged into the next batch. Votes and acknowledgements wait for the batch that contains
+ * all writes that preceded them (raft.md 3.3).
  */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -17,10 +18,10 @@ export type Held =
 interface Batch {
   readonly batchSeq: number;
   readonly underTerm: Term;
-  /** With this batch the log is durable through this index. A truncation of its entries lowers it (P-9). */
+  /** The index up to which this batch makes the log durable. Truncating the batch's entries lowers it (P-9). */
   lastIndex: LogIndex;
   readonly held: Held[];
-  /** When it was passed to storage. */
+  /** The time at which the batch was passed to storage. */
   readonly since: MonotonicMs;
 }
 
@@ -47,7 +48,7 @@ export class Outbox {
     this.#durable = log.lastIndex;
   }
 
-  /** The log through here, as it is now, is on this node's disk. */
+  /** The index up to which the current log is on this node's disk. */
   get durableIndex(): LogIndex {
     return this.#durable;
   }
@@ -56,12 +57,12 @@ export class Outbox {
     return this.#inFlight.length;
   }
 
-  /** When the oldest batch that is not durable yet was passed to storage; undefined if all are durable. */
+  /** The time at which the oldest pending batch was passed to storage, or undefined if all batches are durable. */
   get waitsSince(): MonotonicMs | undefined {
     return this.#inFlight[0]?.since;
   }
 
-  /** All that was written so far is on the disk: nothing would be held. */
+  /** Whether all writes so far are on disk, in which case no message needs to be held. */
   get isDurable(): boolean {
     return !this.hasUnwritten && this.#inFlight.length === 0;
   }
@@ -74,7 +75,7 @@ export class Outbox {
     this.#hardStateChanged = true;
   }
 
-  /** The log is about to lose `from` and all after it. */
+  /** Records that the entry at `from` and all later entries are about to be truncated. */
   markTruncated(from: LogIndex): void {
     const before = (from - 1) as LogIndex;
     if (this.#handed >= from) {
@@ -85,7 +86,10 @@ export class Outbox {
     for (const batch of this.#inFlight) batch.lastIndex = Math.min(batch.lastIndex, before) as LogIndex;
   }
 
-  /** Keeps `item` until everything written so far is durable; false when it already is, and the item may leave at once. */
+  /**
+   * Holds `item` until all writes so far are durable. Returns false if they already are, in which case the item can be
+   * sent immediately.
+   */
   hold(item: Held): boolean {
     const queue = this.hasUnwritten ? this.#held : this.#inFlight.at(-1)?.held;
     if (queue === undefined) return false;
@@ -119,7 +123,10 @@ export class Outbox {
     return batch;
   }
 
-  /** The oldest batch is durable: what waited for it, and the term in which it was written. */
+  /**
+   * Records that the oldest batch is durable. Returns the items that were waiting for it, and the term in which it was
+   * written.
+   */
   persisted(batchSeq: number): { readonly underTerm: Term; readonly held: readonly Held[] } {
     const batch = this.#inFlight.shift();
     assert(
@@ -130,7 +137,7 @@ export class Outbox {
     return { underTerm: batch.underTerm, held: batch.held };
   }
 
-  /** A snapshot has replaced the log, durably. */
+  /** Records that a snapshot has durably replaced the log. */
   resetTo(index: LogIndex): void {
     assert(this.#truncateFrom === undefined, 'a snapshot install must wait for pending writes');
     this.#handed = index;
@@ -141,7 +148,7 @@ export class Outbox {
   check(): void {
     assert(this.#durable <= this.#handed, 'only entries that were submitted to storage can be durable');
     assert(this.#handed <= this.#log.lastIndex, 'entries submitted to storage must be within the log');
-    // Also after a truncation: it comes with a newer term, which must be written.
+    // This also holds after a truncation, which always comes with a newer term that must be written.
     assert(this.#held.length === 0 || this.hasUnwritten, 'effects may wait for a write only while one is pending');
     const seqs = this.#inFlight.map((batch) => batch.batchSeq);
     assert(
@@ -151,7 +158,7 @@ export class Outbox {
   }
 }
 
-/** Merges an acknowledgement into an earlier one to the same leader. */
+/** Merges an acknowledgement into an earlier one for the same leader. */
 function mergeAcknowledgement(queue: Held[], item: Held): boolean {
   const last = queue.at(-1);
   if (item.kind !== 'send' || last?.kind !== 'send' || item.to !== last.to) return false;

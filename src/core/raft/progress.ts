@@ -1,4 +1,7 @@
-/** What a leader knows of one peer, and what it may send to it. raft.md 5.1; the states are those of etcd's progress tracker. */
+/**
+ * The leader's view of one peer's log, which determines what it may send to that peer (raft.md 5.1). The states are the
+ * same as in etcd's progress tracker.
+ */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { NO_INDEX } from '../../model/ids.ts';
@@ -10,15 +13,18 @@ export interface WindowLimits {
 }
 
 export type ProgressState =
-  /** It is not known where the logs meet: one append, then wait for its answer or that to the next heartbeat. */
+  /**
+   * The point at which the logs diverge is unknown. The leader sends one append, and waits for the response to it or to
+   * the next heartbeat.
+   */
   | { readonly kind: 'probe'; sent: boolean }
-  /** Appends are pipelined, within the window. */
+  /** Appends are pipelined, up to the window size. */
   | { readonly kind: 'replicate' }
-  /** The entries that it needs are compacted away: nothing is sent until it has a snapshot. */
+  /** The entries that the peer needs have been compacted, so none are sent until it has a snapshot. */
   | { readonly kind: 'snapshot'; readonly index: LogIndex; readonly since: MonotonicMs };
 
 interface CatchUp {
-  /** A round replicates what the leader's log held when the round began (raft.md 9.3). */
+  /** The last index of the leader's log when the round started, which the round must replicate (raft.md 9.3). */
   target: LogIndex;
   startedAt: MonotonicMs;
   lastRoundWasShort: boolean;
@@ -27,23 +33,26 @@ interface CatchUp {
 export class Progress {
   readonly id: MemberId;
   state: ProgressState = { kind: 'probe', sent: false };
-  /** Durable there. Never falls within a term (I-11). */
+  /** The last index that is durable on the peer. It never decreases within a term (I-11). */
   match: LogIndex = NO_INDEX;
   next: LogIndex;
   sentCommit: LogIndex = NO_INDEX;
-  /** Healthy time of the last answer in this term. */
+  /** The healthy time of the peer's last response in this term. */
   lastHeardAt: number;
-  /** The newest round it has echoed. */
+  /** The latest round that the peer has acknowledged. */
   echoedRound = 0;
-  /** The last commit was reached without its acknowledgement. */
+  /** Whether the last commit was reached without this peer's acknowledgement. */
   isOutrun = false;
-  /** When entries were sent last. */
+  /** The time at which entries were last sent. */
   sentAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** Healthy time when it last reported that it waits for its disk. */
+  /** The healthy time at which the peer last reported that it was waiting for its disk. */
   diskWaitAt: number = Number.NEGATIVE_INFINITY;
-  /** A snapshot did not reach it, and it has acknowledged nothing new since. */
+  /** Whether a snapshot transfer has failed, and the peer has acknowledged nothing new since. */
   hasSnapshotFailed = false;
-  /** Set for a removed member: it still gets messages until it knows of its removal, or until that healthy time. */
+  /**
+   * Set for a removed member, which still receives messages until it has learned of its removal or until the given
+   * healthy time.
+   */
   removal: { readonly index: LogIndex; readonly untilHealthyMs: number } | undefined;
   #inFlight: { readonly lastIndex: LogIndex; readonly bytes: number }[] = [];
   #inFlightBytes = 0;
@@ -59,7 +68,7 @@ export class Progress {
     return this.#inFlight.length;
   }
 
-  /** Entries were sent that the peer has not acknowledged. */
+  /** Whether the peer has yet to acknowledge entries that were sent. */
   get isAwaiting(): boolean {
     return this.match + 1 < this.next;
   }
@@ -68,7 +77,7 @@ export class Progress {
     return this.#inFlight.length >= limits.inflightMessagesMax || this.#inFlightBytes >= limits.inflightBytesMax;
   }
 
-  /** Probes at `next`, or after the last entry that is known to match. */
+  /** Starts probing at `next`, but no earlier than just after the last entry that is known to match. */
   becomeProbe(next: LogIndex = NO_INDEX): void {
     this.state = { kind: 'probe', sent: false };
     this.next = Math.max(next, this.match + 1) as LogIndex;
@@ -86,14 +95,14 @@ export class Progress {
     this.#clearWindow();
   }
 
-  /** Entries through `lastIndex` were sent. */
+  /** Records that the entries up to `lastIndex` were sent. */
   sent(lastIndex: LogIndex, bytes: number): void {
     this.next = (lastIndex + 1) as LogIndex;
     this.#inFlight.push({ lastIndex, bytes });
     this.#inFlightBytes += bytes;
   }
 
-  /** Whether `match` is higher than before. A late answer never lowers it (P-15). */
+  /** Records an acknowledgement, and returns true if `match` has increased. A late response never lowers it (P-15). */
   acknowledge(match: LogIndex): boolean {
     let freed = 0;
     for (const sent of this.#inFlight) {
@@ -117,7 +126,10 @@ export class Progress {
     this.#catchUp = undefined;
   }
 
-  /** Ends the round when `match` has reached its target and starts the next one; true when the peer is caught up by this. */
+  /**
+   * Starts the next round once `match` has reached the current round's target. Returns true if the peer has just become
+   * caught up.
+   */
   advanceCatchUp(lastIndex: LogIndex, now: MonotonicMs, roundMsMax: number): boolean {
     const round = this.#catchUp;
     if (round === undefined || this.match < round.target) return false;
@@ -127,14 +139,14 @@ export class Progress {
     return isShort && !was;
   }
 
-  /** The last round was short, and the present one has not become long meanwhile. */
+  /** Returns true if the last round was short, and the current one has not taken too long so far. */
   isCaughtUp(now: MonotonicMs, roundMsMax: number): boolean {
     const round = this.#catchUp;
     if (round === undefined || !round.lastRoundWasShort || this.state.kind !== 'replicate') return false;
     return this.match >= round.target || now - round.startedAt < roundMsMax;
   }
 
-  /** Whether a removed member knows of its removal, or its time is over. */
+  /** Returns true if a removed member has learned of its removal, or the time allowed for that has passed. */
   isRemovalDone(healthyMs: number): boolean {
     const { removal } = this;
     if (removal === undefined) return false;

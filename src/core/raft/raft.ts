@@ -1,18 +1,24 @@
 /**
- * Raft: one replicated log among a few voters. Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014), with
- * pre-vote, leader stickiness, CheckQuorum, ReadIndex, leader lease, transfer and learners after Ongaro's dissertation and raft.md.
+ * The Raft core, which replicates one log among a few voters. It implements Ongaro and Ousterhout, "In Search of an
+ * Understandable Consensus Algorithm" (2014), with pre-vote, leader stickiness, CheckQuorum, ReadIndex, a leader lease,
+ * leadership transfer and learners as described in Ongaro's dissertation and raft.md.
  *
- * In: messages of peers, requests, reports of storage (`RaftInput`). Out: messages, batches to persist, committed entries, replies (`RaftEffect`).
+ * Its inputs are peer messages, requests and storage notifications (`RaftInput`). Its outputs are messages, batches to
+ * persist, committed entries and replies (`RaftEffect`).
  *
- *   follower ──timer──▶ preCandidate ──quorum would──▶ candidate ──quorum did──▶ leader
- *      ▲                     │                             │                        │
- *      └──── newer term, a leader of this term, refused by a quorum, no quorum heard ┘
+ * ```
+ * follower ──timeout──▶ preCandidate ──wins pre-vote──▶ candidate ──wins vote──▶ leader
+ *    ▲                       │                              │                      │
+ *    └───────────────────────┴──────────────────────────────┴──────────────────────┘
+ *        newer term, leader found in this term, election lost, or quorum lost
+ * ```
  *
- * This class applies the term rule to each input and passes it to the present role. `step` collects; `tick` acts on deadlines and sends what the
- * inputs of a turn have collected, so that the entries of one turn share a write and an append. After any `step` the next deadline is now: the
- * runtime calls `tick` at the end of each turn. Begin with `follower.ts`, then `candidate.ts` and `leader.ts`.
+ * This class applies the term rules to each input and passes it to the current role. `step` accumulates work. `tick`
+ * handles deadlines and flushes the work of the turn, so that all of a turn's entries share one write and one append.
+ * After any `step`, the next deadline is due immediately, so the runtime calls `tick` at the end of each turn. Start
+ * reading at `follower.ts`, then `candidate.ts` and `leader.ts`.
  *
- * Invariants: I-n of raft.md section 16; those marked C are asserted here and in the parts.
+ * The invariants I-n are listed in raft.md section 16. Those marked C are asserted in this class and its components.
  */
 import { assert, unreachable } from '../../base/assert.ts';
 import type { Machine, MonotonicMs } from '../../base/machine.ts';
@@ -33,9 +39,9 @@ import { settleHandover } from './transfer.ts';
 import type { Caution } from './voting.ts';
 import { cautionAfter, isUncancelled, mayAdoptVoteTerm, onPreVoteReq, onVoteReq } from './voting.ts';
 
-/** Tolerance for rounding errors at a deadline; no sleep is that short. */
+/** The tolerance for rounding errors at a deadline. No sleep is this short. */
 const TIMER_GRAIN_MS = 0.01;
-/** How far a late event loop stretches its own election timeout (raft.md 12.3). */
+/** The maximum factor by which event loop lag extends this node's election timeout (raft.md 12.3). */
 const TIMEOUT_FACTOR_MAX = 8;
 
 type Request = Extract<RaftInput, { requestId: RequestId }>;
@@ -44,15 +50,18 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
   readonly #state: RaftState;
   readonly #forwarded: ForwardedReads;
   readonly #caution: Caution | undefined;
-  /** Inputs have come since the last tick. */
+  /** Whether any inputs have arrived since the last tick. */
   #isFlushDue = true;
 
-  /** `recovered`: the state on disk; for the creator of a cluster, a log whose first entry is its configuration. */
+  /**
+   * `recovered` is the state on disk. For the node that creates a cluster, it is a log whose first entry is the initial
+   * configuration.
+   */
   constructor(config: RaftConfig, self: MemberId, recovered: RecoveredLog, random: Random, now: MonotonicMs) {
     this.#state = new RaftState(config, self, recovered, random, now);
     this.#forwarded = new ForwardedReads(this.#state);
     this.#caution = cautionAfter(recovered.tornTail, config.electionMs);
-    // The only voter campaigns at once: there are no others whose leader it could disturb.
+    // A sole voter campaigns immediately, because there is no other leader that it could disrupt.
     if (this.#state.isOnlyVoter) this.#state.timeoutMs = 0;
   }
 
@@ -72,12 +81,12 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     return this.#state.configuration;
   }
 
-  /** The newest configuration is on this node's disk. */
+  /** Whether the latest configuration is on this node's disk. */
   get isConfigurationDurable(): boolean {
     return this.#state.log.latest.index <= this.#state.outbox.durableIndex;
   }
 
-  /** The newest configuration that is known to be committed, and its index: what a snapshot stores. */
+  /** The latest configuration that is known to be committed, and its index. Snapshots store this configuration. */
   get committedConfiguration(): { readonly index: LogIndex; readonly configuration: Configuration } {
     return this.#state.log.configurationAt(this.#state.commitIndex);
   }
@@ -94,12 +103,15 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     return this.#state.outbox.durableIndex;
   }
 
-  /** When the oldest write that is not durable yet was passed to storage; undefined if all are durable (raft.md 12.4). */
+  /**
+   * The time at which the oldest pending write was passed to storage, or undefined if all writes are durable (raft.md
+   * 12.4).
+   */
   get unsyncedSince(): MonotonicMs | undefined {
     return this.#state.outbox.waitsSince;
   }
 
-  /** Own `noop` of this term is committed and has left as a `commit` effect. */
+  /** Whether this leader's `noop` for the current term has been committed and emitted in a `commit` effect. */
   get isReady(): boolean {
     const { role } = this.#state;
     return role.kind === 'leader' && role.isReady;
@@ -110,18 +122,23 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     return role.kind === 'leader' ? role.leaseUntil() : Number.NEGATIVE_INFINITY;
   }
 
-  /** This node leads, and the member currently answers it. */
+  /** Returns true if this node is the leader and the member is responding to it. */
   hears(member: MemberId): boolean {
     const { role } = this.#state;
     return role.kind === 'leader' && role.hears(member);
   }
 
-  /** The term of an entry, for snapshot metadata; undefined if it is compacted away or beyond the log. */
+  /**
+   * Returns an entry's term for snapshot metadata, or undefined if the index is compacted or beyond the end of the log.
+   */
   termAt(index: LogIndex): Term | undefined {
     return this.#state.log.termAt(index);
   }
 
-  /** Compaction should keep this index and all above it, because snapshots up to there are being streamed; Infinity for none. */
+  /**
+   * The first index that compaction should keep, because snapshots that end just before it are being transferred. It is
+   * Infinity if there are no transfers.
+   */
   get compactFloor(): number {
     const { role } = this.#state;
     return role.kind === 'leader' ? role.compactFloor : Number.POSITIVE_INFINITY;
@@ -135,7 +152,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     this.#enter(now, effects);
     if ('requestId' in input) this.#onRequest(input);
     else if (!this.#state.isStopped) this.#onOtherInput(input);
-    // What was applied brings nothing that could be sent or written.
+    // An `applied` input produces nothing to send or write.
     this.#isFlushDue ||= input.kind !== 'applied';
     this.#leave();
   }
@@ -185,7 +202,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     if (role.kind === 'leader') role.check();
   }
 
-  /** A hash of the state: equal after two runs with the same inputs (I-32). */
+  /** Returns a hash of the state, which is equal after two runs with the same inputs (I-32). */
   digest(): number {
     return digestOf(this.#state);
   }
@@ -289,7 +306,10 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     });
   }
 
-  /** Runs `act`, and refuses forwarded reads if the leader has changed by it: the former leader will not answer them. */
+  /**
+   * Runs `act`, and rejects the forwarded reads if it changed the leader, because the former leader will not respond to
+   * them.
+   */
   #watchingLeader(act: () => void): void {
     const { leader, term } = this.#state;
     act();
@@ -299,10 +319,10 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
       this.#forwarded.abandon('NOT_LEADER', 'the leader has changed');
   }
 
-  /** The term rule (raft.md 4.2): true if the message is to be handled further. */
+  /** Applies the term rules (raft.md 4.2). Returns true if the message should be processed further. */
   #settleTerm(from: MemberId, message: RaftMessage): boolean {
     const state = this.#state;
-    // Pre-votes name the term they are about; only a refusal can teach us a newer one.
+    // A pre-vote carries the term of a future election, so only a rejection can reveal a newer term.
     if (message.kind === 'preVoteReq') return true;
     if (message.kind === 'preVoteResp' && (message.granted || message.term <= state.term)) return true;
     if (message.term < state.term) {
@@ -311,7 +331,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     }
     if (message.term === state.term) return true;
     if (message.kind === 'voteReq' && !mayAdoptVoteTerm(state, message)) {
-      // Stickiness: not even the term is adopted, or a node that was partitioned would depose the leader at its return (P-13).
+      // Because of leader stickiness, not even the term is adopted. Otherwise, a node returning from a partition would
+      // depose the leader (P-13).
       state.drop();
       return false;
     }
@@ -395,7 +416,10 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     }
   }
 
-  /** Skips pre-vote. A transfer that its leader has cancelled is not obeyed (P-75), nor one from before a restart. */
+  /**
+   * Starts a campaign without a pre-vote. Ignores a transfer that the leader has canceled (P-75), or that may date from
+   * before a restart.
+   */
   #onTimeoutNow(from: MemberId, seq: number): void {
     const state = this.#state;
     const { role, term } = state;
@@ -409,14 +433,15 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     const state = this.#state;
     const { underTerm, held } = state.outbox.persisted(batchSeq);
     this.#release(held);
-    // Ours under this term only: an entry of an older term at the same index may have been another one (P-9).
+    // Count only writes from the current term, because an older term may have had a different entry at the same index
+    // (P-9).
     if (state.role.kind === 'leader' && underTerm === state.term) state.role.onSelfDurable(state.outbox.durableIndex);
   }
 
   #release(held: readonly Held[]): void {
     const state = this.#state;
     for (const item of held) {
-      // Messages of an older term are void.
+      // Discard messages from an older term.
       if (item.kind === 'send') {
         const isCurrent = item.message.term === state.term || item.message.kind === 'preVoteResp';
         if (isCurrent) state.send(item.to, item.message);
@@ -426,7 +451,10 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     }
   }
 
-  /** A write that failed may or may not be there: the one safe thing is silence (raft.md 11.6). */
+  /**
+   * Stops the node. A failed write may or may not be on disk, so the only safe option is to stop responding (raft.md
+   * 11.6).
+   */
   #stop(reason: string): void {
     const state = this.#state;
     if (state.role.kind === 'leader') {
@@ -446,12 +474,15 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     this.#watchingLeader(() => startPreVote(state));
   }
 
-  /** After a torn tail this node may lack entries that it has acknowledged: for a while it does not campaign. */
+  /**
+   * Returns true during the period after a torn write, in which this node does not campaign because it may be missing
+   * entries that it has acknowledged.
+   */
   #isCautious(): boolean {
     return this.#caution !== undefined && this.#state.clock.healthyMs < this.#caution.untilHealthyMs;
   }
 
-  /** Sends what the turn has collected. */
+  /** Emits the work that has accumulated during the turn. */
   #flush(): void {
     const state = this.#state;
     this.#emitCommitted();

@@ -1,6 +1,7 @@
 /**
- * Linearizable reads without a log entry: an index that was committed when a quorum confirmed that this leader still leads. The leader's
- * side and the follower's. raft.md 7.1; dissertation 6.4.
+ * Implements both the leader's and the follower's side of ReadIndex, which provides linearizable reads without a log
+ * entry. A read uses the commit index from the start of a round in which a quorum confirms the leader (raft.md 7.1;
+ * dissertation 6.4).
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import { NO_INDEX } from '../../model/ids.ts';
@@ -8,7 +9,7 @@ import type { LogIndex, MemberId, RequestId } from '../../model/ids.ts';
 import type { RaftMessage } from './messages.ts';
 import type { RaftState } from './state.ts';
 
-/** The origin of a read: a caller of this node, or a follower. */
+/** The origin of a read, which is either a local caller or a follower. */
 type Asker =
   | { readonly kind: 'local'; readonly requestId: RequestId }
   | { readonly kind: 'remote'; readonly from: MemberId; readonly id: number };
@@ -19,7 +20,7 @@ interface Barrier {
   readonly askers: readonly Asker[];
 }
 
-/** The leader's side. Reads that come in one turn share a round. */
+/** The leader's side. Reads that arrive in the same turn share a round. */
 export class ReadBarriers {
   readonly #state: RaftState;
   #waiting: Asker[] = [];
@@ -30,7 +31,7 @@ export class ReadBarriers {
     this.#state = state;
   }
 
-  /** Reads that are not answered yet. */
+  /** The number of pending reads. */
   get count(): number {
     return this.#count;
   }
@@ -45,7 +46,7 @@ export class ReadBarriers {
     return this.#waiting.length > 0 && this.#begun.length < this.#state.config.readRoundsMax;
   }
 
-  /** False if too many reads are waiting. */
+  /** Returns false if too many reads are pending. */
   add(asker: Asker): boolean {
     if (this.#count >= this.#state.config.waitingRequestsMax) return false;
     this.#count += 1;
@@ -53,13 +54,13 @@ export class ReadBarriers {
     return true;
   }
 
-  /** This round begins now and confirms all waiting reads. */
+  /** Assigns all waiting reads to the round that is starting now. */
   begin(round: number): void {
     this.#begun.push({ round, index: this.#state.commitIndex, askers: this.#waiting });
     this.#waiting = [];
   }
 
-  /** A quorum has echoed this round: the reads of it and of earlier rounds are answered. */
+  /** Responds to the reads of this round and earlier rounds, once a quorum has acknowledged it. */
   confirm(round: number): void {
     for (let barrier = this.#begun[0]; barrier !== undefined && barrier.round <= round; barrier = this.#begun[0]) {
       this.#begun.shift();
@@ -87,10 +88,10 @@ export class ReadBarriers {
   }
 }
 
-/** How many election timeouts a forwarded read waits for its answer. */
+/** The number of election timeouts for which a forwarded read waits for a response. */
 const FORWARD_TIMEOUTS = 2;
 
-/** The follower's side: each attempt has an id that no other attempt ever had, restarts included (P-19). */
+/** The follower's side. Each attempt has an ID that is unique even across restarts (P-19). */
 export class ForwardedReads {
   readonly #state: RaftState;
   #nextId: number;
@@ -98,7 +99,7 @@ export class ForwardedReads {
 
   constructor(state: RaftState) {
     this.#state = state;
-    // A random start out of 2^32, each with 2^20 ids.
+    // Start at one of 2^32 random blocks of 2^20 IDs.
     this.#nextId = Math.floor(state.random.next() * 2 ** 32) * 2 ** 20;
   }
 
@@ -137,7 +138,7 @@ export class ForwardedReads {
     }
   }
 
-  /** Refuses all open reads: their leader does not lead any more. */
+  /** Rejects all pending reads, because the node that they were sent to is no longer the leader. */
   abandon(code: 'NOT_LEADER' | 'STOPPED', reason: string): void {
     for (const [id, read] of this.#open) {
       this.#open.delete(id);

@@ -1,4 +1,4 @@
-/** What a Raft member shows of its state: statistics, and a hash to compare two runs. */
+/** Derives statistics from a Raft member's state, as well as a hash for comparing two runs. */
 import { utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { nodeIdOf } from '../../model/ids.ts';

@@ -1,4 +1,4 @@
-/** Replication of the log to one peer, on the leader. raft.md 5.1, 5.3, 5.4; Raft §5.3. */
+/** The leader's side of replicating the log to one peer (raft.md 5.1, 5.3, 5.4; Raft §5.3). */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type { Entry } from '../../model/log.ts';
@@ -9,12 +9,16 @@ import type { Progress } from './progress.ts';
 import { isVoter } from './quorum.ts';
 import type { RaftState } from './state.ts';
 
-/** A voter that the majority does without gets an append at most so often. A commit is late by so much when a faster voter fails. */
+/**
+ * The minimum interval between appends to a voter that the majority does not need. If a faster voter fails, one commit
+ * is delayed by this much.
+ */
 export const GATHER_MS = 10;
 
 /**
- * Until when entries for this peer are gathered; not after now if they leave at once. While entries follow each other closely, the fastest voters
- * commit them, and the others spend one message and one sync on several (raft.md 5.4).
+ * Returns the time until which entries for this peer are batched. A time that is not in the future means that they are
+ * sent immediately. When entries arrive in quick succession, the fastest voters commit them, and the others receive
+ * several entries with one message and one sync (raft.md 5.4).
  */
 export function gathersUntil(state: RaftState, peer: Progress): MonotonicMs {
   const { log, commitIndex } = state;
@@ -23,7 +27,10 @@ export function gathersUntil(state: RaftState, peer: Progress): MonotonicMs {
   return peer.sentAt + GATHER_MS;
 }
 
-/** Sends what the peer's state and window allow. `tellsCommit`: also an append without entries, when only the commit index is new to the peer. */
+/**
+ * Sends as much as the peer's state and window allow. If `tellsCommit` is true, it also sends an empty append when only
+ * the commit index is new to the peer.
+ */
 export function replicateTo(state: RaftState, leadership: Leadership, peer: Progress, tellsCommit: boolean): void {
   switch (peer.state.kind) {
     case 'snapshot':
@@ -40,7 +47,7 @@ export function replicateTo(state: RaftState, leadership: Leadership, peer: Prog
   }
 }
 
-/** The peer could learn a newer commit index now. */
+/** Returns true if a newer commit index could be sent to the peer now. */
 export function lacksCommit(state: RaftState, peer: Progress): boolean {
   return peer.state.kind === 'replicate' && peer.sentCommit < state.commitIndex && !peer.isFull(state.config);
 }
@@ -53,7 +60,7 @@ export function onAppendOk(
   if (message.match > state.log.lastIndex) return state.drop();
   const isNews = peer.acknowledge(message.match);
   if (peer.state.kind === 'probe' && message.match === peer.match) peer.becomeReplicate();
-  // By any snapshot, or by none: the logs now meet within the entries of this leader (E-28, P-28).
+  // With or without a snapshot, the peer's log now reaches the entries that this leader retains (E-28, P-28).
   if (peer.state.kind === 'snapshot' && peer.match + 1 >= state.log.firstIndex) peer.becomeReplicate();
   if (isNews) advanceCatchUp(state, peer);
 }
@@ -73,32 +80,33 @@ export function onAppendRejected(
     if (message.rejectedPrev > peer.match) peer.becomeProbe();
     return;
   }
-  // In state `probe` only the answer to the open probe counts.
+  // In the `probe` state, only the response to the outstanding probe counts.
   if (progress.kind !== 'probe' || message.rejectedPrev !== peer.next - 1) return;
   const limit = Math.min(message.hint.index, message.rejectedPrev - 1);
-  // Below the base of our log no terms are known: probing there leads to a snapshot.
+  // No terms are known below the base of the log, so probing there leads to a snapshot.
   const meeting = limit < state.log.baseIndex ? limit : state.log.lastWithTermAtMost(limit, message.hint.term);
   peer.becomeProbe((meeting + 1) as LogIndex);
 }
 
-/** The peer has answered a heartbeat: earlier messages may have been lost and are sent again. */
+/** Handles a heartbeat response from the peer by resending messages that may have been lost. */
 export function onContact(state: RaftState, leadership: Leadership, peer: Progress): void {
-  // A learner with the whole log gets no appends: its round ends with this answer.
+  // A learner that has the whole log receives no appends, so this response ends its round.
   advanceCatchUp(state, peer);
   switch (peer.state.kind) {
     case 'probe':
-      // Also if it has the whole log; otherwise it would stay in `probe` until the next write (E-19).
+      // Probe even if the peer has the whole log. Otherwise, it would stay in `probe` until the next write (E-19).
       peer.state.sent = false;
       return;
     case 'replicate':
-      // One empty append beyond a full window: otherwise replication would hang if all messages of the window were lost (P-22).
+      // Allow one empty append beyond a full window. Otherwise, replication would stall if all messages in the window
+      // were lost (P-22).
       if (peer.isAwaiting) sendAppend(state, leadership, peer, []);
       return;
     case 'snapshot':
   }
 }
 
-/** Sends the next entries, or a snapshot if they are compacted away; false if no append was sent. */
+/** Sends the next entries, or a snapshot if they have been compacted. Returns false if no append was sent. */
 function sendNext(state: RaftState, leadership: Leadership, peer: Progress): boolean {
   const { appendBytesMax, appendEntriesMax } = state.config;
   const entries = peer.next > state.log.lastIndex ? [] : entriesFrom(state, peer, appendBytesMax, appendEntriesMax);
@@ -122,7 +130,10 @@ function entriesFrom(state: RaftState, peer: Progress, bytesMax: number, entries
   return undefined;
 }
 
-/** Sends an append at `next`; false if the entry before it is compacted away, and a snapshot is needed (P-27). */
+/**
+ * Sends an append at `next`. Returns false if the preceding entry has been compacted, in which case a snapshot is
+ * needed (P-27).
+ */
 function sendAppend(state: RaftState, leadership: Leadership, peer: Progress, entries: readonly Entry[]): boolean {
   const index = (peer.next - 1) as LogIndex;
   const term: Term | undefined = state.log.termAt(index);
@@ -143,7 +154,10 @@ function sendAppend(state: RaftState, leadership: Leadership, peer: Progress, en
   return true;
 }
 
-/** Streams a snapshot, unless the peer has not answered lately: the stream would only block others (raft.md 10.4). */
+/**
+ * Starts a snapshot transfer, unless the peer has not responded recently, in which case the transfer would only block
+ * others (raft.md 10.4).
+ */
 function needSnapshot(state: RaftState, peer: Progress): void {
   if (state.clock.healthyMs - peer.lastHeardAt > state.config.electionMs) return;
   peer.becomeSnapshot(state.log.snapshotIndex, state.clock.now);

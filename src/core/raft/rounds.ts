@@ -1,16 +1,19 @@
 /**
- * Rounds of contact with the followers. Each has a number, rising within a term, and the instant it began. Heartbeats and appends carry
- * the newest number (`readSeq`) and answers echo it, so an echo of round n proves that the follower followed this leader no earlier than the
- * instant round n began. Read barriers (raft.md 7.1) and the leader lease (7.2, 7.4) both rest on that. The number never comes from a
- * client and is never used twice in a term (P-19).
+ * Tracks heartbeat rounds. Each round has a start time and a number that increases within a term. Heartbeats and
+ * appends carry the latest number (`readSeq`) and responses echo it, so an echo of round n proves that the follower
+ * accepted this leader at or after the start of round n. Both read barriers (raft.md 7.1) and the leader lease (7.2,
+ * 7.4) depend on this. The number never comes from a client, and is never reused within a term (P-19).
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 
 export class Rounds {
   #newest = 0;
-  /** Ascending; only rounds that may still decide something. */
+  /** The rounds that are still relevant, in ascending order. */
   #begun: { readonly round: number; beganAt: MonotonicMs }[] = [];
-  /** Rounds before this one give no lease (raft.md section 8: only messages sent after a cancelled transfer do). */
+  /**
+   * Earlier rounds do not count toward the lease. After a canceled transfer, only messages sent later do (raft.md
+   * section 8).
+   */
   #leaseFloor = 0;
 
   get newest(): number {
@@ -23,24 +26,30 @@ export class Rounds {
     return this.#newest;
   }
 
-  /** From here on only rounds that begin later count for the lease. */
+  /** Prevents all rounds so far from counting toward the lease. */
   voidForLease(): void {
     this.#leaseFloor = this.#newest + 1;
   }
 
-  /** When `round` began, or the newest one known before it; -Infinity when it gives no lease. */
+  /**
+   * Returns the start time of `round`, or of the latest known round before it. Returns -Infinity if that round does not
+   * count toward the lease.
+   */
   leaseFrom(round: number): MonotonicMs {
     const begun = this.#begun.findLast((candidate) => candidate.round <= round);
     return begun === undefined || begun.round < this.#leaseFloor ? Number.NEGATIVE_INFINITY : begun.beganAt;
   }
 
-  /** Rounds before the newest one that a quorum has echoed decide nothing any more. */
+  /** Discards the rounds before `round`, which are irrelevant once a quorum has acknowledged it. */
   forgetBefore(round: number): void {
     const keepFrom = this.#begun.findLastIndex((begun) => begun.round <= round);
     this.#begun.splice(0, keepFrom);
   }
 
-  /** The virtual machine was suspended for `byMs` that the monotonic clock did not count: leases from these instants end earlier. */
+  /**
+   * Shortens the leases that are based on these rounds, because the virtual machine was suspended for `byMs` that the
+   * monotonic clock did not count.
+   */
   shiftBack(byMs: number): void {
     for (const begun of this.#begun) begun.beganAt -= byMs;
   }

@@ -1,4 +1,7 @@
-/** Compaction, and snapshots received from the leader. Their bytes are handled by storage and `cluster/`. raft.md section 10. */
+/**
+ * Handles compaction and the snapshots received from the leader (raft.md section 10). Their contents are handled by
+ * storage and `cluster/`.
+ */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex, MemberId, Term } from '../../model/ids.ts';
 import type { SnapshotMeta } from '../../model/log.ts';
@@ -11,31 +14,39 @@ export interface ReceivedSnapshot {
   readonly meta: SnapshotMeta;
 }
 
-/** A snapshot of applied state is durable here: entries before `firstIndex` may go. */
+/**
+ * Called when a snapshot of the applied state is durable on this node, so that the entries before `firstIndex` can be
+ * dropped.
+ */
 export function onCompacted(state: RaftState, meta: SnapshotMeta, firstIndex: LogIndex): void {
   assert(meta.lastLog.index <= state.emittedIndex, 'a snapshot must contain only committed and applied entries');
-  // Meanwhile a newer snapshot has replaced the log.
+  // A newer snapshot has replaced the log in the meantime.
   if (meta.lastLog.index < state.log.snapshotIndex) return;
   state.log.compact(meta, firstIndex);
 }
 
-/** A complete and verified snapshot of the leader of `term`. Its metadata never sets our term (P-18). */
+/**
+ * Handles a complete and verified snapshot from the leader of `term`. The snapshot's metadata never sets this node's
+ * term (P-18).
+ */
 export function onSnapshotReceived(state: RaftState, received: ReceivedSnapshot): void {
   const { from, term, meta } = received;
   if (term < state.term) return state.drop();
   if (term > state.term) becomeFollower(state, { term, leader: undefined, reason: 'a newer term' });
-  // During an install a second snapshot is dropped, and streamed again later. It replaces one whose install has not begun.
+  // A snapshot that arrives during an installation is dropped, and is sent again later. It does replace one whose
+  // installation has not started.
   if (!followLeader(state, from) || state.install?.hasBegun === true) return state.drop();
   if (meta.lastLog.index <= state.commitIndex) return acknowledge(state, from, state.commitIndex);
   if (state.log.has(meta.lastLog)) {
-    // Our log holds all of it and perhaps more: only the commit index moves (raft.md 10.4 step 2).
+    // The log already contains everything in the snapshot and possibly more, so only the commit index advances (raft.md
+    // 10.4 step 2).
     state.commitTo(meta.lastLog.index);
     return acknowledge(state, from, meta.lastLog.index);
   }
   state.install = { meta, hasBegun: false };
 }
 
-/** Begins the install once all earlier writes were passed to storage. */
+/** Starts the installation once all earlier writes have been passed to storage. */
 export function beginInstall(state: RaftState): void {
   const { install } = state;
   if (install === undefined || install.hasBegun || state.outbox.hasUnwritten) return;
@@ -43,7 +54,7 @@ export function beginInstall(state: RaftState): void {
   state.effects.push({ kind: 'installSnapshot', meta: install.meta });
 }
 
-/** The snapshot has replaced the log, durably; term and vote are unchanged. */
+/** Called when the snapshot has durably replaced the log. The term and the vote are unchanged. */
 export function onSnapshotInstalled(state: RaftState, meta: SnapshotMeta): void {
   const { index } = meta.lastLog;
   assert(
@@ -61,8 +72,8 @@ export function onSnapshotInstalled(state: RaftState, meta: SnapshotMeta): void 
   if (state.leader !== undefined) acknowledge(state, state.leader, index);
 }
 
-/** An ordinary acknowledgement, which ends the state `snapshot` of this peer at the leader (E-27). */
+/** Sends a normal acknowledgement, which makes the leader move this peer out of the `snapshot` state (E-27). */
 function acknowledge(state: RaftState, leader: MemberId, match: LogIndex): void {
-  // It echoes no round: a snapshot does not prove when the leader sent it.
+  // Do not echo a round, because a snapshot does not show when the leader sent it.
   state.sendDurably(leader, { kind: 'appendOk', term: state.term, match, readSeq: 0 });
 }

@@ -1,4 +1,7 @@
-/** What all roles share: persistent state, log, clock and outputs. The state of a role itself is in `role`. */
+/**
+ * The state that all roles share: the persistent state, the log, the clock and the outputs. Role-specific state is in
+ * `role`.
+ */
 import { assert } from '../../base/assert.ts';
 import type { Random } from '../../base/random.ts';
 import { randomBetween } from '../../base/random.ts';
@@ -16,7 +19,10 @@ import { Outbox } from './outbox.ts';
 import { isVoter } from './quorum.ts';
 import type { Handover } from './transfer.ts';
 
-/** Extends the election timeout of a voter whose disk is nearly full, so that others become leader first. */
+/**
+ * The factor that extends the election timeout of a voter whose disk is nearly full, so that another voter is elected
+ * first.
+ */
 const LOW_SPACE_FACTOR = 4;
 
 export type Role =
@@ -62,29 +68,35 @@ export class RaftState {
   vote: MemberId | null;
   role: Role = { kind: 'follower', leader: undefined };
   commitIndex: LogIndex;
-  /** Entries through this index were emitted as `commit` effects. */
+  /** The index up to which entries have been emitted in `commit` effects. */
   emittedIndex: LogIndex;
   appliedIndex: LogIndex;
 
-  /** Healthy time when a leader of any term was last heard. A start counts as having heard one (P-71). */
+  /** The healthy time of the last message from a leader of any term. Startup counts as such a message (P-71). */
   heardAt = 0;
   timerStartedAt = 0;
   timeoutMs: number;
-  /** Extends the election timeout if the event loop is late, as in Lifeguard (raft.md 12.3). */
+  /** The factor that extends the election timeout while the event loop lags, as in Lifeguard (raft.md 12.3). */
   timeoutFactor = 1;
-  /** The newest term of which we heard the leader, and the highest commit index heard from it (ownership.md O-15). */
+  /**
+   * The latest term whose leader this node has heard from, and the highest commit index that it sent (ownership.md
+   * O-15).
+   */
   heardCommit: { readonly term: Term; readonly leader: MemberId; readonly commit: LogIndex } | undefined;
-  /** The highest cancelled transfer that is known, with its term (raft.md section 8). */
+  /** The latest transfer that is known to have been canceled, with its term (raft.md section 8). */
   cancelledTransfer: { readonly term: Term; readonly seq: number } = { term: 0 as Term, seq: 0 };
-  /** A received snapshot that is to replace the log. */
+  /** A received snapshot that is waiting to replace the log. */
   install: { readonly meta: SnapshotMeta; hasBegun: boolean } | undefined;
-  /** A transfer of this node's former leadership: the new leader is not known yet. */
+  /** A transfer that this node started as the leader, while the new leader is still unknown. */
   handover: Handover | undefined;
-  /** `low`: others should lead. `full`: no entries are accepted (raft.md 11.6). */
+  /** With `low`, another node should be the leader. With `full`, no entries are accepted (raft.md 11.6). */
   diskSpace: DiskSpace = 'enough';
-  /** How often this node has stepped down for lack of commits since the last one (raft.md 4.7). */
+  /**
+   * The number of times since the last commit that this node has stepped down because it could not commit (raft.md
+   * 4.7).
+   */
   stalls = 0;
-  /** Healthy time before which it does not campaign after such a step-down. */
+  /** The healthy time until which this node does not campaign after such a step-down. */
   abstainsUntil = 0;
   isStopped = false;
   effects: RaftEffect[] = [];
@@ -122,12 +134,15 @@ export class RaftState {
     return this.log.latest.configuration;
   }
 
-  /** Uniform in [E, 2E). Raft §9.3: drawn anew so that split votes do not repeat (P-38). */
+  /**
+   * Returns a timeout that is uniformly distributed in [E, 2E). It is chosen again each time, so that split votes do
+   * not repeat (Raft §9.3; P-38).
+   */
   drawTimeout(): number {
     return randomBetween(this.random, this.config.electionMs, 2 * this.config.electionMs);
   }
 
-  /** The cluster's timing overrides the node's own. */
+  /** Overrides the node's own timing with the cluster's. */
   setTiming({ clockDrift, heartbeatMs, electionMs }: Timing): void {
     this.config = { ...this.config, clockDrift, heartbeatMs, electionMs };
     if (!this.isOnlyVoter) this.timeoutMs = this.drawTimeout();
@@ -137,29 +152,35 @@ export class RaftState {
     this.timerStartedAt = this.clock.healthyMs;
   }
 
-  /** Healthy milliseconds until the election timer is due. */
+  /** The healthy time, in milliseconds, until the election timer fires. */
   get timerLeftMs(): number {
     const factor = this.timeoutFactor * (this.diskSpace === 'low' ? LOW_SPACE_FACTOR : 1);
     return Math.max(this.timerStartedAt + this.timeoutMs * factor, this.abstainsUntil) - this.clock.healthyMs;
   }
 
-  /** Stickiness: no vote within E after the last message of any leader. The leader lease depends on it (raft.md 4.4). */
+  /**
+   * Whether leader stickiness applies, which forbids voting within E of the last message from any leader. The leader
+   * lease depends on this (raft.md 4.4).
+   */
   get isBoundToLeader(): boolean {
     return this.role.kind === 'leader' || this.clock.healthyMs - this.heardAt < this.config.electionMs;
   }
 
-  /** The first E after a start. Not even a transfer overrides stickiness then, since messages from before the restart are not remembered. */
+  /**
+   * Whether less than E has passed since startup. During this time, not even a transfer overrides stickiness, because
+   * messages from before the restart have been forgotten.
+   */
   get isFreshlyStarted(): boolean {
     return this.clock.healthyMs < this.config.electionMs;
   }
 
   /**
-   * A voter that is being removed may still lead until its removal is committed (dissertation 4.2.2; raft.md 9.2 rule 8): it may campaign
-   * while any configuration that can be in force names it.
+   * Whether this node may campaign, which requires it to be a voter in some configuration that could be in effect. A
+   * voter that is being removed may still lead until its removal is committed (dissertation 4.2.2; raft.md 9.2 rule 8).
    */
   get mayCampaign(): boolean {
     if (this.install !== undefined || this.isStopped) return false;
-    // The first entry of its term could not be written.
+    // With a full disk, the node could not write the first entry of its term.
     if (this.diskSpace === 'full' && !this.isOnlyVoter) return false;
     if (isVoter(this.configuration, this.self) || isVoter(this.settledConfiguration.configuration, this.self))
       return true;
@@ -167,23 +188,26 @@ export class RaftState {
     return later.some(({ configuration }) => isVoter(configuration, this.self));
   }
 
-  /** The newest configuration that is known to be committed, by now or before a restart. */
+  /** The latest configuration that is known to be committed, including by commits from before a restart. */
   get settledConfiguration(): Log['latest'] {
     return this.log.configurationAt(this.#settledIndex);
   }
 
-  /** Includes the commit index from before a restart. That one is only used for configurations, so that a removed voter does not campaign. */
+  /**
+   * The commit index, or the one from before a restart if that is higher. The old index is used only for
+   * configurations, so that a removed voter does not campaign.
+   */
   get #settledIndex(): LogIndex {
     return Math.max(this.commitIndex, Math.min(this.#commitHint, this.log.lastIndex)) as LogIndex;
   }
 
-  /** The only voter needs no other votes (ownership.md C-15). */
+  /** Whether this node is the sole voter, which needs no other votes (ownership.md C-15). */
   get isOnlyVoter(): boolean {
     const { voters, votersOutgoing } = this.configuration;
     return voters.length === 1 && voters[0] === this.self && votersOutgoing.length === 0;
   }
 
-  /** Term and vote are one record, always (P-2). */
+  /** Sets the term and the vote, which are always persisted as one record (P-2). */
   adoptTerm(term: Term, vote: MemberId | null): void {
     assert(
       term > this.term || (term === this.term && (this.vote === null || this.vote === vote)),
@@ -215,13 +239,13 @@ export class RaftState {
     this.effects.push({ kind: 'send', to, message });
   }
 
-  /** Sends what nobody waits for: it costs the peer no turn of its own if more follows soon. */
+  /** Sends a message that is not urgent. If another message follows soon, the peer processes both in one turn. */
   sendSoon(to: MemberId, message: RaftMessage): void {
     this.counters.messagesSent += 1;
     this.effects.push({ kind: 'send', to, message, when: 'soon' });
   }
 
-  /** Sends once everything written so far is durable (raft.md 3.3 rule 2). */
+  /** Sends a message once all writes so far are durable (raft.md 3.3 rule 2). */
   sendDurably(to: MemberId, message: RaftMessage): void {
     const held: Held = { kind: 'send', to, message };
     if (!this.outbox.hold(held)) this.send(to, message);
@@ -235,7 +259,7 @@ export class RaftState {
     this.counters.messagesDropped += 1;
   }
 
-  /** The one answer of a request (I-22). */
+  /** Sends the reply to a request, which must happen exactly once (I-22). */
   reply(requestId: RequestId, outcome: RaftOutcome): void {
     this.counters.requestsAnswered += 1;
     this.effects.push({ kind: 'reply', requestId, outcome });
@@ -245,7 +269,7 @@ export class RaftState {
     this.reply(requestId, { kind: 'refused', code, reason, leader: this.leader });
   }
 
-  /** Raises the commit index and reports the configurations that are committed by it. */
+  /** Advances the commit index, and reports the configurations that this commits. */
   commitTo(index: LogIndex): void {
     assert(
       index >= this.commitIndex && index <= this.log.lastIndex,
@@ -260,7 +284,7 @@ export class RaftState {
     for (const record of settled) this.notify({ kind: 'configurationChanged', ...record, committed: true });
   }
 
-  /** Reports the newest configuration, which counts from here on. */
+  /** Reports the latest configuration, which takes effect immediately. */
   announceConfiguration(): void {
     this.notify({
       kind: 'configurationChanged',

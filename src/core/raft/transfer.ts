@@ -1,7 +1,7 @@
 /**
- * Leadership transfer: replicate the whole log to the target, send it `timeoutNow`, and wait for its vote request. A cancelled transfer must stay
- * cancelled although its `timeoutNow` may still be under way; so each transfer has a number, and the leader announces the highest cancelled one. raft.md
- * section 8; dissertation 3.10; P-73, P-75.
+ * Transfers leadership. The leader replicates its whole log to the target, sends it `timeoutNow`, and waits for its
+ * vote request. A canceled transfer must stay canceled even if its `timeoutNow` is still in flight, so each transfer
+ * has a number, and the leader announces the highest canceled one (raft.md section 8; dissertation 3.10; P-73, P-75).
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { MemberId, RequestId } from '../../model/ids.ts';
@@ -17,11 +17,14 @@ interface Attempt {
   readonly seq: number;
   readonly giveUpAt: number;
   readonly requestIds: RequestId[];
-  /** Healthy time of the last `timeoutNow`. */
+  /** The healthy time at which `timeoutNow` was last sent. */
   sentAt: number | undefined;
 }
 
-/** Transfer requests of a leader that has stepped down: answered when the new leader is known. */
+/**
+ * The pending transfer requests of a leader that has stepped down. They get their responses when the new leader is
+ * known.
+ */
 export interface Handover {
   readonly target: MemberId;
   readonly requestIds: readonly RequestId[];
@@ -44,12 +47,12 @@ export class Transfer {
     return this.#attempt !== undefined;
   }
 
-  /** The target may be campaigning already: the leader lease has ended (ownership.md O-4). */
+  /** Whether the target may already be campaigning, in which case the leader lease has ended (ownership.md O-4). */
   get hasSentTimeoutNow(): boolean {
     return this.#attempt?.sentAt !== undefined;
   }
 
-  /** Sent in every heartbeat and append. */
+  /** The number of the latest canceled transfer, which is sent in every heartbeat and append. */
   get cancelledSeq(): number {
     return this.#cancelled;
   }
@@ -93,7 +96,10 @@ export class Transfer {
     state.send(attempt.target, { kind: 'timeoutNow', term: state.term, transferSeq: attempt.seq });
   }
 
-  /** The leader has stepped down: whether the target leads is known with the first message of the new leader. */
+  /**
+   * Called when the leader has stepped down. The first message from the new leader shows whether the transfer
+   * succeeded.
+   */
   leave(): void {
     const attempt = this.#attempt;
     if (attempt === undefined) return;
@@ -109,13 +115,13 @@ export class Transfer {
     this.#attempt = undefined;
     if (attempt.sentAt !== undefined) {
       this.#cancelled = attempt.seq;
-      // Only rounds that announce the cancellation give a lease again.
+      // Only rounds that announce the cancellation can renew the lease.
       this.#leadership.rounds.voidForLease();
     }
     for (const requestId of attempt.requestIds) this.#state.refuse(requestId, code, reason);
   }
 
-  /** The reachable voter with the longest log; among equals the smallest id. */
+  /** Returns the reachable voter with the longest log. Ties go to the smallest ID. */
   #bestTarget(avoid: readonly MemberId[]): MemberId | undefined {
     let best: Progress | undefined;
     for (const id of this.#state.configuration.voters) {
@@ -132,7 +138,7 @@ export class Transfer {
   }
 }
 
-/** Answers a transfer whose leader has stepped down, as soon as it can be answered. */
+/** Responds to the transfer requests of a leader that has stepped down, as soon as the outcome is known. */
 export function settleHandover(state: RaftState): void {
   const { handover } = state;
   if (handover === undefined) return;

@@ -1,4 +1,7 @@
-/** Answers to candidates. raft.md 4.4; Raft §5.2, §5.4.1; dissertation 4.2.3 (disruptive servers), 9.6 (pre-vote). */
+/**
+ * Responds to pre-vote and vote requests. See raft.md 4.4; Raft §5.2, §5.4.1; dissertation 4.2.3 (disruptive servers),
+ * 9.6 (pre-vote).
+ */
 import type { MemberId, Term } from '../../model/ids.ts';
 import type { LogId } from '../../model/log.ts';
 import type { RaftMessage } from './messages.ts';
@@ -8,10 +11,13 @@ import type { RaftState } from './state.ts';
 type PreVoteReq = Extract<RaftMessage, { kind: 'preVoteReq' }>;
 type VoteReq = Extract<RaftMessage, { kind: 'voteReq' }>;
 
-/** Duration of the caution after a torn tail, in election timeouts (raft.md 11.4). */
+/** The number of election timeouts for which voting is restricted after a torn write (raft.md 11.4). */
 const CAUTION_TIMEOUTS = 6;
 
-/** After a torn tail the log may lack acknowledged entries: for a while only candidates whose log reaches `claimed` get our vote. */
+/**
+ * A temporary restriction after a torn write, which may have removed acknowledged entries from the log. This node then
+ * votes only for candidates whose logs reach `claimed`.
+ */
 export interface Caution {
   readonly claimed: LogId;
   readonly untilHealthyMs: number;
@@ -21,7 +27,7 @@ export function cautionAfter(tornTail: LogId | undefined, electionMs: number): C
   return tornTail === undefined ? undefined : { claimed: tornTail, untilHealthyMs: CAUTION_TIMEOUTS * electionMs };
 }
 
-/** A pre-vote never changes our own state. */
+/** Responds to a pre-vote request, which never changes this node's state. */
 export function onPreVoteReq(
   state: RaftState,
   from: MemberId,
@@ -34,7 +40,8 @@ export function onPreVoteReq(
       : (logRefusal(state, message.lastLog, caution) ?? bondRefusal(state));
   state.sendDurably(from, {
     kind: 'preVoteResp',
-    // A grant has the term of the election, or a candidate with a higher term than ours would take it for an old answer.
+    // A grant carries the term of the election. Otherwise, a candidate with a higher term than ours would treat it as
+    // stale.
     term: refusal === undefined ? message.nextTerm : state.term,
     nextTerm: message.nextTerm,
     granted: refusal === undefined,
@@ -42,12 +49,15 @@ export function onPreVoteReq(
   });
 }
 
-/** Whether the term of a vote request may be adopted: not during stickiness, unless the leader has started a transfer. */
+/**
+ * Returns true if a vote request's term may be adopted. Leader stickiness forbids this, unless the leader has started a
+ * transfer.
+ */
 export function mayAdoptVoteTerm(state: RaftState, message: VoteReq): boolean {
   return !state.isBoundToLeader || isLiveTransfer(state, message);
 }
 
-/** The caller has applied the term rule: `message.term` is ours, or older. */
+/** The caller has applied the term rules, so `message.term` is the current term or an older one. */
 export function onVoteReq(state: RaftState, from: MemberId, message: VoteReq, caution: Caution | undefined): void {
   const refusal = voteRefusal(state, from, message, caution);
   if (refusal === undefined) {
@@ -72,7 +82,8 @@ function voteRefusal(
   if (message.term < state.term) return 'the term is stale';
   if (state.vote !== null && state.vote !== from) return 'already voted in this term';
   if (state.leader !== undefined) return 'this term has a leader';
-  // Checked at equal terms too: a late refusal may have raised our term during a running lease (P-74).
+  // Check this even if the terms are equal, because a delayed rejection may have raised our term while the lease was
+  // valid (P-74).
   if (!isLiveTransfer(state, message) && state.isBoundToLeader) return 'recently heard from a leader';
   return logRefusal(state, message.lastLog, caution);
 }
@@ -91,8 +102,9 @@ function logRefusal(state: RaftState, lastLog: LogId, caution: Caution | undefin
 }
 
 /**
- * A voter votes even if its newest configuration does not name it as a voter: it may have been promoted without knowing (P-44). Its vote only ends with
- * a committed configuration without it, if no later one names it again (raft.md 9.2 rule 8).
+ * A node votes even if it is not a voter in its latest configuration, because it may have been promoted without knowing
+ * it (P-44). It stops voting only when a committed configuration excludes it and no later one includes it again
+ * (raft.md 9.2 rule 8).
  */
 function isRemoved(state: RaftState): boolean {
   const committed = state.settledConfiguration;
@@ -100,13 +112,13 @@ function isRemoved(state: RaftState): boolean {
   return !isMember(committed.configuration, state.self) && !isMember(state.configuration, state.self);
 }
 
-/** Transfers are numbered per term of their leader, which is the term before the candidate's. */
+/** Transfers are numbered within their leader's term, which is the term before the candidate's. */
 function isLiveTransfer(state: RaftState, message: VoteReq): boolean {
   if (message.transferSeq === 0 || state.isFreshlyStarted) return false;
   return isUncancelled(state, { term: (message.term - 1) as Term, seq: message.transferSeq });
 }
 
-/** A cancelled transfer stays cancelled, for the voters and for its target (P-73, P-75). */
+/** A canceled transfer stays canceled, both for the voters and for its target (P-73, P-75). */
 export function isUncancelled(state: RaftState, transfer: { readonly term: Term; readonly seq: number }): boolean {
   const { cancelledTransfer } = state;
   return cancelledTransfer.term !== transfer.term || transfer.seq > cancelledTransfer.seq;

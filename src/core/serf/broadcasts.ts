@@ -1,10 +1,15 @@
-/** The three broadcast queues of Serf: intents are sent first, then queries, then user events. serf-wire.md 10.2, 14.6. */
+/**
+ * Serf's three broadcast queues. Intents are sent first, then queries, and then user events (serf-wire.md 10.2, 14.6).
+ */
 import type { SerfConfig } from './config.ts';
 import { type BroadcastOptions, BroadcastQueue } from '../swim/swim.ts';
 
 export type BroadcastKind = 'intent' | 'query' | 'event';
 
-/** Type bytes and headers around a message in a packet. A larger message would fit into no packet and stay queued for ever. */
+/**
+ * The size of the type bytes and headers around a message in a packet. A message that left no space for them would
+ * never fit in a packet, and would stay queued forever.
+ */
 const PACKET_OVERHEAD = 64;
 
 export class Broadcasts {
@@ -12,7 +17,7 @@ export class Broadcasts {
   readonly #queues: Readonly<Record<BroadcastKind, BroadcastQueue>>;
 
   constructor(config: SerfConfig) {
-    // `QueueWatch` shortens the queues only from time to time; this limit always holds.
+    // `QueueWatch` prunes the queues only periodically, whereas this limit always applies.
     const entriesMax = Math.max(config.queueEntriesMax, 2 * config.membersMax, config.queueEntriesMin);
     const limits = {
       retransmitMult: config.swim.retransmitMult,
@@ -39,12 +44,15 @@ export class Broadcasts {
     return this.#queues[kind].size;
   }
 
-  /** Entries that were deleted because their queue was too long. */
+  /** The number of entries that were dropped because their queue was too long. */
   get pruned(): number {
     return Object.values(this.#queues).reduce((sum, queue) => sum + queue.pruned, 0);
   }
 
-  /** Deletes the most transmitted entries, then the shortest, then the oldest, until `entriesMax` are left. Returns how many. */
+  /**
+   * Drops entries until `entriesMax` are left, starting with the most transmitted, then the shortest, and then the
+   * oldest. Returns the number dropped.
+   */
   prune(kind: BroadcastKind, entriesMax: number): number {
     const before = this.#queues[kind].pruned;
     this.#queues[kind].prune(entriesMax);
@@ -56,7 +64,7 @@ export class Broadcasts {
     if (message.length <= this.#messageBytesMax) this.#queues[kind].add(message.slice(), options);
   }
 
-  /** Messages to fill a packet with. `memberCount` counts members of every status. */
+  /** Returns messages to fill a packet. `memberCount` includes members of every status. */
   take(overheadBytes: number, bytesMax: number, memberCount: number): Uint8Array[] {
     const taken: Uint8Array[] = [];
     let free = bytesMax;

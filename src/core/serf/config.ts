@@ -1,68 +1,94 @@
-/** Settings of the Serf core: serf's DefaultConfig over memberlist's profile, and limits that Serf does not have. */
+/**
+ * The Serf core's settings. They combine serf's DefaultConfig, a memberlist profile, and limits that Serf does not
+ * have.
+ */
 import { type SwimConfig, type SwimProfile, swimConfig, validateSwimConfig } from '../swim/config.ts';
 import { TAG_SET_BYTES_MAX } from '../../wire/serf/tag-set.ts';
 
 export interface SerfConfig {
   readonly swim: SwimConfig;
-  /** How long a failed member is remembered and dialled again. serf: ReconnectTimeout. */
+  /** How long a failed member is remembered and reconnection is attempted (Serf's ReconnectTimeout). */
   readonly reconnectTimeoutMs: number;
-  /** How long a member that left is remembered. serf: TombstoneTimeout. */
+  /** How long a member that has left is remembered (Serf's TombstoneTimeout). */
   readonly tombstoneTimeoutMs: number;
-  /** How often members past their timeout are removed. serf: ReapInterval. */
+  /** How often members whose timeout has passed are removed (Serf's ReapInterval). */
   readonly reapIntervalMs: number;
-  /** How often a failed member may be dialled. serf: ReconnectInterval. */
+  /** The interval between attempts to reconnect to a failed member (Serf's ReconnectInterval). */
   readonly reconnectIntervalMs: number;
-  /** How long an intent about an unknown member waits for it to appear. serf: RecentIntentTimeout. */
+  /** How long an intent for an unknown member is buffered in case the member appears (Serf's RecentIntentTimeout). */
   readonly recentIntentTimeoutMs: number;
-  /** How long an intent of ours may take to be sent its full number of times. serf: BroadcastTimeout. */
+  /** How long to wait for one of this node's intents to be fully retransmitted (Serf's BroadcastTimeout). */
   readonly broadcastTimeoutMs: number;
-  /** How long this node goes on gossiping after its leave was sent, so that it spreads. serf: LeavePropagateDelay, 1 s there. */
+  /**
+   * How long this node keeps gossiping after it has sent its leave, so that the leave propagates (Serf's
+   * LeavePropagateDelay, which is 1 s).
+   */
   readonly leavePropagateDelayMs: number;
-  /** Entries of each of the three broadcast queues. serf: MaxQueueDepth. */
+  /** The maximum number of entries in each of the three broadcast queues (Serf's MaxQueueDepth). */
   readonly queueEntriesMax: number;
-  /** Above 0: the queues may hold two entries per member instead, and this many at least. serf: MinQueueDepth. */
+  /**
+   * If above 0, each queue is instead limited to two entries per member, but no fewer than this (Serf's MinQueueDepth).
+   */
   readonly queueEntriesMin: number;
-  /** A queue as long as this is warned of. serf: QueueDepthWarning. */
+  /** The queue length that triggers a warning (Serf's QueueDepthWarning). */
   readonly queueDepthWarning: number;
-  /** How often the length of the queues is checked. serf: QueueCheckInterval. */
+  /** How often the queue lengths are checked (Serf's QueueCheckInterval). */
   readonly queueCheckIntervalMs: number;
-  /** Lamport times of which user events are remembered. serf: EventBuffer. */
+  /** The number of Lamport times for which user events are remembered (Serf's EventBuffer). */
   readonly recentEventTimes: number;
-  /** Lamport times of which queries are remembered. serf: QueryBuffer. */
+  /** The number of Lamport times for which queries are remembered (Serf's QueryBuffer). */
   readonly recentQueryTimes: number;
-  /** Different events, or queries, remembered per Lamport time; honest clusters have one or two. */
+  /** The number of distinct events or queries remembered per Lamport time. A well-behaved cluster has one or two. */
   readonly recentPerTime: number;
-  /** Name and payload of a user event that we accept. serf: UserEventSizeLimit, the hard one. */
+  /** The maximum size of the name and payload of an incoming user event (Serf's hard UserEventSizeLimit). */
   readonly userEventBytesMax: number;
-  /** Name and payload of a user event of ours, and its encoded size. serf: UserEventSizeLimit. */
+  /**
+   * The maximum size of an outgoing user event, which applies both to its name and payload and to its encoding (Serf's
+   * UserEventSizeLimit).
+   */
   readonly userEventSendBytesMax: number;
-  /** Encoded size of a query of ours. serf: QuerySizeLimit. */
+  /** The maximum encoded size of an outgoing query (Serf's QuerySizeLimit). */
   readonly queryBytesMax: number;
-  /** A query of ours stays open for this many gossip intervals times ceil(log10(n + 1)). serf: QueryTimeoutMult. */
+  /**
+   * An outgoing query stays open for this many gossip intervals, multiplied by ceil(log10(n + 1)) (Serf's
+   * QueryTimeoutMult).
+   */
   readonly queryTimeoutMult: number;
-  /** Encoded size of a response of ours, relay wrapper included. serf: QueryResponseSizeLimit. */
+  /** The maximum encoded size of an outgoing response, including the relay wrapper (Serf's QueryResponseSizeLimit). */
   readonly queryResponseBytesMax: number;
-  /** Tags of one node as encoded, ours or another's. Serf stops at 512, which is what gossip carries. */
+  /** The maximum encoded size of any node's tags. Serf's limit is 512 bytes, which is as much as gossip carries. */
   readonly tagsBytesMax: number;
-  /** Tags of all other nodes that are too large for gossip, together. */
+  /** The maximum total size of the stored tags of other nodes that are too large for gossip. */
   readonly tagsHeldBytesMax: number;
-  /** Intents about unknown members; beyond this the oldest is dropped. */
+  /** The maximum number of buffered intents for unknown members. Beyond this, the oldest is dropped. */
   readonly recentIntentsMax: number;
-  /** Hold a vote when another live process has our name, and stop when it is lost. serf: EnableNameConflictResolution. */
+  /**
+   * Whether to hold a vote when another live process has this node's name, and to stop if the vote is lost (Serf's
+   * EnableNameConflictResolution).
+   */
   readonly resolvesNameConflicts: boolean;
-  /** Refuse members whose names are not letters, digits, dashes and dots. serf: ValidateNodeNames. */
+  /**
+   * Whether to reject members whose names contain anything other than letters, digits, dashes and dots (Serf's
+   * ValidateNodeNames).
+   */
   readonly validatesNames: boolean;
-  /** Members of every status. Beyond this, former members are removed early, those that left before those that failed. */
+  /**
+   * The maximum number of members of any status. Beyond this, former members are removed early, starting with those
+   * that left and then those that failed.
+   */
   readonly membersMax: number;
-  /** Acks carry a network coordinate, and acks of others update ours. serf: DisableCoordinates. */
+  /**
+   * Whether acks carry network coordinates, and other nodes' acks update this node's (the inverse of Serf's
+   * DisableCoordinates).
+   */
   readonly hasCoordinates: boolean;
-  /** Changes of the keyring are written to disk, by the effect `saveKeyring`. */
+  /** Whether keyring changes are written to disk through the `saveKeyring` effect. */
   readonly hasKeyringFile: boolean;
 }
 
 const DAY_MS = 86_400_000;
 
-/** A full configuration: the profile's timing, our defaults, and whatever `settings` overrides. */
+/** Builds a complete configuration from the profile's timing, the defaults, and the overrides in `settings`. */
 export function serfConfig(
   settings: Partial<Omit<SerfConfig, 'swim'>> & {
     readonly swim: Partial<SwimConfig> & Pick<SwimConfig, 'name' | 'advertise'>;
@@ -103,7 +129,7 @@ export function serfConfig(
   };
 }
 
-/** Lower and upper bound of each number, both allowed. */
+/** The inclusive lower and upper bounds of each numeric setting. */
 const BOUNDS: Readonly<
   Record<
     Exclude<
@@ -138,7 +164,7 @@ const BOUNDS: Readonly<
   membersMax: [1, 2_097_152],
 };
 
-/** Every problem at once; empty when there is none. */
+/** Returns all problems with the configuration, or an empty list if it is valid. */
 export function validateSerfConfig(config: SerfConfig): string[] {
   const problems = validateSwimConfig(config.swim);
   for (const [setting, [low, high]] of Object.entries(BOUNDS)) {

@@ -1,20 +1,23 @@
-/** Name conflicts that were reported lately. Two processes with one name go on gossiping, and must not cause a report each time. */
+/**
+ * Remembers recently reported name conflicts. Two processes with the same name keep gossiping, and must not trigger a
+ * report for every message.
+ */
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
 const REPEAT_MS = 30_000;
-/** Bounds the memory that made-up conflicts can take; beyond this the oldest is dropped. */
+/** Limits the memory that forged conflicts can use. Beyond this, the oldest is dropped. */
 const CONFLICTS_MAX = 64;
 
 export class ConflictLog {
   readonly #reportedAt: Map<string, MonotonicMs> = new Map();
 
-  /** Whether a process at `theirs` was lately seen to claim `name`. */
+  /** Returns true if a process at `theirs` has recently claimed `name`. */
   has(name: string, theirs: Endpoint): boolean {
     return this.#reportedAt.has(`${name} ${formatEndpoint(theirs)}`);
   }
 
-  /** True if this conflict was not reported within `REPEAT_MS`; it then counts as reported. */
+  /** Returns true if this conflict has not been reported within `REPEAT_MS`, and then marks it as reported. */
   shouldReport(name: string, theirs: Endpoint, now: MonotonicMs): boolean {
     const key = `${name} ${formatEndpoint(theirs)}`;
     const reportedAt = this.#reportedAt.get(key);

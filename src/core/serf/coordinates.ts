@@ -1,8 +1,10 @@
 /**
- * The network coordinate of this node, updated by acks, and the newest known coordinate of every member. serf-wire.md 18.3.
+ * Maintains this node's network coordinate, which acks update, and the latest known coordinate of every member
+ * (serf-wire.md 18.3).
  *
- * Impossible samples are counted as rejected and change nothing. Beyond Serf, a coordinate farther from the origin than the longest accepted
- * round trip is rejected too: otherwise one ack of a lying member could move this node far away from all others.
+ * Impossible samples are counted as rejected and have no effect. Unlike Serf, this class also rejects a coordinate that
+ * is farther from the origin than the longest accepted round trip. Otherwise, a single ack from a malicious member
+ * could move this node far away from all others.
  */
 import { assert } from '../../base/assert.ts';
 import type { Random } from '../../base/random.ts';
@@ -11,21 +13,21 @@ import type { CoordinateStats } from '../../model/node-stats.ts';
 import { decodeCoordinatePayload, encodeCoordinatePayload } from '../../wire/serf/coordinate.ts';
 import { DIMENSIONS, distance, grounded, isFiniteCoordinate, pulled, rawDistance, START } from './vivaldi.ts';
 
-/** Ledlie §3: the median of the last few samples hides single slow ones. */
+/** The median of the last few samples filters out isolated slow ones (Ledlie §3). */
 const LATENCIES_KEPT = 3;
 const ADJUSTMENT_WINDOW = 20;
-/** Serf's limit for an accepted round trip. */
+/** The longest round-trip time that Serf accepts. */
 export const ROUND_TRIP_SECONDS_MAX = 10;
-/** No honest node is farther from the origin, since longer round trips are rejected. */
+/** No well-behaved node is farther from the origin, because longer round trips are rejected. */
 const PART_SECONDS_MAX = ROUND_TRIP_SECONDS_MAX;
 
 export class Coordinates {
   readonly #selfName: string;
   readonly #random: Random;
   #own: NetworkCoordinate;
-  /** By member name. */
+  /** The members' coordinates, keyed by name. */
   readonly #cache: Map<string, NetworkCoordinate> = new Map();
-  /** The last round trips per member, oldest first. */
+  /** The most recent round-trip times of each member, oldest first. */
   readonly #latencies: Map<string, number[]> = new Map();
   readonly #samples: number[] = new Array<number>(ADJUSTMENT_WINDOW).fill(0);
   #sampleAt = 0;
@@ -56,17 +58,20 @@ export class Coordinates {
     };
   }
 
-  /** The coordinate of this node or a member; undefined if none is known. */
+  /** Returns the coordinate of this node or of a member, or undefined if it is unknown. */
   of(name: string): NetworkCoordinate | undefined {
     return name === this.#selfName ? this.#own : this.#cache.get(name);
   }
 
-  /** The payload of our acks. */
+  /** The payload of this node's acks. */
   get payload(): Uint8Array {
     return encodeCoordinatePayload(this.#own);
   }
 
-  /** The ack of a direct ping to the member `name`. Without a measured round trip only the member's coordinate is stored. */
+  /**
+   * Handles the ack of a direct ping to the member `name`. If the round-trip time was not measured, it only stores the
+   * member's coordinate.
+   */
   onAck(name: string, payload: Uint8Array, roundTripMs: number | undefined): void {
     const read = decodeCoordinatePayload(payload);
     if (read.kind !== 'coordinate') this.#rejected += 1;
@@ -74,7 +79,10 @@ export class Coordinates {
     else this.learn(name, read.coordinate, roundTripMs / 1_000);
   }
 
-  /** Updates our coordinate from an ack of `name` that came after `seconds`. False: it was rejected. */
+  /**
+   * Updates this node's coordinate from an ack that `name` returned after `seconds`. Returns false if the sample was
+   * rejected.
+   */
   learn(name: string, peer: NetworkCoordinate, seconds: number): boolean {
     if (!isCredible(peer) || !(seconds >= 0 && seconds <= ROUND_TRIP_SECONDS_MAX)) {
       this.#rejected += 1;
@@ -100,7 +108,7 @@ export class Coordinates {
     else this.#rejected += 1;
   }
 
-  /** The member was erased. */
+  /** Forgets a member that has been erased. */
   forget(name: string): void {
     this.#cache.delete(name);
     this.#latencies.delete(name);
@@ -122,7 +130,7 @@ export class Coordinates {
     return sorted[Math.floor(sorted.length / 2)] as number;
   }
 
-  /** Half the mean error of the recent estimates; missing samples count as 0. */
+  /** Returns half the mean error of the recent estimates. Missing samples count as 0. */
   #adjustment(sample: number): number {
     this.#samples[this.#sampleAt] = sample;
     this.#sampleAt = (this.#sampleAt + 1) % ADJUSTMENT_WINDOW;
@@ -135,6 +143,7 @@ export class Coordinates {
 function isCredible(peer: NetworkCoordinate): boolean {
   if (peer.vec.length !== DIMENSIONS || !isFiniteCoordinate(peer)) return false;
   const isNear = [...peer.vec, peer.adjustment, peer.height].every((part) => Math.abs(part) <= PART_SECONDS_MAX);
-  // A negative error would give its coordinate more weight than ours can ever have. The minimum height of other agents may differ.
+  // A negative error would give the peer's coordinate more weight than ours can ever have. Other agents may use a
+  // different minimum height.
   return isNear && peer.error >= 0 && peer.height >= 0;
 }

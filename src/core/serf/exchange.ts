@@ -1,4 +1,6 @@
-/** Serf's part of a push/pull: the state that is sent, and the merge of the state that is received. serf-wire.md 13.3, 14.8, 15.4. */
+/**
+ * Serf's part of a push/pull, which builds the local state and merges the remote state (serf-wire.md 13.3, 14.8, 15.4).
+ */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { UserEvent } from '../../wire/serf/messages.ts';
 import type { PushPullState } from '../../wire/serf/push-pull.ts';
@@ -15,16 +17,19 @@ export interface ExchangeParts {
 
 export interface MergeOptions {
   readonly selfName: string;
-  /** This node is not leaving: a leave intent about it is wrong, and `refute` corrects it. */
+  /** Whether this node is not leaving. If so, a leave intent for it is wrong, and `refute` corrects it. */
   readonly isStaying: boolean;
-  /** This node is joining and does not want older user events. */
+  /** Whether this node is joining and should ignore older user events. */
   readonly skipOldEvents: boolean;
   readonly refute: () => void;
-  /** Delivers an event to the application that gossip had not brought. */
+  /** Delivers an event that was missed in gossip to the application. */
   readonly deliverEvent: (event: UserEvent) => void;
 }
 
-/** Continues the clocks of an earlier run of this node: events and queries that it has seen are not handled again. serf-wire.md 19.1. */
+/**
+ * Restores the clocks from an earlier run of this node, so that the events and queries it has already seen are not
+ * handled again (serf-wire.md 19.1).
+ */
 export function restoreTimes(
   { memberRecords, queries, userEvents }: ExchangeParts,
   times: LamportTimes | undefined,
@@ -42,8 +47,8 @@ export function localState({ memberRecords, queries, userEvents }: ExchangeParts
   const leftMembers: string[] = [];
   for (const { name, status, statusTime, isReturning } of memberRecords.records()) {
     statusTimes.set(name, statusTime);
-    // The peer reads this list as leave intents, one tick after the status time. For a member that is returning, the status time is that of
-    // its join, and the peer would take it for leaving. Serf agents list it all the same.
+    // The peer treats this list as leave intents, one tick after the status time. A returning member's status time is
+    // the time of its join, so the peer would conclude that it is leaving. Serf agents list such members anyway.
     if (status === 'left' && !isReturning) leftMembers.push(name);
   }
   return {
@@ -57,10 +62,10 @@ export function localState({ memberRecords, queries, userEvents }: ExchangeParts
   };
 }
 
-/** Merges the state of a peer. Nothing of it is broadcast: it spreads by further push/pulls. */
+/** Merges a peer's state. None of it is broadcast, because it spreads through further push/pulls. */
 export function mergeState(parts: ExchangeParts, state: PushPullState, options: MergeOptions, now: MonotonicMs): void {
   const { memberRecords, queries, userEvents } = parts;
-  // A clock shows one tick more than the latest time that it has seen.
+  // A clock is one tick ahead of the latest time that it has witnessed.
   if (state.memberTime > 0) memberRecords.clock.witness(state.memberTime - 1);
   if (state.eventTime > 0) userEvents.clock.witness(state.eventTime - 1);
   if (state.queryTime > 0) queries.clock.witness(state.queryTime - 1);
@@ -74,7 +79,8 @@ export function mergeState(parts: ExchangeParts, state: PushPullState, options: 
   for (const [node, lamportTime] of state.statusTimes) {
     if (!left.has(node)) memberRecords.onJoinIntent(node, lamportTime, now);
   }
-  // A later intent about us than our own is from before our restart, or wrong. Ours would be ignored as older: send a new one.
+  // An intent for this node that is newer than its own is either from before a restart or wrong. Peers would ignore the
+  // older intent, so send a new one.
   if (options.isStaying && !left.has(options.selfName)) {
     if ((state.statusTimes.get(options.selfName) ?? 0) > ownTime) options.refute();
   }
@@ -82,7 +88,7 @@ export function mergeState(parts: ExchangeParts, state: PushPullState, options: 
   for (const slot of state.events ?? []) {
     const lamportTime = slot?.lamportTime ?? 0;
     for (const event of slot?.events ?? []) {
-      // A push/pull does not carry the coalesce flag; Serf assumes false.
+      // A push/pull does not carry the coalesce flag, and Serf assumes false.
       if (userEvents.onEvent(lamportTime, event))
         options.deliverEvent({ kind: 'userEvent', lamportTime, ...event, coalesce: false });
     }

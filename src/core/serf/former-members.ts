@@ -1,4 +1,7 @@
-/** Members that failed or left: they are forgotten after a while, and until then failed ones are dialled again. serf-wire.md 14.6. */
+/**
+ * Reaps members that have failed or left after a timeout, and tries to reconnect to failed members until then
+ * (serf-wire.md 14.6).
+ */
 import { unreachable } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -36,7 +39,7 @@ export class FormerMembers {
   tick(now: MonotonicMs): void {
     const { config, memberRecords, random, leaveStage, dial } = this.#parts;
     for (let due = this.#deadlines.popDue(now); due !== undefined; due = this.#deadlines.popDue(now)) {
-      // After leaving: no reaping, no reconnecting.
+      // A node that has left neither reaps nor reconnects.
       if (leaveStage() === 'gone') continue;
       switch (due) {
         case 'reap':

@@ -1,6 +1,7 @@
 /**
- * Requests of this node to gossip, except joining and leaving: user events, queries, responses, keys, coordinates. Each request has exactly one
- * reply; results before it come as events. serf-wire.md 15 to 17.
+ * Handles this node's gossip requests other than joining and leaving: user events, queries, responses, keys and
+ * coordinates. Each request gets exactly one reply, and intermediate results are delivered as events (serf-wire.md 15
+ * to 17).
  */
 import { unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
@@ -29,22 +30,22 @@ export interface GossipRequestsHost {
   readonly userEvents: UserEvents;
   readonly pendingQueries: PendingQueries;
   readonly broadcasts: Broadcasts;
-  /** Undefined if disabled. */
+  /** Undefined if coordinates are disabled. */
   readonly coordinates: Coordinates | undefined;
   readonly selfName: string;
   readonly send: SendDirect;
-  /** Present members, this node included. */
+  /** Returns the number of present members, including this node. */
   presentCount(): number;
   notify(event: GossipEvent): void;
   reply(requestId: RequestId, outcome: GossipOutcome): void;
 }
 
-/** The only internal query that callers may send: its acknowledgements show which members are reached. */
+/** The only internal query that callers may send. Its acknowledgements show which members are reachable. */
 const PING = `${INTERNAL_PREFIX}ping`;
 
 export class GossipRequests {
   readonly #host: GossipRequestsHost;
-  /** Open queries of callers, by the caller's number. */
+  /** The callers' open queries, keyed by the number that the caller assigned. */
   readonly #callers: Map<number, QueryKey> = new Map();
 
   constructor(host: GossipRequestsHost) {
@@ -91,7 +92,9 @@ export class GossipRequests {
     }
   }
 
-  /** Sends a query to all members, this node included. Also for internal queries, such as a vote on a name. */
+  /**
+   * Sends a query to all members, including this node. It is also used for internal queries, such as a vote on a name.
+   */
   openQuery(ownQuery: OwnQuery, listener: QueryListener, now: MonotonicMs): QueryKey | string {
     const { pendingQueries, queries, broadcasts, send } = this.#host;
     const opened = pendingQueries.openQuery(ownQuery, queries.clock.time, listener, now);
@@ -103,7 +106,7 @@ export class GossipRequests {
 
   /** Delivers a user event to the application. */
   deliverEvent({ lamportTime, name, payload, coalesce }: UserEvent): void {
-    // The event outlives the packet: a copy, not a view.
+    // Copy the payload, because the event outlives the packet.
     this.#host.notify({ kind: 'userEvent', lamportTime, name, payload: payload?.slice() ?? EMPTY_BYTES, coalesce });
   }
 

@@ -1,4 +1,7 @@
-/** Intents about unknown members: gossip may bring a leave intent before the member itself. serf-wire.md 14.5. */
+/**
+ * Buffers intents for unknown members, because gossip may deliver a leave intent before the member itself (serf-wire.md
+ * 14.5).
+ */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 
@@ -10,7 +13,7 @@ export interface BufferedIntent {
 
 export class IntentBuffer {
   readonly #entriesMax: number;
-  /** By member name, the oldest entry first. */
+  /** The intents, keyed by member name, oldest first. */
   readonly #intents: Map<string, BufferedIntent> = new Map();
 
   constructor(entriesMax: number) {
@@ -25,7 +28,7 @@ export class IntentBuffer {
     return this.#intents.get(name);
   }
 
-  /** Stores the intent if it is later than the stored one. Returns whether it was stored. */
+  /** Stores the intent if it is newer than the stored one. Returns true if it was stored. */
   offer(name: string, intent: BufferedIntent): boolean {
     const held = this.#intents.get(name);
     if (held !== undefined && intent.lamportTime <= held.lamportTime) return false;

@@ -1,7 +1,7 @@
 /**
- * Answers Serf's internal queries about the keyring: `_serf_install-key`, `_serf_use-key`, `_serf_remove-key` and `_serf_list-keys`.
- * serf-wire.md 17.2. A change takes effect at once. It is answered after it was written to the keyring file, if there is one: a reported
- * success survives a restart.
+ * Responds to Serf's internal keyring queries: `_serf_install-key`, `_serf_use-key`, `_serf_remove-key` and
+ * `_serf_list-keys` (serf-wire.md 17.2). A change takes effect immediately. If there is a keyring file, the response is
+ * sent only after the file has been written, so a change that was reported as successful survives a restart.
  */
 import { assert } from '../../base/assert.ts';
 import { encodeBase64 } from '../../base/base64.ts';
@@ -12,7 +12,7 @@ import { decodeQueryPayload, encodeQueryPayload, type KeyResponse } from '../../
 import type { SerfConfig } from './config.ts';
 import type { SerfEvent } from './messages.ts';
 
-/** Serf's names of its internal queries about keys. */
+/** The names of Serf's internal key queries. */
 export const KEY_QUERIES: Readonly<Record<KeyOperation, string>> = {
   install: '_serf_install-key',
   use: '_serf_use-key',
@@ -23,9 +23,9 @@ const OPERATIONS: ReadonlyMap<string, KeyOperation> = new Map(
   (Object.keys(KEY_QUERIES) as KeyOperation[]).map((operation) => [KEY_QUERIES[operation], operation]),
 );
 
-/** Changes that wait for the disk; further ones are refused. */
+/** The maximum number of changes that are waiting to be written to disk. Further changes are rejected. */
 const SAVES_MAX = 64;
-/** serf: minEncodedKeyLength. Bounds the number of keys that are tried for one answer. */
+/** Serf's minEncodedKeyLength, which limits the number of keys to try to fit in one response. */
 const ENCODED_KEY_BYTES_MIN = 25;
 
 type Change = Exclude<KeyOperation, 'list'>;
@@ -33,12 +33,14 @@ type Change = Exclude<KeyOperation, 'list'>;
 export interface KeyQueryHandlerOptions {
   readonly config: SerfConfig;
   readonly keyring: () => Keyring;
-  /** Writes the keys (base64, primary first) to disk; then `onSaved` must be called with the same number. */
+  /**
+   * Writes the keys to disk in base64, with the primary key first. `onSaved` must then be called with the same number.
+   */
   readonly save: (save: number, keys: readonly string[]) => void;
   readonly notify: (event: SerfEvent) => void;
 }
 
-/** Answers one query; may be called in a later turn. */
+/** Responds to one query. It may be called in a later turn. */
 export type AnswerKeys = (payload: Uint8Array) => void;
 
 export class KeyQueryHandler {
@@ -50,7 +52,7 @@ export class KeyQueryHandler {
     this.#options = options;
   }
 
-  /** False if the query is not about keys. */
+  /** Returns false if the query is not a key query. */
   onQuery(query: Query, answer: AnswerKeys): boolean {
     const operation = OPERATIONS.get(query.name);
     if (operation === undefined) return false;
@@ -59,7 +61,9 @@ export class KeyQueryHandler {
     return true;
   }
 
-  /** The keyring file was written, or not. The change stays in effect either way, as in Serf. */
+  /**
+   * Called when writing the keyring file has succeeded or failed. As in Serf, the change stays in effect either way.
+   */
   onSaved(save: number, error: string | undefined): void {
     const answer = this.#pending.get(save);
     if (answer === undefined) return;
@@ -93,13 +97,13 @@ export class KeyQueryHandler {
     save(this.#lastSave, keyring.keys.map(encodeBase64));
   }
 
-  /** Why nothing was changed, in the texts of memberlist; undefined if it was. */
+  /** Applies a change. Returns undefined on success, or memberlist's error message if nothing was changed. */
   #apply(operation: Change, payload: Uint8Array | undefined): string | undefined {
     const keyring = this.#options.keyring();
     if (keyring.isEmpty) return 'No keyring to modify (encryption not enabled)';
     if (this.#pending.size >= SAVES_MAX) return 'too many keyring changes are in progress';
     const request = payload === undefined ? undefined : decodeQueryPayload(payload);
-    // Serf sends no answer here.
+    // Serf does not respond at all in this case.
     if (request?.kind !== 'keyRequest') return 'the key request cannot be read';
     switch (operation) {
       case 'install':
@@ -111,7 +115,10 @@ export class KeyQueryHandler {
     }
   }
 
-  /** All keys if they fit into one answer, else the first ones that fit, with a message that says so. */
+  /**
+   * Returns all keys if they fit in one response. Otherwise returns as many as fit, with a message that the list was
+   * truncated.
+   */
   #list(query: Query): Uint8Array {
     const keyring = this.#options.keyring();
     if (keyring.isEmpty) return response(false, 'Keyring is empty (encryption not enabled)');

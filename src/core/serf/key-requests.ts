@@ -1,6 +1,7 @@
 /**
- * Changes and lists the keyrings of all members: one internal query to all, this node included, and the sum of their answers. It ends when
- * all present members have answered, or with the query. serf-wire.md 17.2.
+ * Changes or lists the keyrings of all members. It sends one internal query to all of them, including this node, and
+ * aggregates their responses. The request completes when all present members have responded or the query ends
+ * (serf-wire.md 17.2).
  */
 import { decodeBase64 } from '../../base/base64.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
@@ -11,11 +12,14 @@ import { KEY_QUERIES } from './key-query-handler.ts';
 
 type KeysRequest = Extract<GossipRequest, { kind: 'keys' }>;
 
-/** Different keys in all answers together. A keyring holds 64; this bounds the memory that made-up keys can take. */
+/**
+ * The maximum number of distinct keys across all responses, which limits the memory that forged keys can use. A keyring
+ * holds 64.
+ */
 const KEYS_COUNTED_MAX = 1_024;
 
 export interface KeyRequestHost {
-  /** Number of present members, and so of awaited answers. */
+  /** The number of present members, which is the number of expected responses. */
   readonly members: number;
   openQuery(ownQuery: OwnQuery, listener: QueryListener): QueryKey | string;
   close(key: QueryKey): void;
@@ -43,7 +47,7 @@ export function requestKeys(request: KeysRequest, host: KeyRequestHost): void {
     return;
   }
   open = opened;
-  // A node without other members has answered itself already.
+  // A node with no other members has already received its own response.
   if (tally.isComplete) host.close(open);
 }
 
@@ -52,14 +56,14 @@ function ownQueryOf({ operation, key, relayFactor = 0 }: KeysRequest): OwnQuery 
   if (isList && key !== undefined) return 'list takes no key: it lists all keys';
   if (!isList && (key === undefined || key === '')) return `${operation} needs a key in base64`;
   const bytes = key === undefined ? EMPTY_BYTES : decodeBase64(key);
-  // Each member checks the length of the key itself.
+  // Each member validates the key's length itself.
   if (bytes === undefined) return 'the key is not base64';
   const payload = encodeQueryPayload({ kind: 'keyRequest', key: bytes });
   const name = KEY_QUERIES[operation];
   return { name, payload, filters: [], wantsAck: false, isSpread: true, relayFactor, timeoutMs: undefined };
 }
 
-/** serf: KeyResponse. */
+/** Aggregates the responses, like Serf's KeyResponse. */
 class KeyTally {
   readonly #members: number;
   #responses = 0;

@@ -1,7 +1,7 @@
-/** Logical time. Lamport 1978; serf-wire.md 14.1. */
+/** A logical clock (Lamport 1978; serf-wire.md 14.1). */
 
 export class LamportClock {
-  /** Begins at 1: 0 means "never seen". */
+  /** The clock starts at 1, because 0 means "never seen". */
   #time = 1;
 
   get time(): number {
@@ -12,7 +12,7 @@ export class LamportClock {
     this.#time += 1;
   }
 
-  /** Sets the clock later than `time`. */
+  /** Advances the clock past `time`. */
   witness(time: number): void {
     if (time >= this.#time) this.#time = time + 1;
   }

@@ -1,11 +1,15 @@
 /**
- * How this node leaves, and how it forces a failed one to leave. serf-wire.md 14.7.
+ * Implements this node's graceful leave, and forcing a failed node to leave (serf-wire.md 14.7).
  *
- *   staying --leave--> announcing --intent sent or 5 s--> departing --dead(self) sent--> lingering --0.1 s--> gone
+ * ```
+ * staying --leave--> announcing --intent sent or 5 s--> departing --dead(self) sent--> lingering --0.1 s--> gone
+ * ```
  *
- * The leave intent is sent before SWIM's `dead` message: the other way round, peers would see a failure until the intent reaches them.
+ * The leave intent is sent before SWIM's `dead` message. In the opposite order, peers would see a failure until the
+ * intent reached them.
  *
- * Gossip needs up to a second for each of the two. So in all but large clusters this node also sends both directly to every member, 0.1 s apart.
+ * Gossip takes up to a second to spread each of the two. Except in large clusters, this node therefore also sends both
+ * directly to every member, 0.1 s apart.
  */
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -17,9 +21,9 @@ import { isPresent, type MemberRecord, type MemberRecords } from './member-recor
 import type { SerfInput, SerfOutcome } from './messages.ts';
 import type { SendDirect } from './query-handler.ts';
 
-/** With more present members, only gossip spreads a leave. */
+/** If more members than this are present, a leave is spread only by gossip. */
 const DIRECT_MEMBERS_MAX = 256;
-/** The intent's head start, in which members that missed the direct message hear it from others. */
+/** The intent's head start, during which members that missed the direct message learn of it from others. */
 const DIRECT_ANNOUNCE_MS = 100;
 /** A member that is still `leaving` after this long is asked to confirm it. */
 const CONFIRM_AFTER_MS = 2_000;
@@ -31,12 +35,12 @@ export interface LeaveStagesOptions {
   readonly memberRecords: MemberRecords;
   readonly broadcasts: Broadcasts;
   readonly reply: (requestId: RequestId, outcome: SerfOutcome) => void;
-  /** Has SWIM spread that this node is gone; afterwards `onGossipLeft` must be called. */
+  /** Makes SWIM broadcast that this node is gone. `onGossipLeft` must be called afterward. */
   readonly leaveGossip: (delivery: { readonly isDirect: boolean }, now: MonotonicMs) => void;
   readonly send: SendDirect;
 }
 
-/** A stage of our own leave, or a `forceLeave` request whose intent is being spread. */
+/** A stage of this node's leave, or a `forceLeave` request whose intent is being broadcast. */
 type Deadline = 'announce' | 'linger' | RequestId;
 
 export class LeaveStages {
@@ -44,9 +48,9 @@ export class LeaveStages {
   readonly #deadlines: DeadlineHeap<Deadline> = new DeadlineHeap();
   readonly #requests: RequestId[] = [];
   #stage: Stage = 'staying';
-  /** Our leave intent was sent its full number of times, or `broadcastTimeoutMs` is over. */
+  /** Whether this node's leave intent has been fully retransmitted, or `broadcastTimeoutMs` has elapsed. */
   #isAnnounced = false;
-  /** Our encoded leave intent, if it is sent directly. */
+  /** This node's encoded leave intent, if it is sent directly. */
   #directIntent: Uint8Array | undefined;
 
   constructor(options: LeaveStagesOptions) {
@@ -94,7 +98,10 @@ export class LeaveStages {
     this.#sendIntentDirectly();
   }
 
-  /** Goes on to `departing` after the announcement. Not done in `onFinished`: that is called inside a step of SWIM. */
+  /**
+   * Advances to `departing` after the announcement. This cannot be done in `onFinished`, which is called during a SWIM
+   * step.
+   */
   settle(now: MonotonicMs): void {
     if (this.#stage !== 'announcing' || (!this.#isAnnounced && this.#hasCompany())) return;
     this.#stage = 'departing';
@@ -129,8 +136,10 @@ export class LeaveStages {
   }
 
   /**
-   * A node that restarts right after its leave can be overtaken by old news of that leave, which may never reach the node itself. It refutes a newer
-   * intent. All members send the same time, so a node that really is leaving spreads it only once.
+   * Sends a newer leave intent to each member that is stuck in `leaving`. If a node restarts right after leaving, stale
+   * messages about that leave can override its return without ever reaching the node itself. Such a node refutes the
+   * newer intent. All members send the same Lamport time, so a node that really is leaving rebroadcasts the intent only
+   * once.
    */
   #confirmLeaves(now: MonotonicMs): void {
     const { config, memberRecords, send } = this.#options;
@@ -159,7 +168,7 @@ export class LeaveStages {
     for (const requestId of this.#requests.splice(0)) this.#options.reply(requestId, { kind: 'left' });
   }
 
-  /** A new leave intent, already applied here. */
+  /** Creates a leave intent and applies it locally. */
   #leaveIntent(about: { readonly node: string; readonly prune: boolean }, now: MonotonicMs): LeaveIntent {
     const { memberRecords } = this.#options;
     const intent: LeaveIntent = { kind: 'leaveIntent', lamportTime: memberRecords.clock.time, ...about };
@@ -168,7 +177,7 @@ export class LeaveStages {
     return intent;
   }
 
-  /** Whether any other member is present. */
+  /** Returns true if any other member is present. */
   #hasCompany(): boolean {
     const { config, memberRecords } = this.#options;
     for (const record of memberRecords.records())

@@ -1,14 +1,16 @@
 /**
- * Serf's record of each member, and how intents and SWIM change its status. serf-wire.md 14.
+ * Serf's record of each member, whose status is changed by intents and by SWIM (serf-wire.md 14).
  *
- *          join                leave intent            gone
- *   (none) ----> alive  ---------------------> leaving ----> left
- *                  |  <--------------------- join intent      ^
- *                  | gone                                     | leave intent
- *                  +--------> failed -------------------------+
+ * ```
+ *        join                leave intent            gone
+ * (none) ----> alive  ---------------------> leaving ----> left
+ *                |  <--------------------- join intent      ^
+ *                | gone                                     | leave intent
+ *                +--------> failed -------------------------+
+ * ```
  *
- * "Gone" is SWIM's verdict. A member that joins again becomes alive from any status. The status time of a member is the Lamport time of the last
- * intent about it: older intents change nothing.
+ * "Gone" means that SWIM has declared the member dead or left. A member that rejoins becomes alive from any status. A
+ * member's status time is the Lamport time of the latest intent for it, and older intents have no effect.
  */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -27,26 +29,28 @@ import type { TagStore } from './tag-store.ts';
 export interface MemberRecord {
   readonly name: string;
   status: MemberStatus;
-  /** Lamport time of the last accepted intent. */
+  /** The Lamport time of the last accepted intent. */
   statusTime: number;
   address: Endpoint;
   addressBytes: Uint8Array;
   tags: ReadonlyMap<string, string>;
-  /** The part of them that gossip carries, `fn.tags` included. */
+  /** The subset of the tags that gossip carries, including `fn.tags`. */
   gossipedTags: ReadonlyMap<string, string>;
   tagsComplete: boolean;
   versions: readonly number[];
-  /** Start of its present uninterrupted presence. */
+  /** The time since which the member has been continuously present. */
   presentSince: MonotonicMs;
-  /** When it failed or left; not valid while present. */
+  /** The time at which the member failed or left. It is not valid while the member is present. */
   goneAt: MonotonicMs;
-  /** When a packet last came from its address; -Infinity for never. */
+  /** The time of the last packet from the member's address, or -Infinity if there has been none. */
   heardAt: MonotonicMs;
-  /** It is gone, but its latest intent is a join: SWIM has not seen it again yet. */
+  /** Whether the member is gone but its latest intent is a join, which means that SWIM has not seen it return yet. */
   isReturning: boolean;
-  /** Erase it as soon as it is gone: a leave intent with `prune` demanded it, and the member has not refuted. */
+  /**
+   * Whether to erase the member as soon as it is gone, because of a leave intent with `prune` that it has not refuted.
+   */
   isPruneRequested: boolean;
-  /** The cached public value; dropped at every change. */
+  /** The cached public view, which every change invalidates. */
   view: Member | undefined;
 }
 
@@ -56,20 +60,20 @@ export interface LeaveIntentNews {
   readonly prune: boolean;
 }
 
-/** Source of tags that are too large for gossip. */
+/** The source of tags that are too large for gossip. */
 export type TagReader = Pick<TagStore, 'read' | 'onGone' | 'forget'>;
 
 const NO_TAGS: ReadonlyMap<string, string> = new Map();
 
 export class MemberRecords {
   readonly clock: LamportClock = new LamportClock();
-  /** When members became `leaving`, the earliest first. `LeaveStages` removes the entries. */
+  /** The times at which members became `leaving`, earliest first. `LeaveStages` removes the entries. */
   readonly leavingSince: Map<string, MonotonicMs> = new Map();
   readonly #config: SerfConfig;
   readonly #tags: TagReader;
   readonly #notify: (event: SerfEvent) => void;
   readonly #records: Map<string, MemberRecord> = new Map();
-  /** Present members by `host:port`. */
+  /** The present members, keyed by `host:port`. */
   readonly #byAddress: Map<string, MemberRecord> = new Map();
   readonly #intents: IntentBuffer;
   #list: readonly Member[] | undefined;
@@ -81,7 +85,7 @@ export class MemberRecords {
     this.#intents = new IntentBuffer(config.recentIntentsMax);
   }
 
-  /** Members of every status. */
+  /** The number of members of any status. */
   get count(): number {
     return this.#records.size;
   }
@@ -102,12 +106,12 @@ export class MemberRecords {
     return [...this.#records.values()].filter((record) => record.status === status);
   }
 
-  /** The present member that sends and receives at `address`. */
+  /** Returns the present member whose gossip address is `address`. */
   at(address: Endpoint): MemberRecord | undefined {
     return this.#byAddress.get(formatEndpoint(address));
   }
 
-  /** The same by the bytes of an IP address, plain or IPv4-mapped. */
+  /** Like `at`, but takes the bytes of a plain or IPv4-mapped IP address. */
   atBytes(addressBytes: Uint8Array, port: number): MemberRecord | undefined {
     const host = hostOfAddress(addressBytes);
     return host === undefined ? undefined : this.at({ host, port });
@@ -125,13 +129,13 @@ export class MemberRecords {
     return record.view;
   }
 
-  /** All members, in the order they were first seen. The same array until something changes. */
+  /** Returns all members in the order in which they were first seen. The array is cached until something changes. */
   list(): readonly Member[] {
     this.#list ??= [...this.#records.values()].map((record) => this.view(record));
     return this.#list;
   }
 
-  /** SWIM reports the member as present. */
+  /** Called when SWIM reports that the member is present. */
   onJoined(member: SwimMember, now: MonotonicMs): void {
     const held = this.#records.get(member.name);
     const record = held ?? this.#create(member.name, now);
@@ -154,7 +158,7 @@ export class MemberRecords {
     this.#report('memberUpdated', record);
   }
 
-  /** The complete tags of a member were fetched. */
+  /** Called when a member's complete tags have been fetched. */
   onTags(name: string): void {
     const record = this.#records.get(name);
     if (record === undefined) return;
@@ -164,8 +168,8 @@ export class MemberRecords {
   }
 
   /**
-   * SWIM reports the member as gone. It left if there was a leave intent, or if SWIM's message came from the member itself (`hasSaidSo`): the
-   * intent may not have reached us. Otherwise it failed.
+   * Called when SWIM reports that the member is gone. The member has left if there was a leave intent, or if SWIM's
+   * message came from the member itself (`hasSaidSo`), because the intent may have been lost. Otherwise, it has failed.
    */
   onGone(name: string, hasSaidSo: boolean, now: MonotonicMs): void {
     const record = this.#records.get(name);
@@ -178,7 +182,7 @@ export class MemberRecords {
     if (record.isPruneRequested) this.#erase(record);
   }
 
-  /** Returns whether the intent is new, and so to be spread further. */
+  /** Returns true if the intent is new and should be rebroadcast. */
   onJoinIntent(node: string, lamportTime: number, now: MonotonicMs): boolean {
     this.clock.witness(lamportTime);
     const record = this.#records.get(node);
@@ -194,7 +198,8 @@ export class MemberRecords {
   }
 
   /**
-   * `news`: the intent is to be spread further. `refute`: it is about this node, which is not leaving (`isStaying`).
+   * Returns `news` if the intent should be rebroadcast, and `refute` if it is for this node, which is not leaving
+   * (`isStaying`).
    */
   onLeaveIntent(intent: LeaveIntentNews, isStaying: boolean, now: MonotonicMs): 'news' | 'old' | 'refute' {
     const { node, lamportTime } = intent;
@@ -219,13 +224,13 @@ export class MemberRecords {
     return 'news';
   }
 
-  /** A packet came from this address. */
+  /** Records that a packet has arrived from this address. */
   heardFrom(address: Endpoint, now: MonotonicMs): void {
     const record = this.at(address);
     if (record !== undefined) record.heardAt = now;
   }
 
-  /** Removes members and intents past their timeouts. serf-wire.md 14.6. */
+  /** Removes the members and intents whose timeouts have passed (serf-wire.md 14.6). */
   reap(now: MonotonicMs): void {
     for (const record of [...this.#records.values()]) {
       if (isPresent(record)) continue;
@@ -235,7 +240,10 @@ export class MemberRecords {
     this.#intents.forgetBefore(now - this.#config.recentIntentTimeoutMs);
   }
 
-  /** The address of a random failed member to dial, or undefined. The more have failed, the more often there is one. */
+  /**
+   * Returns the address of a random failed member to reconnect to, or undefined. The more members have failed, the more
+   * likely it is to return one.
+   */
   drawFailed(random: Random): Endpoint | undefined {
     const failed = this.withStatus('failed');
     const present = this.count - failed.length - this.withStatus('left').length;
@@ -308,7 +316,7 @@ export class MemberRecords {
     this.#dropAddress(record);
     record.address = member.address;
     record.addressBytes = member.addressBytes;
-    // Unreadable tags count as none, as in Serf agents.
+    // As in Serf agents, tags that cannot be decoded are treated as empty.
     record.gossipedTags = decodeTags(member.meta) ?? NO_TAGS;
     this.#readTags(record, isBack);
     record.versions = [...member.versions];
@@ -352,7 +360,10 @@ export class MemberRecords {
     if (this.#byAddress.get(key) === record) this.#byAddress.delete(key);
   }
 
-  /** Erases one former member: one that left before one that failed, and the one that is gone for longest first. */
+  /**
+   * Erases one former member. It prefers members that left to members that failed, and then the one that has been gone
+   * the longest.
+   */
   #eraseOne(): void {
     let victim: MemberRecord | undefined;
     for (const record of this.#records.values()) {
@@ -365,7 +376,7 @@ export class MemberRecords {
   }
 }
 
-/** Whether SWIM holds the member alive: leaving members are still present. */
+/** Returns true if SWIM considers the member alive. Leaving members are still present. */
 export function isPresent(record: MemberRecord): boolean {
   return record.status === 'alive' || record.status === 'leaving';
 }

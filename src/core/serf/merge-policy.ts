@@ -1,20 +1,27 @@
-/** Which nodes may be members, and which may take over a name. The SWIM core asks before it accepts a claim. */
+/**
+ * Decides which nodes may be members, and which may take over a name. The SWIM core consults this policy before it
+ * accepts a claim.
+ */
 import { equalBytes } from '../../base/bytes.ts';
 import { TAG_CLUSTER_ID, TAG_DATA_ID } from '../../model/tags.ts';
 import type { SwimClaim, SwimMember } from '../swim/messages.ts';
 import { decodeTags } from '../../wire/serf/tags.ts';
 
 /**
- * Why a node with these tags must not be a member here; undefined if it may. Must be a pure function: it is called repeatedly for the same node.
+ * Returns the reason why a node with these tags must not be a member, or undefined if it may be one. The function must
+ * be pure, because it is called repeatedly for the same node.
  */
 export type MergeFilter = (tags: ReadonlyMap<string, string>, name: string) => string | undefined;
 
 export interface MergePolicyOptions {
   readonly selfName: string;
   readonly mergeFilter: MergeFilter | undefined;
-  /** Refuse names with other characters than letters, digits, dashes and dots, or with more than 128 bytes, as newer Serf agents do. */
+  /**
+   * Whether to reject names that are longer than 128 bytes or contain anything other than letters, digits, dashes and
+   * dots, as newer Serf agents do.
+   */
   readonly validatesNames: boolean;
-  /** The member with that name in SWIM's table. */
+  /** Returns the member with that name from SWIM's table. */
   readonly held: (name: string) => SwimMember | undefined;
 }
 
@@ -34,7 +41,10 @@ export class MergePolicy {
     this.#held = held;
   }
 
-  /** Refuses the whole push/pull if it has one present member that is refused: two clusters must not merge. */
+  /**
+   * Rejects the whole push/pull if it contains any present member that is rejected, because two clusters must not
+   * merge.
+   */
   refuseMerge(claims: readonly SwimClaim[]): string | undefined {
     for (const claim of claims) {
       if (claim.state !== 'alive' && claim.state !== 'suspect') continue;
@@ -55,9 +65,10 @@ export class MergePolicy {
   }
 
   /**
-   * The name of a gone member is free. The name of a present member is free only for the same node: one with the same data id, restarted at
-   * another address before its failure was detected. A claim to our own name may be of our past or of a process that runs from a copy of our
-   * data: the claim alone does not tell.
+   * Returns true if the claim may take over the name. The name of a member that is gone is available. The name of a
+   * present member is available only to the same node, meaning one with the same data ID that restarted at another
+   * address before its failure was detected. A claim to this node's own name may come from an earlier run or from a
+   * process that uses a copy of its data, and the claim alone does not show which.
    */
   mayReclaim(held: SwimMember, claim: SwimClaim): boolean {
     if (held.name === this.#selfName) return false;
@@ -66,15 +77,16 @@ export class MergePolicy {
 }
 
 /**
- * Whether a process may take over the name of one that does not answer, before its failure is detected: both must be funknodes of one cluster,
- * by their tags. The name of a plain Serf agent is free only after its failure, as among Serf agents.
+ * Returns true if a process may take over the name of an unresponsive one before its failure is detected. Their tags
+ * must show that both are funknodes in the same cluster. As among Serf agents, a plain Serf agent's name becomes
+ * available only after it has failed.
  */
 export function mayFollow(heldMeta: Uint8Array, claimedMeta: Uint8Array): boolean {
   const held = decodeTags(heldMeta) ?? NO_TAGS;
   const claimed = decodeTags(claimedMeta) ?? NO_TAGS;
   if (!held.has(TAG_DATA_ID) || !claimed.has(TAG_DATA_ID)) return false;
   const cluster = claimed.get(TAG_CLUSTER_ID);
-  // A node that was restarted without data has no cluster yet.
+  // A node that restarted without data has no cluster yet.
   return cluster === undefined || cluster === held.get(TAG_CLUSTER_ID);
 }
 
@@ -82,7 +94,7 @@ export function isFunknode(meta: Uint8Array): boolean {
   return decodeTags(meta)?.has(TAG_DATA_ID) === true;
 }
 
-/** Whether two sets of tags are of one data directory: a data id is 64 random bits. */
+/** Returns true if two sets of tags belong to the same data directory. A data ID consists of 64 random bits. */
 export function isSameNode(heldMeta: Uint8Array, claimedMeta: Uint8Array): boolean {
   const held = decodeTags(heldMeta) ?? NO_TAGS;
   const claimed = decodeTags(claimedMeta) ?? NO_TAGS;
@@ -90,6 +102,6 @@ export function isSameNode(heldMeta: Uint8Array, claimedMeta: Uint8Array): boole
   if (dataId === undefined || dataId !== claimed.get(TAG_DATA_ID)) return false;
   const cluster = held.get(TAG_CLUSTER_ID);
   const claimedCluster = claimed.get(TAG_CLUSTER_ID);
-  // A node without a cluster may have joined one since.
+  // A node that had no cluster may have joined one since.
   return cluster === undefined || claimedCluster === undefined || cluster === claimedCluster;
 }

@@ -1,4 +1,4 @@
-/** Handles the messages of Serf: single ones, and its part of a push/pull. serf-wire.md 13, 14. */
+/** Handles individual Serf messages, and Serf's part of a push/pull (serf-wire.md 13, 14). */
 import { unreachable } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { decodeSerfMessage, encodeSerfMessage, type UserEvent } from '../../wire/serf/messages.ts';
@@ -13,7 +13,7 @@ export interface MessageHandlerHost extends ExchangeParts {
   readonly selfName: string;
   readonly pendingQueries: PendingQueries;
   readonly broadcasts: Broadcasts;
-  /** Whether this node is not leaving: a leave intent about it is wrong then. */
+  /** Returns true if this node is not leaving, in which case a leave intent for it is wrong. */
   isStaying(): boolean;
   deliverEvent(event: UserEvent): void;
 }
@@ -25,7 +25,7 @@ export class MessageHandler {
     this.#host = host;
   }
 
-  /** False if the message cannot be used. */
+  /** Returns false if the message is unusable. */
   onMessage(bytes: Uint8Array, now: MonotonicMs, send: SendDirect): boolean {
     const { pendingQueries, broadcasts, memberRecords, queries, userEvents } = this.#host;
     const message = decodeSerfMessage(bytes);
@@ -62,12 +62,12 @@ export class MessageHandler {
     }
   }
 
-  /** Serf's state for a push/pull. */
+  /** Returns Serf's encoded state for a push/pull. */
   localState(): Uint8Array {
     return encodePushPull(localState(this.#host));
   }
 
-  /** The peer's state in a push/pull. False if it cannot be read. */
+  /** Merges the peer's state from a push/pull. Returns false if it cannot be decoded. */
   onRemoteState(bytes: Uint8Array, skipOldEvents: boolean, now: MonotonicMs): boolean {
     const state = decodePushPull(bytes);
     if (state.kind !== 'pushPull') return false;
@@ -78,12 +78,12 @@ export class MessageHandler {
     return true;
   }
 
-  /** Continues the clocks of an earlier run. */
+  /** Restores the clocks from an earlier run. */
   restore(times: LamportTimes | undefined): void {
     restoreTimes(this.#host, times);
   }
 
-  /** Broadcasts a join intent of this node: after a join, and to refute a leave intent. serf-wire.md 14.3. */
+  /** Broadcasts a join intent for this node, either after a join or to refute a leave intent (serf-wire.md 14.3). */
   announceJoin(now: MonotonicMs): void {
     const { broadcasts, memberRecords, selfName: node } = this.#host;
     const lamportTime = memberRecords.clock.time;

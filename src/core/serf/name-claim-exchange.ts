@@ -1,11 +1,15 @@
 /**
- * Resolves a conflict with another funknode that has this node's name. The two processes exchange name claims over TCP, and both apply the same
- * order to them (model/name-claim.ts). Each sends the other the same claim for as long as both run, so that both decide alike.
+ * Resolves a conflict with another funknode that has this node's name. The two processes exchange name claims over TCP,
+ * and both rank them in the same way (model/name-claim.ts). Each keeps sending the other the same claim for as long as
+ * both run, so that they reach the same decision.
  *
- *     gossip brings a claim to our name ──► request to its address ──► answer with a claim: one of the two stops
- *                                                  ├─────────────────► refused, or timed out: a former process, gone
- *                                                  └─────────────────► closed without an answer: a ping shows whether it is an older version
- *                                                                      of funknode, or another node
+ * When gossip delivers a claim to this node's name, the node sends a request to the claimant's address. There are three
+ * outcomes:
+ *
+ * - The response contains a claim, and one of the two processes stops.
+ * - The connection is refused or times out, so the claim came from a process that has exited.
+ * - The stream is closed without a response. A ping then shows whether the peer is an older version of funknode or a
+ *   different node.
  */
 import { assert } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
@@ -17,11 +21,11 @@ import type { OwnClaim } from './messages.ts';
 import { CLOSED_UNANSWERED, type SwimRequest } from '../swim/messages.ts';
 import { decodeNameClaim, encodeNameClaim, NAME_CLAIM_BYTES_MAX } from '../../wire/serf/name-claim.ts';
 
-/** A claim to our name that came by gossip. */
+/** A claim to this node's name that was received through gossip. */
 export interface GossipedClaim {
   readonly theirs: Endpoint;
   readonly incarnation: number;
-  /** It has the data id of this node. */
+  /** Whether the claimant has this node's data ID. */
   readonly hasOurData: boolean;
 }
 
@@ -31,51 +35,66 @@ export interface NameClaimExchangeHost {
   address(): Endpoint;
   ownClaim(): OwnClaim;
   request(to: Endpoint, request: SwimRequest): void;
-  /** No process is alive behind that claim: raises our incarnation above it. */
+  /** Raises this node's incarnation above that of a claim that no live process is making. */
   refuteAbove(incarnation: number): void;
-  /** A funknode of an older version, which does not know these requests, has our name and other data. */
+  /** Called if an older funknode that does not support these requests has this node's name but different data. */
   onOlder(theirs: Endpoint, now: MonotonicMs): void;
-  /** Whether one of the two must stop. False: name conflict resolution is disabled, and both have data of their own. */
+  /**
+   * Returns true if one of the two processes must stop. It returns false if name conflict resolution is disabled and
+   * each has its own data.
+   */
   givesWay(hasOurData: boolean): boolean;
-  /** Both are alive and go on. */
+  /** Called if both processes are alive and keep running. */
   shared(theirs: Endpoint, now: MonotonicMs): void;
-  /** This process must stop. */
+  /** Called if this process must stop. */
   lost(loss: NameLoss): void;
 }
 
 export interface NameLoss {
   readonly reason: string;
-  /** One of the two processes runs from a copy of the other's data. */
+  /** Whether one of the two processes runs from a copy of the other's data. */
   readonly isCopy: boolean;
 }
 
 interface Claimant extends GossipedClaim {
   readonly key: string;
-  /** The claim that we send to it, fixed at the first contact; undefined before, and after its end. */
+  /**
+   * The claim that this node sends to the claimant, which is fixed at first contact. It is undefined before that, and
+   * after the claimant has exited.
+   */
   ours: NameClaim | undefined;
-  /** The `run` of its claim; undefined before its first message. */
+  /** The `run` in the claimant's claim, or undefined before its first message. */
   run: string | undefined;
-  /** `asking`: a request is open. `mute`: it closed the stream without an answer. `beaten`: decided. */
+  /**
+   * In `asking`, a request is pending. In `mute`, the claimant has closed the stream without responding. In `beaten`,
+   * the conflict is decided.
+   */
   state: 'new' | 'asking' | 'mute' | 'beaten' | 'gone';
   incarnation: number;
   hasOurData: boolean;
-  /** It answers pings under our name. */
+  /** Whether the claimant responds to pings addressed to this node's name. */
   isNamedSo: boolean;
 }
 
-/** Time to connect. A running machine accepts or refuses a connection much faster, however busy the process is. */
+/**
+ * The connection timeout. A running machine accepts or refuses a connection much faster, no matter how busy the process
+ * is.
+ */
 const OPEN_MS = 500;
-/** How long a peer that closed without an answer has for an ack: two pings. */
+/** The time within which a peer that closed the stream without responding must send an ack. It allows for two pings. */
 const MUTE_MS = 1_500;
-/** Time between requests to one address: gossip brings a claim repeatedly, also after its process has ended. */
+/**
+ * The minimum interval between requests to one address. Gossip delivers a claim repeatedly, even after its process has
+ * exited.
+ */
 const ASK_AGAIN_MS = 1_000;
-/** Bounds the memory that made-up claims can take. */
+/** Limits the memory that forged claims can use. */
 const CLAIMANTS_MAX = 16;
 
 export class NameClaimExchange {
   readonly #host: NameClaimExchangeHost;
   readonly #claimants: Map<string, Claimant> = new Map();
-  /** When a claimant may get the next request; for a mute one, when it counts as gone. */
+  /** The time at which each claimant may be sent the next request or, if it is mute, at which it is considered gone. */
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
   #run: string | undefined;
   #loss: NameLoss | undefined;
@@ -85,26 +104,30 @@ export class NameClaimExchange {
     this.#host = host;
   }
 
-  /** It is not decided yet whether another live process has our name, or this process must stop. */
+  /** Whether this process must stop, or it is still unclear if another live process has its name. */
   get isInDoubt(): boolean {
     for (const { state } of this.#claimants.values()) if (state === 'asking' || state === 'mute') return true;
     return this.#loss !== undefined;
   }
 
-  /** A claim to our name from another address. */
+  /** Handles a claim to this node's name from another address. */
   onClaim(claim: GossipedClaim, now: MonotonicMs): void {
     const { theirs, incarnation, hasOurData } = claim;
     const claimant = this.#claimantAt(theirs);
     if (claimant === undefined) return;
     claimant.incarnation = Math.max(claimant.incarnation, incarnation);
     claimant.hasOurData = hasOurData;
-    // A claim with our data is most likely of our own past, so a node that already takes part refutes it at once. A starting node asks first.
+    // A claim with this node's data is most likely from an earlier run, so a node that is already participating refutes
+    // it immediately. A starting node checks with the claimant first.
     if (hasOurData && (this.#host.ownClaim().stage > 0 || claimant.state === 'gone'))
       this.#host.refuteAbove(incarnation);
     if (!this.#deadlines.has(claimant.key)) this.#ask(claimant, now);
   }
 
-  /** The result of a ping to `theirs` under our name. False if no funknode is known to claim it there. */
+  /**
+   * Handles the result of pinging `theirs` under this node's name. Returns false if no funknode at that address is
+   * known to claim the name.
+   */
   onPinged(theirs: Endpoint, isNamedSo: boolean, now: MonotonicMs): boolean {
     const claimant = this.#claimants.get(formatEndpoint(theirs));
     if (claimant === undefined) return false;
@@ -114,7 +137,7 @@ export class NameClaimExchange {
     return true;
   }
 
-  /** The answer to the name claim of another process; undefined if the message is not a name claim. */
+  /** Returns the response to another process's name claim, or undefined if the message is not a name claim. */
   answer(bytes: Uint8Array, now: MonotonicMs): Uint8Array | undefined {
     const message = decodeNameClaim(bytes);
     if (message?.kind !== 'nameClaim') return undefined;
@@ -125,12 +148,12 @@ export class NameClaimExchange {
     this.#meet(claimant, claim.run);
     claimant.hasOurData = claim.dataId === this.#host.ownClaim().dataId;
     const ours = this.#oursTo(claimant);
-    // The claim may be addressed to an earlier process of this node: then it decides nothing.
+    // A claim that is addressed to an earlier process of this node decides nothing.
     if (to === '' || to === this.#ownRun) this.#judge(claimant, claim, now);
     return encodeNameClaim({ kind: 'nameClaimAnswer', claim: ours, to: claim.run });
   }
 
-  /** At the end of every turn: reports a loss, after the last answers have been handed over. */
+  /** Runs at the end of every turn, so that a loss is reported only after the last responses have been sent. */
   settle(): void {
     const loss = this.#loss;
     if (loss === undefined || this.#isLossReported) return;
@@ -156,7 +179,7 @@ export class NameClaimExchange {
   }
 
   get #ownRun(): string {
-    // Drawn when it is first needed: that is rare.
+    // Generate the value lazily, because it is rarely needed.
     this.#run ??= randomBelow(this.#host.random, Number.MAX_SAFE_INTEGER).toString(16).padStart(14, '0');
     return this.#run;
   }
@@ -165,7 +188,10 @@ export class NameClaimExchange {
     return { node: this.#host.name, run: this.#ownRun, address: this.#host.address(), ...this.#host.ownClaim() };
   }
 
-  /** It has our name in our cluster. The address of a process that has ended may belong to another cluster by now, whose nodes have names of their own. */
+  /**
+   * Returns true if the claim is for this node's name in the same cluster. The address of a process that has exited may
+   * have been reused by another cluster, which has its own namespace.
+   */
   #isRival({ node, clusterName, run }: NameClaim): boolean {
     return node === this.#host.name && clusterName === this.#host.ownClaim().clusterName && run !== this.#ownRun;
   }
@@ -191,7 +217,9 @@ export class NameClaimExchange {
     return claimant.ours;
   }
 
-  /** Remembers the run of its process. True if that is another one than before: the exchange begins anew. */
+  /**
+   * Records the run of the claimant's process. Returns true if it has changed, in which case the exchange starts over.
+   */
   #meet(claimant: Claimant, run: string): boolean {
     const isAnother = claimant.run !== undefined && claimant.run !== run;
     if (isAnother) claimant.ours = undefined;
@@ -219,7 +247,7 @@ export class NameClaimExchange {
     const message = decodeNameClaim(bytes);
     if (message?.kind !== 'nameClaimAnswer') return this.#onFailed(claimant, CLOSED_UNANSWERED, now);
     const { claim } = message;
-    // Another node has the address, or it is our own.
+    // The address belongs to a different node, or to this process.
     if (!this.#isRival(claim)) return this.#onGone(claimant);
     claimant.hasOurData = claim.dataId === this.#host.ownClaim().dataId;
     if (this.#meet(claimant, claim.run)) this.#ask(claimant, now);

@@ -1,6 +1,7 @@
 /**
- * Two processes with one name: reported once both are known to be alive. If it is the name of this node, one of the two stops. With another
- * funknode the two processes decide (`name-claim-exchange.ts`); with a plain Serf agent the members vote (`name-vote.ts`).
+ * Handles two processes that have the same name. The conflict is reported once both are known to be alive, and if the
+ * name is this node's, one of the two stops. If the other process is a funknode, the two decide between themselves
+ * (`name-claim-exchange.ts`). If it is a plain Serf agent, the members vote (`name-vote.ts`).
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { Random } from '../../base/random.ts';
@@ -19,15 +20,15 @@ type NameEvent = SwimEvent & { readonly kind: 'nameConflict' | 'nameShared' | 'n
 
 export interface NameConflictsHost {
   readonly config: SerfConfig;
-  /** The gossip address of this node. */
+  /** Returns this node's gossip address. */
   readonly address: () => Endpoint;
   readonly random: Random;
   readonly openQuery: NameVoteHost['openQuery'];
   readonly ownClaim: (() => OwnClaim) | undefined;
   request(to: Endpoint, request: SwimRequest): void;
-  /** Raises our incarnation above that of the claim. */
+  /** Raises this node's incarnation above the claim's. */
   refuteAbove(incarnation: number): void;
-  /** Whether a node with these tags is of another cluster. */
+  /** Returns true if a node with these tags belongs to another cluster. */
   readonly isForeign: (meta: Uint8Array, name: string) => boolean;
   notify(event: SerfEvent): void;
 }
@@ -35,11 +36,11 @@ export interface NameConflictsHost {
 export class NameConflicts {
   readonly exchange: NameClaimExchange;
   readonly #host: NameConflictsHost;
-  /** Processes that claim the name of a member. */
+  /** The processes that claim a member's name. */
   readonly #claimed: ConflictLog = new ConflictLog();
   readonly #reported: ConflictLog = new ConflictLog();
   readonly #vote: NameVote;
-  /** Addresses of processes of other clusters, the newest: their names do not conflict with ours. */
+  /** The most recent addresses of processes from other clusters, whose names do not conflict with this cluster's. */
   readonly #foreign: Set<string> = new Set();
 
   constructor(host: NameConflictsHost) {
@@ -62,7 +63,7 @@ export class NameConflicts {
     });
   }
 
-  /** Whether the process at `address` claims the name of a member. */
+  /** Returns true if the process at `address` claims a member's name. */
   isClaimant(name: string, address: Endpoint): boolean {
     return this.#claimed.has(name, address);
   }
@@ -90,13 +91,13 @@ export class NameConflicts {
     this.exchange.onClaim({ theirs, incarnation, hasOurData: isSameNode(held.meta, meta) }, now);
   }
 
-  /** Both processes answer pings under that name. */
+  /** Called when both processes respond to pings under that name. */
   #onShared(name: string, ours: Endpoint, theirs: Endpoint, now: MonotonicMs): void {
     if (this.#foreign.has(formatEndpoint(theirs)) || !this.#reported.shouldReport(name, theirs, now)) return;
     this.#host.notify({ kind: 'nameConflict', name, ours, theirs });
   }
 
-  /** `isTaken`: the process at `theirs` answers pings under our name. */
+  /** `isTaken` is true if the process at `theirs` responds to pings under this node's name. */
   #onPinged(theirs: Endpoint, isTaken: boolean, now: MonotonicMs): void {
     if (this.#foreign.has(formatEndpoint(theirs))) return;
     if (this.exchange.onPinged(theirs, isTaken, now) || !isTaken) return;

@@ -1,6 +1,6 @@
 /**
- * Resolves a name conflict with a plain Serf agent: all members vote on the address that belongs to the name, and the process in the minority stops.
- * serf-wire.md 17.3, serf's resolveNodeConflict.
+ * Resolves a name conflict with a plain Serf agent. All members vote on which address the name belongs to, and the
+ * process in the minority stops. See serf-wire.md 17.3 and Serf's resolveNodeConflict.
  */
 import { utf8 } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -9,19 +9,22 @@ import { hostOfAddress } from '../../wire/memberlist/address.ts';
 import { decodeQueryPayload } from '../../wire/serf/payloads.ts';
 import type { OwnQuery, QueryKey, QueryListener } from './pending-queries.ts';
 
-/** Time between two votes: the loser needs some time to stop. */
+/** The minimum interval between votes, which gives the loser time to stop. */
 const BETWEEN_VOTES_MS = 15_000;
 
 export interface NameVoteHost {
   readonly name: string;
-  /** The gossip address of this node. */
+  /** Returns this node's gossip address. */
   readonly address: () => Endpoint;
   openQuery(ownQuery: OwnQuery, listener: QueryListener, now: MonotonicMs): QueryKey | string;
-  /** This process must stop. */
+  /** Called if this process must stop. */
   lost(reason: string): void;
 }
 
-/** The other process with our name. Without any votes a plain Serf agent stops, so this node goes on; against an older funknode it stops. */
+/**
+ * The other process that has this node's name. If no votes are cast, a plain Serf agent stops, so this node keeps
+ * running. If the opponent is an older funknode, this node stops instead.
+ */
 export interface VoteOpponent {
   readonly at: Endpoint;
   readonly isAgent: boolean;
@@ -36,7 +39,7 @@ export class NameVote {
     this.#host = host;
   }
 
-  /** The other process is alive. */
+  /** Starts a vote, once the other process is known to be alive. */
   begin(claimant: VoteOpponent, now: MonotonicMs): void {
     if (this.#isOpen || now - this.#endedAt < BETWEEN_VOTES_MS) return;
     const votes = { all: 0, ours: 0 };
@@ -67,7 +70,7 @@ export class NameVote {
     if (vote.kind !== 'conflictResponse') return;
     votes.all += 1;
     const { host, port } = this.#host.address();
-    // Compared as IP addresses: an IPv4-mapped address equals the plain one.
+    // Compare the normalized IP addresses, so that an IPv4-mapped address equals the plain one.
     if (vote.member?.port === port && hostOfAddress(vote.member.address) === host) votes.ours += 1;
   }
 

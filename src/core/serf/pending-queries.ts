@@ -1,7 +1,8 @@
 /**
- * Queries of this node, until their end: who has acknowledged and who has responded. serf-wire.md 16.1, 16.4.
+ * Tracks this node's open queries, and which members have acknowledged or responded to each (serf-wire.md 16.1, 16.4).
  *
- * A query is spread by gossip, so it is not known which members it reached: it ends at its deadline, or when the caller closes it.
+ * A query is spread by gossip, so there is no way to know which members it reached. It therefore ends at its deadline,
+ * or when the caller closes it.
  */
 import { assert } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
@@ -20,9 +21,11 @@ import type { SerfConfig } from './config.ts';
 import type { MemberRecords } from './member-records.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
-/** Serf has no limit; this one bounds the memory of queries that are not closed. */
+/** Limits the memory used by queries that are never closed. Serf has no such limit. */
 const OPEN_QUERIES_MAX = 1_024;
-/** Responses are accepted from as many members as there were at the start, plus these that may have joined since. */
+/**
+ * Responses are accepted from as many members as there were at the start, plus this many that may have joined since.
+ */
 const LATECOMERS = 16;
 /** Serf's ID is a non-negative Go int32. */
 const ID_BELOW = 2 ** 31;
@@ -34,17 +37,17 @@ export interface OwnQuery {
   readonly payload: Uint8Array;
   readonly filters: readonly QueryFilter[];
   readonly wantsAck: boolean;
-  /** False: members do not pass it on. */
+  /** Whether members rebroadcast the query. */
   readonly isSpread: boolean;
   readonly relayFactor: number;
-  /** Undefined: Serf's default. */
+  /** The timeout, or undefined for Serf's default. */
   readonly timeoutMs: number | undefined;
 }
 
-/** The caller of a query. `onEnd` comes exactly once, after all others. */
+/** The callbacks for a query. `onEnd` is called exactly once, after all other calls. */
 export interface QueryListener {
   onAck(from: string): void;
-  /** The payload is a view of the packet: keep a copy. */
+  /** The payload is a view of the packet, so it must be copied if it is retained. */
   onResponse(from: string, payload: Uint8Array): void;
   onEnd(counts: { readonly acks: number; readonly responses: number }): void;
 }
@@ -76,7 +79,7 @@ export class PendingQueries {
   readonly #memberRecords: MemberRecords;
   readonly #random: Random;
   readonly #open: Map<QueryKey, Open> = new Map();
-  /** By Lamport time and id, which responses carry. */
+  /** The keys of the open queries, indexed by the Lamport time and ID that responses carry. */
   readonly #keys: Map<string, QueryKey> = new Map();
   readonly #deadlines: DeadlineHeap<QueryKey> = new DeadlineHeap();
   #nextKey: QueryKey = 1;
@@ -91,7 +94,10 @@ export class PendingQueries {
     return this.#open.size;
   }
 
-  /** Registers the query and returns the message for the caller to send. `lamportTime`: of the query clock. */
+  /**
+   * Registers the query and returns the message that the caller must send. `lamportTime` is the time of the query
+   * clock.
+   */
   openQuery(ownQuery: OwnQuery, lamportTime: number, listener: QueryListener, now: MonotonicMs): Opened {
     const problem = this.#problemOf(ownQuery);
     if (problem !== undefined) return { kind: 'refused', reason: problem };
@@ -127,14 +133,14 @@ export class PendingQueries {
     return { kind: 'opened', key, query, bytes };
   }
 
-  /** How long a query stays open by default: gossip interval * 16 * ceil(log10(n + 1)) with Serf's settings. */
+  /** Returns the default query timeout. With Serf's settings, it is gossip interval * 16 * ceil(log10(n + 1)). */
   defaultTimeoutMs(): number {
     const alive = this.#memberRecords.withStatus('alive').length;
     const { swim, queryTimeoutMult } = this.#config;
     return swim.gossipIntervalMs * queryTimeoutMult * Math.max(1, Math.ceil(Math.log10(alive + 1)));
   }
 
-  /** Returns whether it belongs to an open query and is the first of its kind from its sender. */
+  /** Returns true if the response belongs to an open query and is the first of its kind from its sender. */
   onResponse(response: QueryResponse): boolean {
     const key = this.#keys.get(`${response.lamportTime} ${response.id}`);
     const open = key === undefined ? undefined : this.#open.get(key);
@@ -148,7 +154,7 @@ export class PendingQueries {
     return true;
   }
 
-  /** Ends the query before its deadline; returns whether it was open. */
+  /** Ends the query before its deadline. Returns true if it was open. */
   close(key: QueryKey): boolean {
     const open = this.#open.get(key);
     if (open === undefined) return false;

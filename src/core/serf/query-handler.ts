@@ -1,9 +1,11 @@
 /**
- * Handles queries that reach this node, its own included: each one once. It is spread further and acknowledged if it demands that. Internal
- * queries of Serf are answered here, all others go to the application, which may respond once before the deadline. serf-wire.md 16, 17.
+ * Handles each query that reaches this node exactly once, including the node's own. A query is rebroadcast, and is
+ * acknowledged if it requests that. This class responds to Serf's internal queries and passes all others to the
+ * application, which may respond once before the deadline (serf-wire.md 16, 17).
  *
- * Unlike Serf agents, this node sends responses and relays only to addresses of present members. A query names the address for the responses,
- * so anyone who reaches one node could otherwise direct the responses of all nodes at a third party.
+ * Unlike Serf agents, this node sends responses and relays only to the addresses of present members. A query specifies
+ * its own response address, so anyone who can reach one node could otherwise direct the responses of all nodes at a
+ * third party.
  */
 import { assert } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
@@ -39,20 +41,23 @@ export interface QueryHandlerOptions {
   readonly config: SerfConfig;
   readonly memberRecords: MemberRecords;
   readonly random: Random;
-  /** Our response to our own query. */
+  /** Delivers this node's response to its own query. */
   readonly answerSelf: (response: QueryResponse) => void;
-  /** Whether the process at that address claims the name of a member: it may hold the vote on that name, though it is not a member itself. */
+  /**
+   * Returns true if the process at that address claims a member's name. Such a process may hold a vote on the name,
+   * even though it is not a member itself.
+   */
   readonly isClaimant: (name: string, address: Endpoint) => boolean;
   readonly keys: KeyQueryHandler;
-  /** For responses in a later turn than their query. */
+  /** Sends a response in a later turn than its query. */
   readonly sendLater: SendDirect;
   /** Passes a query to the application. */
   readonly deliver: (event: GossipEvent & { readonly kind: 'queryAsked' }) => void;
 }
 
-/** Queries that the application may still answer; beyond this the oldest is dropped. */
+/** The maximum number of queries that await the application's response. Beyond this, the oldest is dropped. */
 const UNANSWERED_MAX = 1_024;
-/** Names of Serf's internal queries begin with this; applications never get them. */
+/** The name prefix of Serf's internal queries, which are never delivered to applications. */
 export const INTERNAL_PREFIX = '_serf_';
 
 interface Unanswered {
@@ -74,7 +79,7 @@ export class QueryHandler {
   readonly #answerSelf: QueryHandlerOptions['answerSelf'];
   readonly #isClaimant: QueryHandlerOptions['isClaimant'];
   readonly #deliver: QueryHandlerOptions['deliver'];
-  /** By token, oldest first. */
+  /** The unanswered queries, keyed by token, oldest first. */
   readonly #unanswered: Map<number, Unanswered> = new Map();
   #nextToken = 1;
 
@@ -100,7 +105,7 @@ export class QueryHandler {
     this.#recent = new RecentRing<number>(limits, (a, b) => a === b);
   }
 
-  /** Returns whether the query is to be spread further: if it is new and allows that, whether or not its filters match this node. */
+  /** Returns true if the query is new and allows rebroadcasting, regardless of whether its filters match this node. */
   onQuery(query: Query, now: MonotonicMs, send: SendDirect): boolean {
     this.clock.witness(query.lamportTime);
     if (this.#recent.remember(query.lamportTime, this.clock.time, query.id) !== 'new') return false;
@@ -109,12 +114,12 @@ export class QueryHandler {
     return (query.flags & QUERY_FLAG_NO_BROADCAST) === 0;
   }
 
-  /** Queries before that time are not answered any more. */
+  /** Ignores queries with an earlier Lamport time from now on. */
   forgetBefore(lamportTime: number): void {
     this.#recent.forgetBefore(lamportTime);
   }
 
-  /** Passes on another member's response to the sender of a query. False if the relay cannot be used. */
+  /** Forwards another member's response to the sender of a query. Returns false if the relay message is unusable. */
   onRelay(relay: Relay, send: SendDirect): boolean {
     const target = this.#memberRecords.atBytes(relay.address, relay.port);
     const isResponse = relay.message[0] === SERF_TYPE.queryResponse;
@@ -131,7 +136,10 @@ export class QueryHandler {
     return true;
   }
 
-  /** Sends the application's one response to the query with this `token`. Returns why not, or undefined. */
+  /**
+   * Sends the application's only response to the query with this `token`. Returns an error message on failure, and
+   * undefined otherwise.
+   */
   respond(token: number, payload: Uint8Array, now: MonotonicMs, send: SendDirect): string | undefined {
     const asked = this.#unanswered.get(token);
     if (asked === undefined) return 'the query is unknown, was already answered, or has expired';
@@ -168,7 +176,7 @@ export class QueryHandler {
     }
     this.#unanswered.set(token, { query, deadline });
     const { lamportTime, name, sourceNode: source } = query;
-    // The event outlives the packet: a copy, not a view.
+    // Copy the payload, because the event outlives the packet.
     const payload = query.payload?.slice() ?? EMPTY_BYTES;
     this.#deliver({ kind: 'queryAsked', token, lamportTime, name, payload, source, deadline });
   }
@@ -197,7 +205,7 @@ export class QueryHandler {
     return undefined;
   }
 
-  /** Of two processes with one name only one is a member, but the other must get the votes too. */
+  /** Only one of two processes with the same name is a member, but the other must also receive the votes. */
   #claimantOf({ name, sourceNode, address, port }: Query): Endpoint | undefined {
     const host = hostOfAddress(address);
     if (name !== '_serf_conflict' || host === undefined) return undefined;
@@ -205,7 +213,7 @@ export class QueryHandler {
     return this.#isClaimant(sourceNode, endpoint) ? endpoint : undefined;
   }
 
-  /** Sends the response through other members too, in case the direct path is blocked. serf-wire.md 16.3. */
+  /** Also sends the response through other members, in case the direct path is blocked (serf-wire.md 16.3). */
   #relay(query: Query, message: Uint8Array, asker: MemberRecord, send: SendDirect): void {
     if (query.relayFactor === 0 || this.#memberRecords.count < query.relayFactor + 1) return;
     const { address, port } = query;
@@ -217,7 +225,7 @@ export class QueryHandler {
     for (const helper of shuffle(this.#random, helpers).slice(0, query.relayFactor)) send(helper.address, wrapped);
   }
 
-  /** The response to an internal query; undefined if there is none beside the acknowledgement. */
+  /** Returns the response to an internal query, or undefined if it needs nothing beyond the acknowledgement. */
   #internalAnswer(query: Query): Uint8Array | undefined {
     switch (query.name) {
       case '_serf_conflict':
@@ -227,13 +235,16 @@ export class QueryHandler {
     }
   }
 
-  /** Our vote in a name conflict: the member that we know by that name. No vote on our own name. */
+  /**
+   * Returns this node's vote in a name conflict, which is the member that it knows by that name. A node does not vote
+   * on its own name.
+   */
   #voteOnName(payload: Uint8Array | undefined): Uint8Array | undefined {
     const name = payload === undefined ? undefined : decodeConflictName(payload);
     if (name === undefined || name === this.#config.swim.name) return undefined;
     const record = this.#memberRecords.get(name);
     if (record === undefined) return encodeQueryPayload({ kind: 'conflictResponse', member: undefined });
-    // Only the tags that gossip carries: a larger set would not fit into a response, and the vote is about the address.
+    // Include only the gossiped tags. A larger set would not fit in a response, and the vote is about the address.
     const { status, gossipedTags: tags, versions, addressBytes: address } = record;
     const member = { name, address, port: record.address.port, status, tags, versions };
     return encodeQueryPayload({ kind: 'conflictResponse', member });
@@ -244,7 +255,7 @@ export class QueryHandler {
   }
 }
 
-/** Whether all filters match; an unreadable filter matches no node. serf-wire.md 13.6. */
+/** Returns true if all filters match. A filter that cannot be decoded matches no node (serf-wire.md 13.6). */
 export function matchesFilters(filters: readonly Uint8Array[], self: Pick<MemberRecord, 'name' | 'tags'>): boolean {
   return filters.every((bytes) => {
     const filter = decodeFilter(bytes);

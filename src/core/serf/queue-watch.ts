@@ -1,4 +1,7 @@
-/** Checks the length of the broadcast queues: warns of long ones and prunes those above the limit. serf-wire.md 14.6. */
+/**
+ * Monitors the length of the broadcast queues. It warns about long queues and prunes those that exceed the limit
+ * (serf-wire.md 14.6).
+ */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { BroadcastKind, Broadcasts } from './broadcasts.ts';
@@ -9,7 +12,7 @@ const KINDS: readonly BroadcastKind[] = ['intent', 'query', 'event'];
 export interface QueueWatchOptions {
   readonly config: SerfConfig;
   readonly broadcasts: Broadcasts;
-  /** Members of every status. */
+  /** Returns the number of members of any status. */
   readonly memberCount: () => number;
   readonly warn: (queue: BroadcastKind, depth: number, dropped: number) => void;
 }
@@ -43,7 +46,7 @@ export class QueueWatch {
     return this.#nextAt;
   }
 
-  /** If `queueEntriesMin` is set, the limit grows with the cluster. serf: getQueueMax. */
+  /** If `queueEntriesMin` is set, the limit grows with the cluster, as in Serf's getQueueMax. */
   #depthMax(): number {
     const { queueEntriesMax, queueEntriesMin } = this.#options.config;
     if (queueEntriesMin === 0) return queueEntriesMax;

@@ -1,6 +1,6 @@
 /**
- * Recently seen events or queries, by Lamport time: each one is handled once, and those older than the ring are not handled at all.
- * serf-wire.md 15.2, 16.2.
+ * A ring buffer of recently seen events or queries, indexed by Lamport time. It ensures that each one is handled only
+ * once, and that those older than the buffer are not handled at all (serf-wire.md 15.2, 16.2).
  */
 import { assert } from '../../base/assert.ts';
 
@@ -9,7 +9,7 @@ export interface RecentSlot<Item> {
   readonly items: readonly Item[];
 }
 
-/** `full`: too many items of one Lamport time. */
+/** `full` means that there are too many items with the same Lamport time. */
 export type Novelty = 'new' | 'seen' | 'tooOld' | 'full';
 
 export interface RecentRingLimits {
@@ -20,7 +20,7 @@ export interface RecentRingLimits {
 export class RecentRing<Item> {
   readonly #limits: RecentRingLimits;
   readonly #isSame: (a: Item, b: Item) => boolean;
-  /** Indexed by Lamport time modulo its length. */
+  /** The slots, indexed by Lamport time modulo the length of the array. */
   readonly #slots: ({ lamportTime: number; items: Item[] } | undefined)[];
   #minTime = 0;
 
@@ -30,12 +30,12 @@ export class RecentRing<Item> {
     this.#slots = new Array<undefined>(limits.times).fill(undefined);
   }
 
-  /** Items before `time` are `tooOld` from now on. */
+  /** Treats items before `time` as `tooOld` from now on. */
   forgetBefore(time: number): void {
     this.#minTime = Math.max(this.#minTime, time);
   }
 
-  /** Remembers `item` if it is new. `clock`: the time of the clock after it has witnessed `lamportTime`. */
+  /** Remembers `item` if it is new. `clock` is the clock's time after it has witnessed `lamportTime`. */
   remember(lamportTime: number, clock: number, item: Item): Novelty {
     if (lamportTime < this.#minTime) return 'tooOld';
     if (clock > this.#limits.times && lamportTime < clock - this.#limits.times) return 'tooOld';
@@ -51,7 +51,7 @@ export class RecentRing<Item> {
     return 'new';
   }
 
-  /** The slots with items. */
+  /** Returns the slots that contain items. */
   filled(): RecentSlot<Item>[] {
     return this.#slots.filter((slot) => slot !== undefined);
   }

@@ -1,12 +1,19 @@
 /**
- * Serf over SWIM, compatible with HashiCorp's on the wire: the member list with tags, user events and queries. serf-wire.md 13 to 19.
+ * The Serf core, which runs on top of SWIM and is wire-compatible with HashiCorp's Serf. It provides the member list
+ * with tags, user events and queries (serf-wire.md 13 to 19).
  *
- * In: packets and streams, and requests of this node (`SerfInput`). Out: packets and streams, replies, and events about members (`SerfEffect`).
- * It owns a {@link Swim}, which detects failures, and adds what SWIM does not know: whether a silent member left on purpose (leave intents,
- * ordered by a Lamport clock), and the former members (kept for a day; failed ones are dialled again).
- * Begin with `member-records.ts`, the states of a member, then `message-handler.ts`. `leave-stages.ts` is how this node leaves.
+ * Its inputs are packets, streams and local requests (`SerfInput`). Its outputs are packets, streams, replies and
+ * member events (`SerfEffect`). It owns a {@link Swim}, which detects failures, and adds two things that SWIM lacks.
+ * Leave intents, which are ordered by a Lamport clock, show whether a silent member left on purpose. Former members are
+ * remembered for a day, during which the core tries to reconnect to those that failed.
  *
- * Invariants: SWIM's table and the records here agree on who is present; every Lamport clock is later than every time it has seen.
+ * Start reading at `member-records.ts`, which defines the member states, and then `message-handler.ts`.
+ * `leave-stages.ts` implements this node's leave.
+ *
+ * Invariants:
+ *
+ * - SWIM's table and Serf's records agree on which members are present.
+ * - Every Lamport clock is ahead of every time that it has witnessed.
  */
 import { assert, unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
@@ -44,13 +51,13 @@ export type { MergeFilter };
 export interface SerfOptions {
   readonly config: SerfConfig;
   readonly random: Random;
-  /** Refuses members by their tags; by default none. */
+  /** Rejects members based on their tags. By default, all are accepted. */
   readonly mergeFilter?: MergeFilter;
-  /** What decides between this process and another one with the same name. */
+  /** Returns the claim that decides a conflict with another process that has the same name. */
   readonly ownClaim?: () => OwnClaim;
 }
 
-/** The purpose of a request to SWIM, until its reply. */
+/** The purpose of a pending request to SWIM. */
 type SwimCall =
   | { readonly kind: 'join'; readonly requestId: RequestId; readonly replay: boolean }
   | { readonly kind: 'reconnect' }
@@ -72,19 +79,19 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
   readonly #tags: TagStore;
   readonly #broadcasts: Broadcasts;
   readonly #queueWatch: QueueWatch;
-  /** Undefined when they are disabled. */
+  /** Undefined if coordinates are disabled. */
   readonly #coordinates: Coordinates | undefined;
   readonly #leaveStages: LeaveStages;
   readonly #formerMembers: FormerMembers;
   readonly #conflicts: NameConflicts;
   readonly #calls: Map<RequestId, SwimCall> = new Map();
   #nextCallId = 1;
-  /** Effects of SWIM in this turn that are not handled yet. */
+  /** SWIM's effects from this turn that have not been handled yet. */
   #swimEffects: SwimEffect[] = [];
-  /** The caller's list, during `step` and `tick`. */
+  /** The caller's list of effects, which is valid during `step` and `tick`. */
   #out: SerfEffect[] = [];
 
-  /** With the keys by which gossip is encrypted. */
+  /** The keyring that encrypts gossip. */
   get keyring(): Keyring {
     return this.#swim.keyring;
   }
@@ -180,13 +187,15 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     return this.#config.swim.name;
   }
 
-  /** Leaving, or left: this node joins nothing any more. */
+  /** Whether this node is leaving or has left, in which case it no longer joins other nodes. */
   get isLeaving(): boolean {
     return this.#leaveStages.stage !== 'staying';
   }
 
   readonly isSuspect = (name: string): boolean => this.#swim.member(name)?.state === 'suspect';
-  /** All members of every status, ourselves included from `start` on. The same array until something changes. */
+  /**
+   * Returns all members of any status, including this node after `start`. The array is cached until something changes.
+   */
   members(): readonly Member[] {
     return this.#memberRecords.list();
   }
@@ -196,13 +205,13 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     return record === undefined ? undefined : this.#memberRecords.view(record);
   }
 
-  /** When a packet last came directly from this member; undefined for never. */
+  /** Returns the time of the last packet received directly from this member, or undefined if there has been none. */
   lastHeard(name: string): MonotonicMs | undefined {
     const at = this.#memberRecords.get(name)?.heardAt;
     return at === undefined || at === Number.NEGATIVE_INFINITY ? undefined : at;
   }
 
-  /** Since when the member has been present without a break; undefined when it is unknown or gone. */
+  /** Returns the time since which the member has been continuously present, or undefined if it is unknown or gone. */
   knownSince(name: string): MonotonicMs | undefined {
     const record = this.#memberRecords.get(name);
     return record !== undefined && isPresent(record) ? record.presentSince : undefined;
@@ -222,12 +231,15 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     };
   }
 
-  /** Why these cannot be the tags of this node; undefined if they can. */
+  /** Returns the reason why this node cannot use these tags, or undefined if it can. */
   checkTags(tags: ReadonlyMap<string, string>): string | undefined {
     return checkTags(tags, this.#config.tagsBytesMax);
   }
 
-  /** Another process may use our name: it is not known yet whether it is alive, or this process must stop because of it. */
+  /**
+   * Whether another process may be using this node's name. Either it is not yet known whether that process is alive, or
+   * this process must stop because of it.
+   */
   get isNameInDoubt(): boolean {
     return this.#conflicts.exchange.isInDoubt;
   }
@@ -387,7 +399,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       hasBroadcasts: () => this.#broadcasts.size > 0,
       takeBroadcasts: (overheadBytes, bytesMax) =>
         this.#broadcasts.take(overheadBytes, bytesMax, this.#memberRecords.count),
-      // Serf agents with coordinates disabled send an empty payload, too.
+      // Serf agents also send an empty payload if coordinates are disabled.
       ackPayload: () => this.#coordinates?.payload ?? EMPTY_BYTES,
       onAckPayload: (node, payload, roundTripMs) => {
         // The member may have been erased since the ping.
@@ -401,7 +413,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
     };
   }
 
-  /** Passes SWIM's effects on and handles its replies, which may cause further effects. */
+  /** Forwards SWIM's effects and handles its replies, which may produce further effects. */
   #handleSwimEffects(now: MonotonicMs): void {
     for (;;) {
       this.#leaveStages.settle(now);
@@ -467,7 +479,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       case 'dropped':
         this.#notify({ kind: 'dropped', reason: event.reason, from: event.from });
         break;
-      // These only count in SWIM's statistics.
+      // These events only affect SWIM's statistics.
       case 'memberSuspected':
       case 'memberRefuted':
       case 'memberRemoved':

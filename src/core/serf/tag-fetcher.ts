@@ -1,6 +1,7 @@
 /**
- * Fetches tag sets that are too large for gossip, which only carries their digest: a few at a time, from the owner and from other members that
- * may have them. It retries until the set has come or gossip carries another digest.
+ * Fetches tag sets that are too large for gossip, which carries only their digests. It fetches a few at a time, from
+ * the owner and from other members that may have them. It retries until the set arrives or gossip announces a different
+ * digest.
  */
 import { assert } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
@@ -13,21 +14,24 @@ import type { SerfEvent } from './messages.ts';
 
 export interface TagSources {
   readonly owner: Endpoint;
-  /** Other present funknodes. A plain Serf agent would log the request as an error. */
+  /**
+   * The other funknodes that are present. Plain Serf agents are omitted, because they would log the request as an
+   * error.
+   */
   readonly others: readonly Endpoint[];
 }
 
 export interface TagFetcherHost {
   readonly random: Random;
-  /** How long one request may take. */
+  /** The timeout of one request. */
   readonly timeoutMs: number;
-  /** Where to fetch the tags of `node`; undefined if it is not a funknode, or gone. */
+  /** Returns the addresses from which to fetch the tags of `node`, or undefined if it is gone or is not a funknode. */
   sources(node: string): TagSources | undefined;
   request(to: Endpoint, request: SwimRequest): void;
   notify(event: SerfEvent): void;
-  /** Whether the memory limit allows a set of `size` bytes. */
+  /** Returns true if the memory limit allows storing a set of `size` bytes. */
   mayHold(node: string, size: number): boolean;
-  /** Stores a set that has come. Returns why it was refused, or undefined. */
+  /** Stores a fetched set. Returns the reason if it was rejected, and undefined otherwise. */
   accept(
     node: string,
     digest: TagDigest,
@@ -38,31 +42,34 @@ export interface TagFetcherHost {
 
 interface Want {
   readonly node: string;
-  /** The digest as gossip carries it; another text replaces this entry. */
+  /** The digest as it appears in gossip. A different digest replaces this entry. */
   readonly text: string;
-  /** Undefined: it cannot be fetched. */
+  /** Undefined if the set cannot be fetched. */
   readonly digest: TagDigest | undefined;
-  /** The tags of the same node that gossip carries. */
+  /** The node's tags that gossip carries directly. */
   readonly carried: ReadonlyMap<string, string>;
-  /** Why it cannot be fetched, until that was reported. */
+  /** The reason why the set cannot be fetched, until it has been reported. */
   unreported: string | undefined;
   attempts: number;
 }
 
-/** Open requests at a time, and the least time between two starts. */
+/** The maximum number of concurrent requests, and the minimum interval between starting two. */
 const OPEN_MAX = 8;
 const BETWEEN_MS = 10;
-/** All members learn of a change at about the same time: their requests are spread over this time per member, up to a limit. */
+/**
+ * All members learn of a change at about the same time, so their requests are spread over this much time per member, up
+ * to a limit.
+ */
 const SPREAD_PER_MEMBER_MS = 5;
 const SPREAD_MAX_MS = 2_000;
-/** Delay after a failed request, doubled each time. */
+/** The back-off after a failed request, which doubles each time. */
 const RETRY_MIN_MS = 250;
 const RETRY_MAX_MS = 30_000;
-/** Failed attempts before a warning. */
+/** The number of failed attempts that triggers a warning. */
 const WARN_FROM_ATTEMPTS = 4;
-/** Time between two warnings, whatever number of members they are about. */
+/** The minimum interval between warnings, across all members. */
 const BETWEEN_WARNINGS_MS = 30_000;
-/** Size of message headers and encryption around a set. */
+/** The overhead of the message headers and encryption around a set. */
 const ANSWER_OVERHEAD_BYTES = 2_048;
 
 export const NO_ROOM = "the limit on the total size of all members' tags has been reached";
@@ -71,17 +78,17 @@ export class TagFetcher {
   readonly #host: TagFetcherHost;
   readonly #wants: Map<string, Want> = new Map();
   readonly #waiting: DeadlineHeap<string> = new DeadlineHeap();
-  /** Added in this turn: `pump` sets their time. */
+  /** The entries added in this turn, which `pump` schedules. */
   #fresh: Want[] = [];
   #open = 0;
   #nextStartAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #nextWarningAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #unwarned = 0;
-  /** Sets that were fetched and accepted. */
+  /** The number of sets that were fetched and accepted. */
   fetched = 0;
-  /** Failed requests. */
+  /** The number of failed requests. */
   failed = 0;
-  /** Sets that did not match the digest; included in `failed`. */
+  /** The number of sets that did not match their digest. These also count toward `failed`. */
   refused = 0;
 
   constructor(host: TagFetcherHost) {
@@ -92,7 +99,7 @@ export class TagFetcher {
     this.#add({ node, text: digest.text, digest, carried, unreported: undefined, attempts: 0 });
   }
 
-  /** The set cannot be fetched, for a reason that is reported. */
+  /** Records that the set cannot be fetched, and reports the reason. */
   giveUp(node: string, text: string, reason: string): void {
     this.#add({ node, text, digest: undefined, carried: new Map(), unreported: reason, attempts: 0 });
   }
@@ -134,7 +141,7 @@ export class TagFetcher {
     this.#fresh.push(want);
   }
 
-  /** A random delay, so that later requests can be answered by members that have the set already. */
+  /** Returns a random delay, so that later requests can be served by members that already have the set. */
   #spread(node: string): number {
     const members = this.#host.sources(node)?.others.length ?? 0;
     return this.#host.random.next() * Math.min(SPREAD_MAX_MS, members * SPREAD_PER_MEMBER_MS);
@@ -148,7 +155,7 @@ export class TagFetcher {
     if (!this.#host.mayHold(want.node, digest.size)) return this.#onFailed(want, NO_ROOM, now);
     this.#open += 1;
     this.#nextStartAt = now + BETWEEN_MS;
-    // False if the entry was replaced or removed while the request was open.
+    // Returns false if the entry was replaced or removed while the request was pending.
     const end = (): boolean => {
       this.#open -= 1;
       return this.#wants.get(want.node) === want;
@@ -168,7 +175,10 @@ export class TagFetcher {
     });
   }
 
-  /** The owner first, then alternately another member and the owner: the owner may be unreachable from here only. */
+  /**
+   * Tries the owner first, and then alternates between another member and the owner, because the owner may be
+   * unreachable only from this node.
+   */
   #choose({ owner, others }: TagSources, attempts: number): Endpoint {
     const other = attempts % 2 === 0 ? undefined : others[randomBelow(this.#host.random, Math.max(1, others.length))];
     return other ?? owner;

@@ -1,9 +1,9 @@
-/** From which nodes the complete tags of a member can be fetched. */
+/** Determines the nodes from which a member's complete tags can be fetched. */
 import { TAG_DATA_ID } from '../../model/tags.ts';
 import { isPresent, type MemberRecord, type MemberRecords } from './member-records.ts';
 import type { TagSources } from './tag-fetcher.ts';
 
-/** Undefined if the member is gone, or not a funknode. */
+/** Returns undefined if the member is gone or is not a funknode. */
 export function tagSources(memberRecords: MemberRecords, node: string, selfName: string): TagSources | undefined {
   const owner = memberRecords.get(node);
   if (owner === undefined || !isFunknode(owner)) return undefined;
@@ -13,7 +13,7 @@ export function tagSources(memberRecords: MemberRecords, node: string, selfName:
   return { owner: owner.address, others: others.map(({ address }) => address) };
 }
 
-/** Only funknodes have a data id. A plain Serf agent would not know the request. */
+/** Only funknodes have a data ID. A plain Serf agent would not understand the request. */
 export function isFunknode(record: MemberRecord | undefined): boolean {
   return record !== undefined && isPresent(record) && record.gossipedTags.has(TAG_DATA_ID);
 }

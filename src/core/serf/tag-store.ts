@@ -1,9 +1,10 @@
 /**
- * The complete tags of members. Gossip carries up to 512 bytes of tags; for a larger set it carries a digest, and the set itself is fetched from
- * its owner or another funknode (tag-fetcher.ts). The format is in wire/serf/tag-set.ts.
+ * Stores the members' complete tags. Gossip carries up to 512 bytes of tags. For a larger set it carries a digest, and
+ * the set itself is fetched from its owner or another funknode (tag-fetcher.ts). The format is defined in
+ * wire/serf/tag-set.ts.
  *
- * Until a changed set has come, a member shows its former tags, overwritten by those that gossip carries: otherwise its endpoints would
- * disappear and come back at every change.
+ * Until a changed set has arrived, a member shows its previous tags, overlaid with those that gossip carries.
+ * Otherwise, its endpoints would disappear and reappear with every change.
  */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -24,17 +25,17 @@ import { NO_ROOM, TagFetcher, type TagFetcherHost } from './tag-fetcher.ts';
 
 export interface TagStoreHost extends Omit<TagFetcherHost, 'accept' | 'mayHold'> {
   readonly selfName: string;
-  /** Largest set of one node, ours included. */
+  /** The maximum size of one node's set, including this node's. */
   readonly bytesMax: number;
-  /** All stored sets together. */
+  /** The maximum total size of all stored sets. */
   readonly heldBytesMax: number;
-  /** The set of this member has come: call `read` again. */
+  /** Called when a member's set has arrived, so that the host can call `read` again. */
   changed(node: string): void;
 }
 
 export interface TagReading {
   readonly tags: ReadonlyMap<string, string>;
-  /** False: there are more tags, which have not come yet. */
+  /** False if there are more tags that have not arrived yet. */
   readonly isComplete: boolean;
 }
 
@@ -43,7 +44,7 @@ interface HeldSet {
   readonly tags: ReadonlyMap<string, string>;
 }
 
-/** Requests beyond this get an answer without a set: other members may have it. */
+/** Requests beyond this rate get a response without a set, which other members may be able to provide. */
 const ANSWERS_PER_SECOND = 200;
 
 const NO_TAGS: ReadonlyMap<string, string> = new Map();
@@ -51,7 +52,7 @@ const NO_TAGS: ReadonlyMap<string, string> = new Map();
 export class TagStore {
   readonly #host: TagStoreHost;
   readonly #fetcher: TagFetcher;
-  /** By member. */
+  /** The stored sets, keyed by member name. */
   readonly #held: Map<string, HeldSet> = new Map();
   #heldBytes = 0;
   #own: ReadonlyMap<string, string> = NO_TAGS;
@@ -79,7 +80,7 @@ export class TagStore {
     return { sets, setBytes: this.#heldBytes, fetched, failed, refused, answered: this.#answered };
   }
 
-  /** Sets our own tags, and returns the part that gossip carries. They must have passed {@link checkTags}. */
+  /** Sets this node's tags, and returns the part that gossip carries. The tags must have passed {@link checkTags}. */
   setOwn(tags: ReadonlyMap<string, string>): Uint8Array {
     const problem = checkTags(tags, this.#host.bytesMax);
     assert(problem === undefined, problem ?? 'the tags must be publishable');
@@ -89,7 +90,10 @@ export class TagStore {
     return meta;
   }
 
-  /** The tags of a member for which gossip carries `gossiped`. `isNew`: it was not present before, so its former tags do not count. */
+  /**
+   * Returns the tags of a member whose gossiped tags are `gossiped`. `isNew` is true if the member was not present
+   * before, in which case its previous tags are ignored.
+   */
   read(node: string, gossiped: ReadonlyMap<string, string>, isNew: boolean): TagReading {
     if (node === this.#host.selfName) return this.#readSelf(gossiped);
     const text = gossiped.get(TAG_SET);
@@ -118,7 +122,7 @@ export class TagStore {
     return { tags: known === undefined ? gossiped : new Map([...known, ...gossiped]), isComplete: false };
   }
 
-  /** The member is gone: its tags stay visible, but are not fetched any more. */
+  /** Stops fetching the tags of a member that is gone. Its known tags remain visible. */
   onGone(node: string): void {
     this.#fetcher.forget(node);
   }
@@ -128,7 +132,7 @@ export class TagStore {
     this.#drop(node);
   }
 
-  /** The answer to a request for a tag set; undefined if the message is not such a request. */
+  /** Returns the response to a tag set request, or undefined if the message is not such a request. */
   answer(bytes: Uint8Array, now: MonotonicMs): Uint8Array | undefined {
     const message = decodeTagSetMessage(bytes);
     if (message?.kind !== 'tagSetRequest') return undefined;
@@ -138,7 +142,7 @@ export class TagStore {
     return encodeTagSetMessage({ kind: 'tagSetAnswer', digest: message.digest, set });
   }
 
-  /** Starts requests that are due. To be called at the end of every turn. */
+  /** Starts the requests that are due. It must be called at the end of every turn. */
   pump(now: MonotonicMs): void {
     this.#fetcher.pump(now);
   }
@@ -180,7 +184,7 @@ export class TagStore {
     return this.#heldBytes - (this.#held.get(node)?.digest.size ?? 0) + size <= this.#host.heldBytesMax;
   }
 
-  /** Returns why the set was refused; undefined if it was stored. */
+  /** Returns the reason why the set was rejected, or undefined if it was stored. */
   #accept(
     node: string,
     digest: TagDigest,

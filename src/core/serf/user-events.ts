@@ -1,4 +1,4 @@
-/** User events of all nodes: each is handled once and spread further. serf-wire.md 15. */
+/** Deduplicates user events from all nodes, so that each is handled and rebroadcast once (serf-wire.md 15). */
 import { equalBytes, EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import { encodeSerfMessage, type UserEvent } from '../../wire/serf/messages.ts';
 import type { EventSlot, RecentEvent } from '../../wire/serf/push-pull.ts';
@@ -17,17 +17,17 @@ export class UserEvents {
     this.#recent = new RecentRing<RecentEvent>(limits, isSameEvent);
   }
 
-  /** Returns whether the event is new, and so to be spread further. */
+  /** Returns true if the event is new and should be rebroadcast. */
   onEvent(lamportTime: number, event: RecentEvent): boolean {
     this.clock.witness(lamportTime);
     const size = utf8(event.name).length + (event.payload?.length ?? 0);
     if (size > this.#config.userEventBytesMax) return false;
-    // The ring outlives the packet: keep a copy, not a view.
+    // Copy the payload, because the ring outlives the packet.
     const kept = { name: event.name, payload: event.payload?.slice() };
     return this.#recent.remember(lamportTime, this.clock.time, kept) === 'new';
   }
 
-  /** Creates an event of this node, which then counts as seen. Returns the reason as text if it is refused. */
+  /** Creates a local event and marks it as seen. Returns an error message if the event is rejected. */
   create(
     name: string,
     payload: Uint8Array,
@@ -36,7 +36,7 @@ export class UserEvents {
     const { userEventSendBytesMax: limit } = this.#config;
     if (name === '') return 'a user event needs a name';
     const plain = utf8(name).length + payload.length;
-    // The same texts as in Serf: its clients may look for them.
+    // These messages match Serf's, because its clients may depend on them.
     if (plain > limit) return `user event exceeds configured limit of ${limit} bytes before encoding`;
     const lamportTime = this.clock.time;
     const event: UserEvent = { kind: 'userEvent', lamportTime, name, payload, coalesce };
@@ -47,12 +47,12 @@ export class UserEvents {
     return { event, bytes };
   }
 
-  /** Ignores events before that time: a node that has just joined does not want them. serf-wire.md 15.4. */
+  /** Ignores events before that time, which a node that has just joined does not want (serf-wire.md 15.4). */
   forgetBefore(lamportTime: number): void {
     this.#recent.forgetBefore(lamportTime);
   }
 
-  /** The recent events, for a push/pull. */
+  /** Returns the recent events for a push/pull. */
   slots(): EventSlot[] {
     return this.#recent.filled().map((slot) => ({ lamportTime: slot.lamportTime, events: slot.items }));
   }

@@ -1,26 +1,30 @@
 /**
- * Network coordinates: points whose distance estimates the round trip between two nodes. Vivaldi with heights (Dabek et al., 2004,
- * §5.4), with the adjustment term and gravity of Ledlie et al. (2007, §4 and §5), in the arithmetic of Serf. serf-wire.md 18.3.
+ * Network coordinates, which are points whose distance estimates the round-trip time between two nodes. This implements
+ * Vivaldi with heights (Dabek et al., 2004, §5.4), with the adjustment term and gravity of Ledlie et al. (2007, §4 and
+ * §5), using the same arithmetic as Serf (serf-wire.md 18.3).
  *
- * All numbers are seconds. The order of the operations is part of the format: peers that see the same samples hold the same
- * coordinate to the last bit.
+ * All values are in seconds. The order of operations is part of the format, so that peers that see the same samples
+ * compute bit-identical coordinates.
  */
 import type { Random } from '../../base/random.ts';
 import type { NetworkCoordinate } from '../../model/gossip-request.ts';
 
 export const DIMENSIONS = 8;
-/** The error of a node without any measurement, which is also the largest error. */
+/** The error of a node that has no measurements, which is also the maximum error. */
 export const ERROR_MAX = 1.5;
 export const HEIGHT_MIN = 1e-5;
-/** How much one sample moves the error, and the point. Dabek §3.3: c_e and c_c. */
+/** How much one sample changes the error and the position (c_e and c_c in Dabek §3.3). */
 const ERROR_SHARE = 0.25;
 const FORCE_SHARE = 0.25;
-/** Scale of the pull towards the origin (larger is weaker), which keeps all coordinates from drifting away together. Ledlie §5. */
+/**
+ * The scale of the pull toward the origin, which prevents all coordinates from drifting away together. A larger value
+ * means a weaker pull (Ledlie §5).
+ */
 const GRAVITY_RHO = 150;
 const ZERO_BELOW = 1e-6;
 const NS_PER_S = 1e9;
 
-/** The coordinate of a node without any measurement: the origin. */
+/** The coordinate of a node that has no measurements, which is the origin. */
 export const START: NetworkCoordinate = {
   vec: new Array<number>(DIMENSIONS).fill(0),
   error: ERROR_MAX,
@@ -28,26 +32,26 @@ export const START: NetworkCoordinate = {
   height: HEIGHT_MIN,
 };
 
-/** Whether all components are numbers. */
+/** Returns true if all components are finite. */
 export function isFiniteCoordinate({ vec, error, adjustment, height }: NetworkCoordinate): boolean {
   return vec.every(Number.isFinite) && Number.isFinite(error) && Number.isFinite(adjustment) && Number.isFinite(height);
 }
 
-/** The estimate without the adjustment terms. */
+/** Returns the estimated round-trip time without the adjustment terms. */
 export function rawDistance(a: NetworkCoordinate, b: NetworkCoordinate): number {
   return magnitude(difference(a.vec, b.vec)) + a.height + b.height;
 }
 
-/** The estimated round trip in seconds, in whole nanoseconds as Serf's durations are. */
+/** Returns the estimated round-trip time in seconds, truncated to whole nanoseconds like Serf's durations. */
 export function distance(a: NetworkCoordinate, b: NetworkCoordinate): number {
   const raw = rawDistance(a, b);
   const adjusted = raw + a.adjustment + b.adjustment;
   const ns = Math.trunc((adjusted > 0 ? adjusted : raw) * NS_PER_S);
-  // Go's Duration.Seconds(): whole seconds and the rest are converted apart.
+  // Convert whole seconds and the remainder separately, like Go's Duration.Seconds().
   return Math.trunc(ns / NS_PER_S) + (ns % NS_PER_S) / NS_PER_S;
 }
 
-/** Our coordinate after a round trip of `seconds` to `peer`. Dabek, figure 4. */
+/** Returns this node's coordinate after a round trip to `peer` that took `seconds` (Dabek, figure 4). */
 export function pulled(
   own: NetworkCoordinate,
   peer: NetworkCoordinate,
@@ -63,13 +67,13 @@ export function pulled(
   return pushed({ ...own, error: Math.min(error, ERROR_MAX) }, force, peer, random);
 }
 
-/** Moved a little towards the origin, the more the farther it is away. */
+/** Moves a coordinate slightly toward the origin. The pull increases with the distance. */
 export function grounded(own: NetworkCoordinate, random: Random): NetworkCoordinate {
   const away = distance(START, own);
   return pushed(own, -1 * (away / GRAVITY_RHO) ** 2, START, random);
 }
 
-/** Moved by `force` along the line away from `other`. */
+/** Moves a coordinate by `force`, directly away from `other`. */
 function pushed(own: NetworkCoordinate, force: number, other: NetworkCoordinate, random: Random): NetworkCoordinate {
   const { unit, length } = direction(own.vec, other.vec, random);
   const vec = own.vec.map((part, at) => part + (unit[at] as number) * force);
@@ -78,7 +82,7 @@ function pushed(own: NetworkCoordinate, force: number, other: NetworkCoordinate,
   return { ...own, vec, height: Math.max(height, HEIGHT_MIN) };
 }
 
-/** Unit vector from `to` to `from`; random if both are at one point. */
+/** Returns the unit vector from `to` to `from`, or a random one if the points coincide. */
 function direction(
   from: readonly number[],
   to: readonly number[],

@@ -1,44 +1,46 @@
 /**
- * Finds out whether the clocks of the leader and of this node differ in rate by more than the allowed drift (docs/ownership.md sections 1 and
- * 8). Each grant carries the leader's time at some instant between request and answer, which bounds the offset of the clocks; two such bounds a
- * minute apart bound the difference in rate. A slow network only widens the bounds, so it causes no false alarm.
+ * Detects whether the rates of the leader's clock and this node's clock differ by more than the allowed drift
+ * (docs/ownership.md sections 1 and 8). Each grant carries the leader's time at some instant between the request and
+ * the response, which bounds the offset between the clocks. Two such bounds, taken a minute apart, bound the difference
+ * in rate. A slow network only widens the bounds, so it causes no false alarms.
  */
 import type { Term } from '../../model/ids.ts';
 
-/** Time between the bounds that are compared. */
+/** The time between the two bounds that are compared. */
 const APART_MS = 60_000;
-/** Of all answers within this time only the narrowest bounds are kept. */
+/** Only the narrowest bounds are kept from all responses within this period. */
 const BUCKET_MS = 5_000;
 const BUCKETS: number = APART_MS / BUCKET_MS;
 
 interface Bounds {
-  /** The leader's clock minus ours was at least `low` and at most `high`. */
+  /** The leader's clock minus this node's clock was between `low` and `high`. */
   readonly low: number;
   readonly high: number;
   readonly at: number;
 }
 
 export class ClockRates {
-  /** One for each `BUCKET_MS`, oldest first; the last one is still open. */
+  /** One bucket per `BUCKET_MS`, oldest first. The last one is still open. */
   readonly #buckets: Bounds[] = [];
   #bucketFrom = Number.NEGATIVE_INFINITY;
   #term: Term | undefined;
   #heardAt = Number.NEGATIVE_INFINITY;
   #isApart = false;
 
-  /** The rates certainly differ by more than the drift: leases are not safe. */
+  /** Whether the rates definitely differ by more than the allowed drift, which makes leases unsafe. */
   get isApart(): boolean {
     return this.#isApart;
   }
 
-  /** True when `isApart` has changed. `drift`: allowed rate error of each clock. */
+  /** Returns true if `isApart` has changed. `drift` is the allowed rate error of each clock. */
   onGrant(
     grant: { readonly term: Term; readonly sentAt: number; readonly receivedAt: number; readonly leaderNow: number },
     drift: number,
   ): boolean {
     const { term, sentAt, receivedAt: at, leaderNow } = grant;
     const most = (1 + drift) / (1 - drift);
-    // After a long silence one of the machines may have been suspended: bounds from before say nothing about rates.
+    // During a long silence, one of the machines may have been suspended, so earlier bounds say nothing about the
+    // rates.
     const silenceMs = ((most - 1) * APART_MS) / 2;
     if (term !== this.#term || at - this.#heardAt > silenceMs) this.forget();
     this.#term = term;
@@ -55,13 +57,16 @@ export class ClockRates {
     return this.#isApart !== wasApart;
   }
 
-  /** After a jump of our clock, or with another leader, older bounds are void. `isApart` stays until there are enough new ones. */
+  /**
+   * Discards the bounds, which are invalid after a local clock jump or a leader change. `isApart` keeps its value until
+   * there are enough new ones.
+   */
   forget(): void {
     this.#buckets.length = 0;
     this.#bucketFrom = Number.NEGATIVE_INFINITY;
   }
 
-  /** True when there are now bounds that are `APART_MS` apart. */
+  /** Records the bounds. Returns true if there are now two that are `APART_MS` apart. */
   #note(bounds: Bounds): boolean {
     const { at } = bounds;
     const last = this.#buckets.at(-1);

@@ -1,41 +1,61 @@
-/** Settings of the shard ownership protocol. docs/ownership.md section 6 has the arithmetic that ties them together. */
+/** The settings of the shard ownership protocol. docs/ownership.md section 6 explains how they depend on each other. */
 import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
 export interface ShardingConfig {
-  /** Shards of the first map of a cluster; later maps keep the number of the first. Default 10000, clusterfunk's. */
+  /** The number of shards in a cluster's first map, which later maps inherit. Defaults to 10000, as in clusterfunk. */
   readonly shardCount: number;
-  /** False with `--no-shards`: this node renews its lease, so that it may lead, and gets no shards. */
+  /**
+   * False with `--no-shards`. The node then gets no shards, but still renews its lease so that it can become the
+   * leader.
+   */
   readonly wantsShards: boolean;
-  /** `L`: how long a grant lasts from the sending of its request. Default 900. */
+  /** The lease duration `L`, measured from when the request was sent. Defaults to 900. */
   readonly leaseMs: number;
-  /** True: a shard that a commit gives to this process is served only after the input `acquired`. Default false. */
+  /**
+   * If true, a shard that a commit assigns to this process is served only after the `acquired` input. Defaults to
+   * false.
+   */
   readonly startsLoading: boolean;
-  /** Between renewals. Default a ninth of the lease, 100 at most. */
+  /** The interval between renewals. Defaults to a ninth of the lease, but at most 100. */
   readonly renewIntervalMs: number;
-  /** `d`: assumed bound on the rate error of any clock. Default 0.02. */
+  /** The assumed maximum rate error `d` of any clock. Defaults to 0.02. */
   readonly clockDrift: number;
-  /** `--ack-timeout`: from the proposal to a loser being left out (O-20). Default 500. */
+  /**
+   * The time that a loser has to acknowledge a proposal before it is left out (`--ack-timeout`, O-20). Defaults to 500.
+   */
   readonly ackTimeoutMs: number;
-  /** A holder that has not renewed for this long is silent (O-19). Default a third of the lease. */
+  /** A holder that has not renewed for this long is silent (O-19). Defaults to a third of the lease. */
   readonly silentAfterMs: number;
-  /** What a new leader gives its predecessor before it counts as silent (O-19). Default a sixth of the lease. */
+  /**
+   * The time that a new leader allows its predecessor before considering it silent (O-19). Defaults to a sixth of the
+   * lease.
+   */
   readonly predecessorGraceMs: number;
-  /** At most one plan in this time (O-22). Default 20. */
+  /** The minimum interval between plans (O-22). Defaults to 20. */
   readonly planSpacingMs: number;
-  /** Token bucket for maps of other causes than death or drain (O-22). Default 5. */
+  /** The token bucket rate for maps that are not caused by a failure or a drain (O-22). Defaults to 5. */
   readonly mapsPerSecond: number;
-  /** An `append` that has not been applied is tried again after this. Default 50. */
+  /** An `append` that has not been applied is retried after this time. Defaults to 50. */
   readonly appendRetryMs: number;
-  /** The first map of a cluster waits until no new holder has appeared for this long. Default 150. */
+  /** A cluster's first map is delayed until no new holder has appeared for this long. Defaults to 150. */
   readonly formationQuietMs: number;
-  /** And never longer than this. Default 500. */
+  /** The maximum delay of a cluster's first map. Defaults to 500. */
   readonly formationMaxMs: number;
-  /** `--flap-hold`: from its second death in five minutes on a node is given no shards for this long, then twice as long, and so on; 0 for never. Default 5000. */
+  /**
+   * How long shards are withheld from a node after its second failure in five minutes (`--flap-hold`). The time doubles
+   * with each further failure, and 0 disables the hold. Defaults to 5000.
+   */
   readonly flapHoldMs: number;
-  /** `--restart-grace`: a node that stopped in order keeps its shards, unserved, for so long; 0 for not at all. Default 0. */
+  /**
+   * How long a gracefully stopped node keeps its shards, which are not served in the meantime (`--restart-grace`).
+   * Defaults to 0, which disables this.
+   */
   readonly restartGraceMs: number;
-  /** A leader whose own application did not release in time keeps its shards, and tries again after this. Default 5000. */
+  /**
+   * If the leader's own application does not release its shards in time, the leader keeps them and retries after this
+   * delay. Defaults to 5000.
+   */
   readonly ownReleaseRetryMs: number;
 }
 
@@ -59,7 +79,10 @@ export function shardingConfig(settings: Partial<ShardingConfig> = {}): Sharding
   };
 }
 
-/** Times that follow from the lease: renewals often enough that two may be lost, and when a holder that does not renew counts as silent. */
+/**
+ * Derives the intervals that depend on the lease: a renewal interval that tolerates two lost renewals, and the time
+ * after which a holder that does not renew is silent.
+ */
 export function leaseTiming(
   leaseMs: number,
 ): Pick<ShardingConfig, 'leaseMs' | 'renewIntervalMs' | 'silentAfterMs' | 'predecessorGraceMs'> {
@@ -72,21 +95,27 @@ export function leaseTiming(
 }
 
 /**
- * A member of the group that hears the leader sends its renewals along with its answers, which cost the wake-up anyway; so late, in parts
- * of the interval, it sends one by itself. Two heartbeats of 50 ms are a little more than 100 ms, and the defaults allow 107.
+ * The longest gap between renewals, as a multiple of the renewal interval. A Raft member that hears from the leader
+ * piggybacks its renewals on its responses, which cause a wake-up anyway, and sends a separate one only after this gap.
+ * Two 50 ms heartbeats take slightly more than 100 ms, and the defaults allow 107 ms.
  */
 export const RENEWAL_LATEST = 1.05;
-/** A holder stops serving this much early: smaller jumps of its clock are not reported (docs/ownership.md section 1). */
+/**
+ * A holder stops serving this much early, because smaller clock jumps are not detected (docs/ownership.md section 1).
+ */
 export const LEASE_MARGIN_MS = 5;
-/** The application gets this part of the acknowledgement timeout to release (O-5). */
+/** The fraction of the acknowledgement timeout that the application has for releasing shards (O-5). */
 export const RELEASE_SHARE = 0.8;
 
-/** `W`: after this long on the leader's clock a grant has certainly run out on its holder's (docs/ownership.md section 1). */
+/**
+ * Returns the lease wait `W`. After this time on the leader's clock, a grant has definitely expired on its holder's
+ * clock (docs/ownership.md section 1).
+ */
 export function leaderWaitMs(config: ShardingConfig): number {
   return (config.leaseMs * (1 + config.clockDrift)) / (1 - config.clockDrift);
 }
 
-/** Lower and upper bound of each number, both allowed. */
+/** The inclusive lower and upper bounds of each numeric setting. */
 const BOUNDS: Readonly<Record<string, readonly [low: number, high: number]>> = {
   shardCount: [1, SHARD_COUNT_MAX],
   leaseMs: [100, 600_000],
@@ -105,7 +134,7 @@ const BOUNDS: Readonly<Record<string, readonly [low: number, high: number]>> = {
   ownReleaseRetryMs: [10, 600_000],
 };
 
-/** Every problem at once; empty when there is none. */
+/** Returns all problems with the configuration, or an empty list if it is valid. */
 export function validateShardingConfig(config: ShardingConfig): string[] {
   const problems: string[] = [];
   const values = config as unknown as Readonly<Record<string, unknown>>;
@@ -128,8 +157,9 @@ export function validateShardingConfig(config: ShardingConfig): string[] {
 }
 
 /**
- * Settings that are safe and still break a goal: shards that do not move must stay served through an election, so the life a lease has
- * left when the leader dies must cover a worst first election and one redraw (docs/ownership.md section 6).
+ * Returns warnings about settings that are safe but reduce availability. Shards that do not move should be served
+ * throughout an election, so the lease time that remains when the leader dies must cover a worst-case first election
+ * and one retry (docs/ownership.md section 6).
  */
 export function warnShardingConfig(config: ShardingConfig, electionTimeoutMs: number): string[] {
   const d = config.clockDrift;

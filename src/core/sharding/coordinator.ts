@@ -1,12 +1,15 @@
 /**
- * The leader's part in moving shards: plan, propose, gather acknowledgements, commit. `grants.ts` decides which owner certainly serves no
- * more, and only applied log entries take effect. docs/ownership.md section 5.
+ * The leader's part in moving shards, which is to plan, propose, collect acknowledgements and commit. `grants.ts`
+ * decides which owners have definitely stopped serving, and only applied log entries take effect (docs/ownership.md
+ * section 5).
  *
- *   1. Append a proposal. `#inFlight` is set until it is applied, `maps.pending` from then until 3 is applied.
- *   2. Wait until each loser has released its shards or is gone.
- *   3. Append the commit. `#inFlight` is set until it is applied.
+ * 1. Append a proposal. `#inFlight` is set until it is applied, and `maps.pending` is set from then until the commit is
+ *    applied.
+ * 2. Wait until each loser has released its shards or is gone.
+ * 3. Append the commit. `#inFlight` is set until it is applied.
  *
- * Another proposal replaces the pending one when a loser is overdue (O-20), or when that of an earlier leader does not fit (O-21).
+ * A new proposal replaces the pending one if a loser's acknowledgement is overdue (O-20), or if an earlier leader's
+ * proposal is no longer suitable (O-21).
  */
 import { assert } from '../../base/assert.ts';
 import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
@@ -28,7 +31,10 @@ import type { NodeTraits } from './targets.ts';
 import { changedSettings, type SettingsProblem } from './settings-change.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
-/** Rounding error up to which a token counts as whole: the deadline for the rest would not lie after `now`. */
+/**
+ * The rounding error within which a token counts as whole. Otherwise, the deadline for the remainder might not be later
+ * than `now`.
+ */
 const TOKEN_TOLERANCE = 1e-6;
 
 export interface Leadership {
@@ -38,7 +44,7 @@ export interface Leadership {
 
 type PlannedMap = Numbering & Plan;
 
-/** The leader's own process as an owner of shards. */
+/** The leader's own process, in its role as a shard owner. */
 export interface OwnPart {
   readonly pair: OwnerPair;
   releasedVersion(): LogIndex;
@@ -53,19 +59,21 @@ export class Coordinator {
   readonly #grants: Grants;
   readonly #own: OwnPart;
   readonly #wallMs: ((now: number) => number) | undefined;
-  /** The input of the last plan; undefined before the first. */
+  /** The input of the last plan, or undefined before the first. */
   #candidates: Candidates | undefined;
   #traits: ReadonlyMap<NodeId, NodeTraits> = new Map();
   #readyAt = NEVER;
   #isSettled: boolean;
-  /** The entry that was appended last and is not applied yet. */
+  /** The most recently appended entry, if it has not been applied yet. */
   #inFlight: { readonly kind: ShardCommand['kind']; readonly at: number } | undefined;
-  /** From when the acknowledgements of the pending map are due (O-20). */
+  /** The start of the acknowledgement timeout for the pending map (O-20). */
   #acksFrom = NEVER;
   #isInherited = true;
   #losers: readonly Owner[] = [];
   #loads: { readonly version: LogIndex; readonly counts: Uint32Array } | undefined;
-  /** An acknowledgement is overdue: the pending map must be replaced, even by an equal plan. */
+  /**
+   * Whether an acknowledgement is overdue, in which case the pending map must be replaced, even by an identical plan.
+   */
   #mustReplace = false;
   #isFirstPlanMade = false;
   #awaited: readonly NodeId[] = [];
@@ -78,9 +86,9 @@ export class Coordinator {
   #tokens: { left: number; at: number };
   #wakeAt = NEVER;
   #hasNobody = false;
-  /** The last call of `evaluate` found nothing to plan. */
+  /** Whether the last call to `evaluate` found nothing left to plan. */
   #isPlanDone = false;
-  /** The last plan was the active map, and no rolling update makes the next one depend on the time. */
+  /** Whether the last plan matched the active map, and no rolling update makes the next plan depend on the time. */
   #isAtRest = false;
 
   constructor(
@@ -91,7 +99,7 @@ export class Coordinator {
       readonly grants: Grants;
       readonly own: OwnPart;
       readonly isSettled: boolean;
-      /** Unix milliseconds; maps bear no time without it. */
+      /** Returns the time in Unix milliseconds. Without it, maps have no timestamp. */
       readonly wallMs: ((now: number) => number) | undefined;
     },
   ) {
@@ -112,14 +120,14 @@ export class Coordinator {
     return this.#wakeAt;
   }
 
-  /** No node may get shards: a leader that drains alone counts as drained then. */
+  /** Whether no node can take shards. In that case, a leader that is draining alone counts as drained. */
   get hasNobody(): boolean {
     return this.#hasNobody;
   }
 
   onReady(now: number): void {
     this.#readyAt = now;
-    // O-20: for an inherited proposal the time to acknowledge begins here.
+    // For an inherited proposal, the acknowledgement timeout starts now (O-20).
     if (this.#maps.pending !== undefined) this.#acksFrom = now;
   }
 
@@ -137,13 +145,13 @@ export class Coordinator {
     this.#grants.noteChange();
   }
 
-  /** Weight and zone from the tags of the nodes. */
+  /** Updates the weights and zones from the nodes' tags. */
   onTraits(traits: ReadonlyMap<NodeId, NodeTraits>): void {
     this.#traits = traits;
     this.#grants.noteChange();
   }
 
-  /** The plan for a hypothetical change, or why there is none. Changes nothing. */
+  /** Returns the plan for a hypothetical change, or the reason why there is none. It has no side effects. */
   whatIf({ without, joined, change }: ShardWhatIf, now: number): ShardPlanReport | SettingsProblem {
     const candidates = this.#candidates;
     if (candidates === undefined) return { problem: 'the leader has not computed a plan yet: try again in a second' };
@@ -174,7 +182,7 @@ export class Coordinator {
     return report ?? { problem: 'no node would be left to take the shards' };
   }
 
-  /** A shard command was applied, of this leader or of an earlier one. */
+  /** Called when a shard command from this leader or an earlier one has been applied. */
   onApplied(command: ShardCommand, now: number): void {
     const appendedAt = this.#inFlight?.kind === command.kind ? this.#inFlight.at : undefined;
     this.#inFlight = undefined;
@@ -187,7 +195,7 @@ export class Coordinator {
     this.#findLosers();
   }
 
-  /** Commits or plans, if that is due. Called at the end of every step and tick. */
+  /** Commits or plans a map if that is due. It is called at the end of every step and tick. */
   evaluate(now: number, effects: ShardingEffect[]): void {
     this.#wakeAt = NEVER;
     if (!this.#grants.isReady || this.#grants.isSuspended) return;
@@ -205,7 +213,7 @@ export class Coordinator {
     const candidates = this.#applications.heed(present, owners, this.#traits, now);
     if (this.#applications.spared !== spared)
       effects.push({ kind: 'notify', event: { kind: 'applicationsSpared', spared: this.#applications.spared } });
-    // Most of these deadlines pass without a change, for the holders have renewed meanwhile.
+    // Most of these deadlines pass without any change, because the holders have renewed in the meantime.
     const isAsBefore = !changed && this.#isAtRest && isSameCandidates(candidates, this.#candidates);
     const restsAt = this.#updateRestsAt(candidates, now);
     this.#candidates = candidates;
@@ -217,7 +225,7 @@ export class Coordinator {
     this.#isAtRest = restsAt === NEVER && this.#inFlight === undefined && this.#maps.pending === undefined;
   }
 
-  /** When shards leave living nodes again, though the rolling update is not over. */
+  /** Returns the time at which shards may leave live nodes again even though the rolling update has not finished. */
   #updateRestsAt({ eligible }: Candidates, now: number): number {
     const atMs = this.#wallMs?.(now);
     if (atMs === undefined) return NEVER;
@@ -226,7 +234,7 @@ export class Coordinator {
     return update === undefined ? NEVER : now + Math.max(1, update.restsAtMs - atMs);
   }
 
-  /** Why shards may move soon, for people; undefined when no reason is known. */
+  /** Returns a human-readable reason why shards may move soon, or undefined if none is known. */
   unsettled(now: number): string | undefined {
     if (this.#maps.pending !== undefined || this.#inFlight !== undefined) return 'shards are moving';
     const { failing } = this.#applications;
@@ -236,13 +244,16 @@ export class Coordinator {
     return this.#isPlanDone && !this.#grants.hasChanged ? undefined : 'shards are about to move';
   }
 
-  /** Every loser of the pending map has released its shards or is gone (O-17, SO-5). */
+  /** Returns true if every loser in the pending map has released its shards or is gone (O-17, SO-5). */
   mayCommit(now: number): boolean {
     const pending = this.#maps.pending;
     return pending !== undefined && this.#losers.every((loser) => this.#hasLetGo(loser, pending.version, now));
   }
 
-  /** An entry that is not applied in time was refused, unless the log has entries that are not applied: one of them may be it (O-22). */
+  /**
+   * An entry that is not applied in time was rejected, unless the log has unapplied entries, which may include it
+   * (O-22).
+   */
   #retryAppendIfDue(now: number): void {
     if (this.#inFlight === undefined) return;
     const retryAt = this.#inFlight.at + this.#config.appendRetryMs;
@@ -253,7 +264,7 @@ export class Coordinator {
     }
   }
 
-  /** True when there is nothing left to do but wait. */
+  /** Returns true if there is nothing left to do but wait. */
   #commitOrLeaveOut(now: number, effects: ShardingEffect[]): boolean {
     const pending = this.#maps.pending;
     if (pending === undefined) return false;
@@ -273,7 +284,7 @@ export class Coordinator {
     if (this.#mustReplace) return false;
     this.#wake(overdueAt);
     for (const loser of this.#losers) this.#wake(this.#grants.goneAfter(loser, now));
-    // O-21: only the proposal of an earlier leader may be replaced while it waits for acknowledgements.
+    // Only an earlier leader's proposal may be replaced while it is waiting for acknowledgements (O-21).
     return !this.#isInherited || this.#isFirstPlanMade;
   }
 
@@ -284,12 +295,12 @@ export class Coordinator {
   }
 
   #commit(version: LogIndex, now: number, effects: ShardingEffect[]): void {
-    // O-11: the floor rises in the step that appends, not when the entry comes back.
+    // The floor rises in the step that appends the entry, not when the entry is applied (O-11).
     this.#grants.onCommitAppended(version);
     this.#append({ kind: 'shardCommit', term: this.#leadership.term, version }, now, effects);
   }
 
-  /** False when a plan is wanted and has to wait. */
+  /** Returns false if a plan is needed but has to wait. */
   #plan(candidates: Candidates, now: number, effects: ShardingEffect[]): boolean {
     const active = this.#maps.active;
     this.#hasNobody = candidates.eligible.length === 0;
@@ -324,7 +335,7 @@ export class Coordinator {
     const mustMove = candidates.statuses.some((status) => status === 'gone' || status === 'leaving');
     if (this.#isPaused && !mustMove && !this.#mustReplace && active !== undefined) return this.#maps.pending ?? active;
     const request = { ...this.#planRequest({ ...candidates, settings, now }), isPaused: this.#isPaused };
-    // With all nodes excluded the map stays as it is.
+    // If all nodes are excluded, the map is unchanged.
     const plan = planShards(request) ?? active;
     if (plan === undefined) return undefined;
     const { shardCount, nextShardCount } = request;
@@ -365,7 +376,10 @@ export class Coordinator {
     };
   }
 
-  /** The end of a numbering takes shards from all owners at once, so it waits until none is silent (O-18). */
+  /**
+   * Retiring a set of shards after a resize takes shards from all owners at once, so it waits until no owner is silent
+   * (O-18).
+   */
   #numbering(settings: ShardSettings, isSomebodySilent: boolean): Numbering {
     const { active, pending } = this.#maps;
     if (active === undefined) return { shardCount: pending?.shardCount ?? this.#config.shardCount };
@@ -378,14 +392,14 @@ export class Coordinator {
   }
 
   /**
-   * From when a plan may be made. The first map of a cluster waits until all awaited nodes hold a lease, or no new one has come for
-   * `formationQuietMs`: otherwise one map after the other would follow. A new leader waits until it has heard every owner, at most for
-   * `predecessorGraceMs` (O-19).
+   * Returns the earliest time at which a plan may be made. To avoid a rapid series of maps, a cluster's first map waits
+   * until all awaited nodes hold a lease or no new node has appeared for `formationQuietMs`. A new leader waits until
+   * it has heard from every owner, but no longer than `predecessorGraceMs` (O-19).
    */
   #mayPlanFrom(candidates: Candidates, now: number): number {
     const active = this.#maps.active;
     if (active !== undefined) {
-      // The winners of an inherited proposal too: a plan without them would replace that proposal needlessly (O-21).
+      // Include the winners of an inherited proposal, because a plan without them would needlessly replace it (O-21).
       const known = [...active.owners, ...(this.#maps.pending?.owners ?? [])];
       if (this.#isFirstPlanMade || this.#grants.hasHeardAll(known, now)) return now;
       return this.#leadership.electedAt + this.#config.predecessorGraceMs;
@@ -400,7 +414,10 @@ export class Coordinator {
     return Math.min(lastNewAt + this.#config.formationQuietMs, since + this.#config.formationMaxMs);
   }
 
-  /** O-22: a token for a map of another cause than a death or a drain. False, with a deadline set, when none is left. */
+  /**
+   * Takes a token for a map that is not caused by a failure or a drain (O-22). If none is left, sets a deadline and
+   * returns false.
+   */
   #takeToken(now: number): boolean {
     const perMs = this.#config.mapsPerSecond / 1_000;
     const most = Math.max(1, this.#config.mapsPerSecond);
@@ -414,7 +431,7 @@ export class Coordinator {
     return true;
   }
 
-  /** No plan takes shards from a silent owner (O-18). */
+  /** Asserts that the plan takes no shards from a silent owner (O-18). */
   #checkLosers(plan: PlannedMap, statuses: readonly OwnerStatus[]): void {
     for (const loser of this.#losersOf(plan)) {
       const status = statuses[placeOf(this.#maps.active?.owners ?? [], loser)];
@@ -429,7 +446,7 @@ export class Coordinator {
     this.#losers = this.#maps.pending === undefined ? [] : this.#losersOf(this.#maps.pending);
   }
 
-  /** Owners of the active map from whom `next` takes a shard. */
+  /** Returns the owners in the active map that lose a shard in `next`. */
   #losersOf(next: PlannedMap): Owner[] {
     const active = this.#maps.active;
     if (active === undefined) return [];
@@ -443,7 +460,7 @@ export class Coordinator {
         if (stays[owner] !== next.ownerOf[after + i]) loses.add(owner);
       }
     }
-    // The end of a numbering takes its shards from all their owners.
+    // Retiring a set of shards takes those shards from all their owners.
     for (let slot = isKept.indexOf(0); slot >= 0; slot = isKept.indexOf(0, slot + 1))
       loses.add(active.ownerOf[slot] as number);
     return active.owners.filter((_, i) => loses.has(i));

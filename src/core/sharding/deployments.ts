@@ -1,32 +1,44 @@
 /**
- * A rolling update: nodes of several deployments are there, and one of the older ones after the other is replaced. A shard that goes to a node which is
- * stopped next has to move again, and so has one that makes room for the next new node. So no shard leaves a living node: the newest node waits, and gets
- * those of the next one that stops. Then each shard moves once, but for the share of the first node, whose successor is not there yet, and that of the last
- * one, whose successor finds all shards placed. With nodes replaced in place no order of moves does better. Akka holds shards in the same way while members
- * have several values of `app-version`.
+ * Minimizes shard moves during a rolling update, in which nodes from several deployments are present and the older ones
+ * are replaced one at a time. A shard that moves to a node that is about to stop would have to move again, as would a
+ * shard that later has to make way for the next new node. Therefore no shard leaves a live node. Instead, the newest
+ * node waits and receives the shards of the next node that stops.
+ *
+ * Each shard then moves once, except for the share of the first node, whose successor has not started yet, and the
+ * share of the last node, whose successor finds all shards already placed. When nodes are replaced in place, no order
+ * of moves does better. Akka holds back shards in the same way while members have different values of `app-version`.
  */
 import type { NodeId } from '../../model/ids.ts';
 import { sharesOf } from './quotas.ts';
 import type { OwnerPair } from './rules.ts';
 import type { Deployment, NodeTraits, Target } from './targets.ts';
 
-/** From the start of a new node to the stop of the next one. After it the update rests, such as to watch the first new node, and that takes its share. */
+/**
+ * The longest expected time between starting a new node and stopping the next old one. After that, the update is
+ * considered idle (for example, while operators observe the first new node), and the new node receives its share.
+ */
 export const UPDATE_STEP_MS = 300_000;
 
 export interface RollingUpdate {
-  /** Candidates of another deployment than the newest. */
+  /** The candidates that do not belong to the newest deployment. */
   readonly older: ReadonlySet<NodeId>;
-  /** In milliseconds since 1970: shards leave living nodes again. */
+  /** The time, in Unix milliseconds, at which shards may leave live nodes again. */
   readonly restsAtMs: number;
 }
 
-/** Gossip tells the tags of a new process within this time. Until then a leader may know those of the process that its node had before. */
+/**
+ * Gossip delivers a new process's tags within this time. Until then, the leader may still have the tags of the node's
+ * previous process.
+ */
 const TOLD_MS = 1_000;
 
-/** Processes whose deployment may be unknown, with the end of that in milliseconds since 1970. */
+/**
+ * The processes whose deployment may still be unknown, each with the time in Unix milliseconds at which that
+ * uncertainty ends.
+ */
 export type Arrivals = ReadonlyMap<NodeId, number>;
 
-/** `ageOf`: for how long the leader has heard this process. */
+/** `ageOf` returns how long the leader has known the process. */
 export function arrivalsAmong(
   candidates: readonly OwnerPair[],
   ageOf: (pair: OwnerPair) => number,
@@ -40,7 +52,7 @@ export function arrivalsAmong(
   return arrivals;
 }
 
-/** Undefined while all candidates are of one deployment, and when the last of them started too long ago. */
+/** Returns undefined if all candidates belong to the same deployment, or the most recent one started too long ago. */
 export function rollingUpdate(
   candidates: readonly OwnerPair[],
   traits: ReadonlyMap<NodeId, NodeTraits>,
@@ -48,14 +60,14 @@ export function rollingUpdate(
 ): RollingUpdate | undefined {
   const since = new Map<string, number>();
   let restsAtMs = Number.NEGATIVE_INFINITY;
-  // A node without traits is one that an operator asks about.
+  // A node without traits is a hypothetical node from an operator's what-if request.
   const known = candidates.flatMap(({ node }) => {
     const its = traits.get(node);
     return its === undefined || arrivals.has(node) ? [] : [{ node, ...(its.deployment ?? NONE) }];
   });
   for (const { name, startedMs } of known) {
     since.set(name, Math.min(since.get(name) ?? Number.POSITIVE_INFINITY, startedMs));
-    // The clock of a node that started in the future is wrong: it would hold the shards for as long.
+    // Ignore a start time far in the future. It comes from a wrong clock, and would hold back shards until then.
     if (startedMs < atMs + UPDATE_STEP_MS) restsAtMs = Math.max(restsAtMs, startedMs + UPDATE_STEP_MS);
   }
   if (since.size < 2) restsAtMs = Number.NEGATIVE_INFINITY;
@@ -67,25 +79,26 @@ export function rollingUpdate(
   return { older: new Set(known.filter(({ name }) => name !== newest).map(({ node }) => node)), restsAtMs };
 }
 
-/** A node without the option is older than any with it. */
+/** A node without a deployment is considered older than any node with one. */
 const NONE: Deployment = { name: '', startedMs: Number.NEGATIVE_INFINITY };
 const NOBODY: Arrivals = new Map();
 
-/** Names that are no number are equal here: their first appearance decides. */
+/** All non-numeric names rank equally here, and are ordered by when they first appeared. */
 function numberOf(name: string): number {
   return /^\d+$/.test(name) ? Number(name) : -1;
 }
 
 /**
- * The shares of a plan in a rolling update: nobody loses, and what has no owner goes to the newest targets as far as their fair shares allow, else to the
- * older ones. `held`: per target, the load that it has and may keep.
+ * Computes the shares for a plan during a rolling update. No target loses shards. Unowned shards go to the newest
+ * targets as far as their fair shares allow, and otherwise to the older ones. `held` is the load that each target has
+ * and may keep.
  */
 export function sharesInUpdate(
   targets: readonly Target[],
   { fair, held }: { readonly fair: readonly number[]; readonly held: readonly number[] },
 ): number[] {
   const shares = [...fair];
-  // Without weight a target gives its shards away, in an update, too.
+  // A target with zero weight gives up its shards, even during an update.
   const takers = targets.flatMap(({ kind, weight }, at) => (kind === 'candidate' && weight > 0 ? [at] : []));
   const has = (at: number): number => held[at] as number;
   const most = (at: number): number => Math.max(has(at), Math.ceil(fair[at] as number));

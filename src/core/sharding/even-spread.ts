@@ -1,11 +1,12 @@
 /**
- * Spreads shards of one cost without rules: the usual case, optimised because a plan is made whenever a node comes or goes. It moves no more
- * shards than the quotas need (measured by bench/shards.ts).
+ * Distributes shards that have equal costs and no placement rules. This is the common case, and is optimized because a
+ * plan is computed whenever a node joins or leaves. It moves no more shards than the quotas require (measured by
+ * bench/shards.ts).
  */
 import { assert } from '../../base/assert.ts';
 import type { Target } from './targets.ts';
 
-/** No target. The indices of targets never have its highest bit. */
+/** The value for "no target". Valid target indexes never have the highest bit set. */
 const NOWHERE = 0xffff;
 const NOWHERE_BIT = 0x8000;
 
@@ -13,13 +14,16 @@ export interface EvenSpread {
   readonly targets: readonly Target[];
   readonly quotas: readonly number[];
   readonly shardCount: number;
-  /** Undefined when no shard has an owner yet. */
+  /** Undefined if no shard has an owner yet. */
   readonly before:
     | {
         readonly ownerOf: Uint16Array;
-        /** Shards per owner. */
+        /** The number of shards per owner. */
         readonly loads: Uint32Array;
-        /** By rank. A standby has the state of the shard already, so it is the first choice as its next owner. */
+        /**
+         * The standbys, ordered by rank. A standby already has the shard's state, so it is the first choice for the
+         * next owner.
+         */
         readonly standbys: readonly Uint16Array[];
       }
     | undefined;
@@ -48,7 +52,10 @@ export function spreadEvenly(spread: EvenSpread): Uint16Array {
   return ownerOf;
 }
 
-/** Replaces previous owners by their targets in place, within the quotas. Returns the shards that need a new owner, ascending. */
+/**
+ * Replaces the previous owners with their targets in place, within the quotas. Returns the shards that need a new
+ * owner, in ascending order.
+ */
 function keepWhatMay(
   ownerOf: Uint16Array,
   loads: Uint32Array,
@@ -70,8 +77,8 @@ function keepWhatMay(
 }
 
 /**
- * The one pass over all shards. Maps are large and most shards stay, so it works in place, and on two shards at a time as long as both
- * stay. It gives the same result with either byte order.
+ * Makes the only pass over all shards. Maps are large and most shards stay, so it works in place, and handles two
+ * shards at a time as long as both stay. The result does not depend on the byte order.
  */
 function sortShards(
   ownerOf: Uint16Array,
@@ -106,7 +113,7 @@ function sortShards(
   return surplus;
 }
 
-/** Gives shards to their standbys as long as those are below their quota; returns the rest, in order. */
+/** Assigns shards to their standbys as long as those are below their quotas. Returns the remaining shards, in order. */
 function promote(
   given: {
     readonly ownerOf: Uint16Array;
@@ -132,7 +139,10 @@ function promote(
   return rest;
 }
 
-/** Gives the shards without an owner to the targets below their quota. Without `surplus` these are all shards. */
+/**
+ * Assigns the unowned shards to the targets that are below their quotas. If `surplus` is undefined, all shards are
+ * unowned.
+ */
 function handOut(ownerOf: Uint16Array, surplus: readonly number[] | undefined, lacks: readonly number[]): void {
   let next = 0;
   for (let i = 0; i < lacks.length; i++) {

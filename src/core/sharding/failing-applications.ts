@@ -1,6 +1,7 @@
 /**
- * Shards follow the health of the applications beside the nodes, which the nodes publish in their tags. A node whose application fails gives its shards
- * away as if it was drained. If most fail at the same time, the cause is common to them, such as a database: then their shards stay where they are.
+ * Places shards according to the health of the nodes' applications, which the nodes publish in their tags. A node whose
+ * application is failing gives up its shards as if it were drained. If most applications fail at the same time, they
+ * have a common cause, such as a database, so their shards stay in place.
  */
 import type { NodeId } from '../../model/ids.ts';
 import type { Owner } from '../../model/shard-map.ts';
@@ -8,14 +9,14 @@ import type { Candidates } from './grants.ts';
 import { keyOf } from './holders.ts';
 import type { NodeTraits } from './targets.ts';
 
-/** Applications that failed together recover one after the other: the last ones keep their shards for so long. */
+/** Applications that failed together recover one at a time, so the last ones keep their shards for this long. */
 const RECOVERY_MS = 30_000;
 
-/** Most of them fail, so their shards stay. */
+/** Describes a situation in which most applications are failing, so that their shards stay in place. */
 export interface FailingApplications {
-  /** Applications that fail, or have begun to. */
+  /** The number of applications that are failing or have started to fail. */
   readonly failing: number;
-  /** Nodes that may get shards. */
+  /** The number of nodes that can take shards. */
   readonly of: number;
 }
 
@@ -24,17 +25,17 @@ export class ApplicationHealth {
   #spared: FailingApplications | undefined;
   #failing: NodeId | undefined;
 
-  /** A node whose application does not work; undefined if there is none. */
+  /** A node whose application is not working, if there is one. */
   get failing(): NodeId | undefined {
     return this.#failing;
   }
 
-  /** Undefined while shards follow the health. */
+  /** Undefined as long as shard placement follows application health. */
   get spared(): FailingApplications | undefined {
     return this.#spared;
   }
 
-  /** The candidates for the next map, without those whose application fails. */
+  /** Returns the candidates for the next map, excluding those whose applications are failing. */
   heed(
     candidates: Candidates,
     owners: readonly Owner[],
@@ -46,9 +47,10 @@ export class ApplicationHealth {
     const absent = eligible.filter(({ node }) => stateOf(node) === 'down' || stateOf(node) === 'starting');
     this.#failing = absent[0]?.node;
     const owned = new Set(owners.map(keyOf));
-    // One that has never worked and has no shards says nothing of the others.
+    // An application that has never worked and has no shards is no evidence about the others.
     const counted = eligible.filter((pair) => stateOf(pair.node) !== 'starting' || owned.has(keyOf(pair)));
-    // One that has begun to fail counts: of applications that fail together, one is always the first to be given up.
+    // Also count applications that have only started to fail, because when several fail together, one is always
+    // declared down first.
     const failing = counted.filter(({ node }) => stateOf(node) !== undefined).length;
     if (absent.length > 0 && counted.length > 1 && failing * 2 > counted.length) {
       this.#sparedUntil = now + RECOVERY_MS;

@@ -1,12 +1,13 @@
 /**
- * Flap damping: a node that dies repeatedly would move its shards twice each time. From its second death within `MEMORY_MS` it gets none for
- * some seconds, and for twice as long after each further one. A new leader starts without this memory.
+ * Implements flap damping. A node that fails repeatedly would move its shards twice each time. After its second failure
+ * within `MEMORY_MS`, it therefore gets no shards for a few seconds, and the time doubles with each further failure. A
+ * new leader does not inherit this history.
  */
 import type { NodeId } from '../../model/ids.ts';
 
-/** A death counts for this long after it. */
+/** How long a failure is remembered. */
 const MEMORY_MS = 300_000;
-/** Longest hold, as a multiple of the first. */
+/** The longest hold, as a multiple of the first. */
 const HOLDS_MAX = 8;
 
 interface Past {
@@ -14,12 +15,12 @@ interface Past {
   readonly lastAt: number;
 }
 
-/** After a death, a node gets no shards for a while. */
+/** A period after a failure during which a node gets no shards. */
 export interface Hold {
   readonly node: NodeId;
-  /** Recent deaths, this one included; at least two. */
+  /** The number of recent failures, including this one. It is at least two. */
   readonly deaths: number;
-  /** Counted from the death. */
+  /** The duration, measured from the failure. */
   readonly forMs: number;
 }
 
@@ -27,12 +28,14 @@ export class Flapping {
   readonly #firstHoldMs: number;
   readonly #pasts: Map<NodeId, Past> = new Map();
 
-  /** 0: no holds. */
+  /** A value of 0 disables holds. */
   constructor(firstHoldMs: number) {
     this.#firstHoldMs = firstHoldMs;
   }
 
-  /** An owner died without an orderly stop. Undefined when it may get shards again at once. */
+  /**
+   * Records that an owner died without stopping gracefully. Returns undefined if it may get shards again immediately.
+   */
   onDeath(node: NodeId, now: number): Hold | undefined {
     for (const [other, { lastAt }] of this.#pasts) if (now - lastAt > MEMORY_MS) this.#pasts.delete(other);
     const deaths = (this.#pasts.get(node)?.deaths ?? 0) + 1;
@@ -41,7 +44,7 @@ export class Flapping {
     return forMs > 0 ? { node, deaths, forMs } : undefined;
   }
 
-  /** The end of its hold; -Infinity without a recent death. */
+  /** Returns the time at which the node's hold ends, or -Infinity if it has not failed recently. */
   heldUntil(node: NodeId): number {
     const past = this.#pasts.get(node);
     return past === undefined ? Number.NEGATIVE_INFINITY : past.lastAt + this.#holdMs(past.deaths);

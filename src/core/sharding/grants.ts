@@ -1,6 +1,7 @@
 /**
- * The leader's side of the lease: which processes get one, and when a process certainly serves no more. The leader may count a lease as
- * ended too late, never too early, so it counts from its own answer. docs/ownership.md section 4.
+ * The leader's side of the shard lease. It decides which processes get a lease, and when a process has definitely
+ * stopped serving. The leader may consider a lease expired too late but never too early, so it measures from its own
+ * response (docs/ownership.md section 4).
  */
 import { assert } from '../../base/assert.ts';
 import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
@@ -13,32 +14,36 @@ import { type Holder, Holders, keyOf } from './holders.ts';
 import type { ShardingEffect } from './messages.ts';
 import type { OwnerPair, OwnershipRules } from './rules.ts';
 
-/** What this leader knows at its election. */
+/** The information that this leader has at the time of its election. */
 export interface Election {
   readonly term: Term;
-  /** `now` of the step that counted the last needed vote (O-14). */
+  /** The time of the step in which the deciding vote was counted (O-14). */
   readonly electedAt: number;
   readonly restedOnLease: NodeId | undefined;
   readonly predecessor: NodeId | undefined;
 }
 
 /**
- * What a plan may do with an owner of the active map. `candidate`: it may get and lose shards. `leaving`: it only loses them. `pinned`: it
- * keeps exactly what it has. `gone`: it certainly serves no more, so its shards move without its acknowledgement.
+ * Determines what a plan may do with an owner in the active map:
+ *
+ * - `candidate`: it may gain and lose shards.
+ * - `leaving`: it may only lose shards.
+ * - `pinned`: it keeps exactly the shards that it has.
+ * - `gone`: it has definitely stopped serving, so its shards move without its acknowledgement.
  */
 export type OwnerStatus = 'candidate' | 'leaving' | 'pinned' | 'gone';
 
 /** The input of a plan. */
 export interface Candidates {
-  /** Per owner of the active map. */
+  /** The status of each owner in the active map. */
   readonly statuses: readonly OwnerStatus[];
-  /** Processes that may get shards, sorted by node id. */
+  /** The processes that may get shards, sorted by node ID. */
   readonly eligible: readonly OwnerPair[];
-  /** When this may change by the passing of time; Infinity for never. */
+  /** The next time at which this input may change simply because time has passed, or Infinity if it cannot. */
   readonly nextChangeAt: number;
 }
 
-/** An owner is gone strictly after its wait: deadlines are set this much later. */
+/** An owner is gone only strictly after its lease wait, so deadlines are set this much later. */
 const STRICTLY_LATER_MS = 0.001;
 
 export class Grants {
@@ -53,7 +58,9 @@ export class Grants {
   readonly #flapping: Flapping;
   /** Owners that have sent `LeaseRelease`. */
   readonly #leftInOrder: Set<string> = new Set();
-  /** Owners that stopped in order: until when their shards are kept for their return (`restartGraceMs`). */
+  /**
+   * For each gracefully stopped owner, the time until which its shards are reserved for its return (`restartGraceMs`).
+   */
   readonly #awaitedUntil: Map<string, number> = new Map();
   readonly #callsDead: ReadonlyMap<NodeId, number>;
   #isReady = false;
@@ -66,7 +73,10 @@ export class Grants {
   #wantsShards = true;
   #hasChanged = true;
 
-  /** `callsDead`: when the liveness checker last called a node dead, for those it calls dead now (O-19). */
+  /**
+   * `callsDead` contains the nodes that the liveness checker currently considers dead, each with the time of its last
+   * such report (O-19).
+   */
   constructor(
     settings: { readonly config: ShardingConfig; readonly rules: OwnershipRules; readonly stats: ShardingStats },
     self: OwnerPair & { readonly dirLocked: boolean },
@@ -87,12 +97,12 @@ export class Grants {
     return this.#isReady;
   }
 
-  /** The cluster has yielded to another: no lease and no map from this leader. */
+  /** Whether the cluster has yielded to another, in which case this leader issues no leases or maps. */
   get isSuspended(): boolean {
     return this.#isSuspended;
   }
 
-  /** O-11. Never falls within a term (SO-8). */
+  /** The floor (O-11). It never decreases within a term (SO-8). */
   get floor(): LogIndex {
     return this.#rules.floor({ active: this.#activeVersion, appended: this.#appendedVersion });
   }
@@ -101,7 +111,7 @@ export class Grants {
     return this.#hasChanged;
   }
 
-  /** Whether something has changed since the last call that may change the plan. */
+  /** Returns true if anything that may affect the plan has changed since the last call. */
   takeChange(): boolean {
     const changed = this.#hasChanged;
     this.#hasChanged = false;
@@ -128,7 +138,7 @@ export class Grants {
     this.#answerKept(now, effects);
   }
 
-  /** Whether this leader itself may be given shards. */
+  /** Sets whether this leader itself may get shards. */
   setWantsShards(wantsShards: boolean): void {
     if (wantsShards !== this.#wantsShards) this.#hasChanged = true;
     this.#wantsShards = wantsShards;
@@ -139,7 +149,10 @@ export class Grants {
     this.#hasChanged = true;
   }
 
-  /** A map is active. O-12: a process that was left out and is not in this map may hold a lease again. */
+  /**
+   * Called when a map has become active. A process that was left out may hold a lease again if it is not in this map
+   * (O-12).
+   */
   onActive(version: LogIndex, owners: readonly Owner[]): void {
     assert(version >= this.#activeVersion, 'SO-8: the active map version must not decrease within a term');
     this.#activeVersion = version;
@@ -151,12 +164,12 @@ export class Grants {
     this.#hasChanged = true;
   }
 
-  /** O-11: from the step that appends a commit, no holder below that version gets a lease. */
+  /** From the step that appends a commit onward, no holder below that version gets a lease (O-11). */
   onCommitAppended(version: LogIndex): void {
     if (version > this.#appendedVersion) this.#appendedVersion = version;
   }
 
-  /** O-12, O-20: its acknowledgement is overdue. */
+  /** Leaves out a process whose acknowledgement is overdue (O-12, O-20). */
   leaveOut(pair: OwnerPair, now: number): void {
     this.#hasChanged = true;
     if (this.#isSelf(pair)) this.#ownPinnedUntil = now + this.#config.ownReleaseRetryMs;
@@ -191,40 +204,46 @@ export class Grants {
     this.#hasChanged = true;
   }
 
-  /** The newest version this process says it has released to this leader; 0 for none. */
+  /** Returns the latest version that the process has reported to this leader as released, or 0 if there is none. */
   releasedBy(pair: OwnerPair): LogIndex {
     return this.#holders.find(pair)?.releasedVersion ?? (0 as LogIndex);
   }
 
-  /** The boot of a node that renews. */
+  /** Returns the node's boot, if it is renewing its lease. */
   liveBoot(node: NodeId, now: number): Boot | undefined {
     const holder = this.#holders.get(node);
     return holder === undefined || this.#isSilent(holder, now) ? undefined : holder.boot;
   }
 
-  /** An owner that does not renew its lease, or has not released shards in time; undefined if there is none. */
+  /** Returns an owner that is not renewing its lease or has not released its shards in time, if there is one. */
   silentOwner(owners: readonly Owner[], now: number): NodeId | undefined {
     return owners.find((owner) => this.#isSilent(owner, now) || this.#leftOut.has(keyOf(owner)))?.node;
   }
 
-  /** clusterfunk's acknowledgement, which names no boot: it counts for the boot that this leader accepts. */
+  /**
+   * Handles clusterfunk's acknowledgement. It specifies no boot, so it is attributed to the boot that this leader
+   * accepts.
+   */
   confirm(node: NodeId, version: LogIndex): void {
     const holder = this.#holders.get(node);
     if (holder !== undefined && version > holder.releasedVersion) holder.releasedVersion = version;
   }
 
-  /** O-14, O-15: this process certainly serves no shard. */
+  /** Returns true if the process is definitely not serving any shards (O-14, O-15). */
   isGone(pair: OwnerPair, now: number): boolean {
     return this.#hasEnded(pair) || this.#isExempt(pair) || now > this.#goneAt(pair);
   }
 
-  /** When the lease of this process has certainly run out; Infinity if that is past, or for this leader itself. */
+  /**
+   * Returns the time at which the process's lease will definitely have expired. Returns Infinity if that time has
+   * passed, or for this leader itself.
+   */
   goneAfter(pair: OwnerPair, now: number): number {
     const at = this.#goneAt(pair) + STRICTLY_LATER_MS;
     return at > now ? at : Number.POSITIVE_INFINITY;
   }
 
-  /** The input of the next plan. Also removes holders that are gone, own nothing and are silent. */
+  /** Returns the input for the next plan. It also forgets holders that are gone, are silent and own nothing. */
   candidates(owners: readonly Owner[], now: number, effects: ShardingEffect[]): Candidates {
     this.#settleClaims(now, effects);
     const statuses = owners.map((owner) => this.#statusOf(owner, now));
@@ -260,20 +279,20 @@ export class Grants {
       if (heldUntil > now) nextChangeAt = Math.min(nextChangeAt, heldUntil);
       (heldUntil > now ? held : candidates).push({ node: holder.node, boot: holder.boot });
     }
-    // A node whose older boot may still serve gets nothing: a map names each node only once.
+    // A node whose older boot may still be serving gets nothing, because a map lists each node only once.
     const isFree = ({ node }: OwnerPair): boolean => !waitedFor.has(node);
     const free = candidates.filter(isFree);
-    // Without any other candidate, a node that may die again is better than none.
+    // If there is no other candidate, a node that may fail again is better than none.
     const ready = free.length > 0 ? free : held.filter(isFree);
     return { statuses, eligible: ready.sort((a, b) => (a.node < b.node ? -1 : 1)), nextChangeAt };
   }
 
-  /** When this leader first heard this process. It has always known itself. */
+  /** Returns the time at which this leader first heard from the process. For the leader itself, this is -Infinity. */
   heardSince(pair: OwnerPair): number {
     return this.#holders.find(pair)?.since ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** Every owner has been heard by this leader, or has been silent for long enough (O-19). */
+  /** Returns true if every owner has either contacted this leader or been silent for long enough (O-19). */
   hasHeardAll(owners: readonly Owner[], now: number): boolean {
     return owners.every(
       (owner) =>
@@ -337,7 +356,10 @@ export class Grants {
     }
   }
 
-  /** O-13: a second process with the same node id. It is refused, and its next renewal proves that it lived after this refusal. */
+  /**
+   * Handles a second process with the same node ID (O-13). It is rejected, and its next renewal proves that it was
+   * alive after this rejection.
+   */
   #onClaim(claimant: Holder, renew: LeaseRenew, now: number, effects: ShardingEffect[]): void {
     claimant.kept = renew;
     this.#settleClaims(now, effects);
@@ -346,7 +368,7 @@ export class Grants {
     this.#refuse(renew, 'idInUse', effects);
   }
 
-  /** Where the older boot is gone, the claimant becomes the holder, and its last renewal is answered. */
+  /** Makes each claimant the holder if the older boot is gone, and responds to its last renewal. */
   #settleClaims(now: number, effects: ShardingEffect[]): void {
     for (const claimant of [...this.#holders.claimed()]) {
       const accepted = this.#holders.get(claimant.node);
@@ -359,7 +381,10 @@ export class Grants {
     }
   }
 
-  /** Whether the lock of `newer` proves `older` dead: both held it, and `newer` was alive after `older` was last heard. */
+  /**
+   * Returns true if the lock held by `newer` proves that `older` is dead. Both held the lock, and `newer` was alive
+   * after `older` was last heard from.
+   */
   #replaces(newer: Holder, older: { readonly boot: number; readonly heardAt?: number }): boolean {
     if (newer.boot === older.boot) return false;
     const seenAfter =
@@ -371,7 +396,7 @@ export class Grants {
     });
   }
 
-  /** O-14 b, c. */
+  /** Checks conditions (b) and (c) of O-14. */
   #hasEnded(pair: OwnerPair): boolean {
     if (this.#isSelf(pair)) return false;
     if (this.#holders.hasEnded(pair)) return true;
@@ -382,19 +407,25 @@ export class Grants {
     );
   }
 
-  /** O-15: it led the term before, rested on its leader lease, and has been granted nothing here. */
+  /**
+   * Returns true if the process led the previous term, was serving under its leader lease, and has no grant from this
+   * leader (O-15).
+   */
   #isExempt(pair: OwnerPair): boolean {
     return pair.node === this.#election.restedOnLease && this.#holders.find(pair)?.grantedAt === undefined;
   }
 
-  /** O-14 a: gone when `now` is above this. */
+  /** Returns the time after which the process is gone according to condition (a) of O-14. */
   #goneAt(pair: OwnerPair): number {
     if (this.#isSelf(pair)) return Number.POSITIVE_INFINITY;
     const recordedAt = this.#holders.find(pair)?.grantedAt;
     return this.#rules.lastGrantAt({ electedAt: this.#election.electedAt, recordedAt }) + leaderWaitMs(this.#config);
   }
 
-  /** O-19: silent from this instant on, unless it is heard before. Liveness may bring it forward. */
+  /**
+   * Returns the time at which the process becomes silent unless it is heard from first (O-19). The liveness checker can
+   * make this earlier.
+   */
   #silentAt(pair: OwnerPair): number {
     if (this.#isSelf(pair)) return Number.POSITIVE_INFINITY;
     const heardAt = this.#holders.find(pair)?.heardAt;
@@ -414,7 +445,7 @@ export class Grants {
     return pair.node === this.#self.node && pair.boot === this.#self.boot;
   }
 
-  /** The boot that this leader accepts for that node. */
+  /** Returns the boot that this leader accepts for the node. */
   #bootOf(node: NodeId): number | undefined {
     return node === this.#self.node ? this.#self.boot : this.#holders.get(node)?.boot;
   }
@@ -438,7 +469,7 @@ export class Grants {
     return this.#wantsShards ? 'candidate' : 'leaving';
   }
 
-  /** O-18, O-12, O-19: what the next plan does with this owner. */
+  /** Decides how the next plan treats this owner (O-18, O-12, O-19). */
   #statusOf(owner: OwnerPair, now: number): OwnerStatus {
     if (this.#isSelf(owner)) return this.#ownStatus(now);
     if (this.#isAwaited(owner, now)) return 'pinned';
@@ -452,13 +483,19 @@ export class Grants {
     return holder.wantsShards ? 'candidate' : 'leaving';
   }
 
-  /** It stopped in order, may return within `restartGraceMs`, and no newer process of that node has a lease yet. */
+  /**
+   * Returns true if the owner stopped gracefully and may still return within `restartGraceMs`, and no newer process of
+   * that node has a lease yet.
+   */
   #isAwaited(owner: OwnerPair, now: number): boolean {
     const until = this.#awaitedUntil.get(keyOf(owner));
     return until !== undefined && now < until && this.#holders.get(owner.node)?.grantedAt === undefined;
   }
 
-  /** A holder may get shards if it renews, wants them, and has a grant: that proves that it follows the maps. */
+  /**
+   * A holder may get shards if it is renewing its lease, wants shards, and has a grant, which proves that it is keeping
+   * up with the maps.
+   */
   #mayWin(holder: Holder, isOwner: boolean, now: number): boolean {
     if (isOwner) return this.#statusOf(holder, now) === 'candidate';
     if (!holder.wantsShards || this.#isSilent(holder, now)) return false;

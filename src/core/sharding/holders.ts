@@ -1,17 +1,20 @@
 /**
- * The processes that renew their lease at this leader: per node the boot that it accepts, and at most one other boot that claims the same
- * node id. docs/ownership.md O-10, O-13. A new leader starts with an empty list.
+ * Tracks the processes that renew their leases with this leader. For each node, it stores the accepted boot and at most
+ * one other boot that claims the same node ID (docs/ownership.md O-10, O-13). A new leader starts with an empty list.
  */
 import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
 import type { LeaseRenew } from '../../wire/sharding/lease.ts';
 import type { OwnerPair } from './rules.ts';
 
-/** Nodes of one cluster that may hold leases; bounds the memory that made-up renewals can take. */
+/** The maximum number of nodes in a cluster that can hold leases. It limits the memory that forged renewals can use. */
 export const HOLDERS_MAX = 5_000;
-/** Processes known to have ended. If one is forgotten, its shards move only after the wait W. */
+/**
+ * The maximum number of processes that are remembered as having ended. If one is forgotten, its shards move only after
+ * the lease wait W.
+ */
 const ENDED_MAX = 4_096;
 
-/** One process that renews. */
+/** A process that renews its lease. */
 export interface Holder {
   readonly node: NodeId;
   readonly boot: Boot;
@@ -22,20 +25,23 @@ export interface Holder {
   releasedVersion: LogIndex;
   dirLocked: boolean;
   wantsShards: boolean;
-  /** The record of O-10; undefined before the first grant. */
+  /** The time of the last grant (O-10), or undefined before the first. */
   grantedAt: number | undefined;
-  /** It was certainly alive after this instant: it has echoed an answer that was sent then. -Infinity before any proof. */
+  /**
+   * A time after which the process was definitely alive, because it has echoed a response that was sent then. It is
+   * -Infinity until there is such proof.
+   */
   livedAfter: number;
-  /** The answer whose echo is the next proof of life. */
+  /** The response whose echo will be the next proof of life. */
   awaited: { readonly seq: number; readonly at: number } | undefined;
-  /** The newest renewal that could not be granted yet (O-9); of a claimant, its newest. */
+  /** The latest renewal that could not be granted yet (O-9). For a claimant, this is its latest renewal. */
   kept: LeaseRenew | undefined;
 }
 
-/** From whom a renewal is. */
+/** Classifies the sender of a renewal. */
 export type Heard =
   | { readonly kind: 'holder' | 'claimant'; readonly holder: Holder; readonly isNew: boolean }
-  /** An old copy, a process that has ended, or more than `HOLDERS_MAX` nodes. */
+  /** The renewal is a stale duplicate, comes from a process that has ended, or would exceed `HOLDERS_MAX` nodes. */
   | { readonly kind: 'ignored' };
 
 const IGNORED: Heard = { kind: 'ignored' };
@@ -54,7 +60,7 @@ export class Holders {
     return this.#accepted.get(node);
   }
 
-  /** The accepted holder, if it is this boot. */
+  /** Returns the node's accepted holder, if it has this boot. */
   find(pair: OwnerPair): Holder | undefined {
     const holder = this.#accepted.get(pair.node);
     return holder?.boot === pair.boot ? holder : undefined;
@@ -72,7 +78,10 @@ export class Holders {
     return this.#claimants.values();
   }
 
-  /** O-10: a `seq` that is not above the last one is an old copy. O-13: the first boot of a node is its holder. */
+  /**
+   * Records a renewal. If its `seq` is not higher than the last one, it is a stale duplicate (O-10). The first boot of
+   * a node becomes its holder (O-13).
+   */
   hear(renew: LeaseRenew, now: number): Heard {
     if (this.hasEnded(renew)) return IGNORED;
     const accepted = this.#accepted.get(renew.node);
@@ -97,12 +106,17 @@ export class Holders {
     return { kind: isAccepted ? 'holder' : 'claimant', holder, isNew };
   }
 
-  /** An answer to `seq` leaves in this step; its echo will prove that the process lived after it. */
+  /**
+   * Records that a response to `seq` is sent in this step. Its echo will prove that the process was alive afterward.
+   */
   answered(holder: Holder, seq: number, now: number): void {
     holder.awaited ??= { seq, at: now };
   }
 
-  /** The process will never serve again: it has released its lease, or a newer process holds the lock of its data directory. */
+  /**
+   * Records that the process will never serve again, because it has released its lease or a newer process holds the
+   * lock on its data directory.
+   */
   end(pair: OwnerPair): void {
     this.#ended.add(keyOf(pair));
     if (this.#ended.size > ENDED_MAX) {
@@ -119,13 +133,13 @@ export class Holders {
     return this.#ended.size > 0 && this.#ended.has(keyOf(pair));
   }
 
-  /** The claimant replaces a boot that is gone. */
+  /** Accepts the claimant in place of a boot that is gone. */
   accept(claimant: Holder): void {
     this.#claimants.delete(claimant.node);
     this.#accepted.set(claimant.node, claimant);
   }
 
-  /** This process owns nothing and is gone. */
+  /** Forgets a process that is gone and owns nothing. */
   forget(holder: Holder): void {
     if (this.#accepted.get(holder.node) === holder) this.#accepted.delete(holder.node);
   }

@@ -1,6 +1,7 @@
 /**
- * The holder's side of the lease: renewals out, grants in, and until when this process may serve. A lease may end too early, never too late,
- * so it counts from the sending of the renewal, and every forward jump of the wall clock shortens it. docs/ownership.md sections 1 and 3.
+ * The holder's side of the shard lease. It sends renewals, receives grants, and determines how long this process may
+ * serve. A lease may expire too early but never too late, so it is measured from when the renewal was sent, and every
+ * forward jump of the wall clock shortens it (docs/ownership.md sections 1 and 3).
  */
 import { assert } from '../../base/assert.ts';
 import { type Random, randomBetween } from '../../base/random.ts';
@@ -11,16 +12,21 @@ import { LEASE_MARGIN_MS, RENEWAL_LATEST, type ShardingConfig } from './config.t
 import type { ShardingEffect } from './messages.ts';
 import type { OwnerPair, OwnershipRules } from './rules.ts';
 
-/** More renewals than fall into one lease: answers to older ones would bring no time (O-2). */
+/** This is more renewals than fit in one lease, so responses to older ones could not extend the lease (O-2). */
 export const OPEN_REQUESTS_MAX = 32;
-/** Each interval is random, from this share of the setting up to all of it: renewals of many holders must not come at the same instant. */
+/**
+ * Each interval is chosen at random between this fraction of the setting and its full value, so that many holders do
+ * not renew at the same instant.
+ */
 const INTERVAL_LOW = 0.9;
-/** No renewal goes along with an answer if less than this share of the interval has passed since the last one. */
+/**
+ * A renewal is not piggybacked on a response if less than this fraction of the interval has passed since the last one.
+ */
 const TOO_YOUNG = 0.4;
 
 const NEVER = Number.NEGATIVE_INFINITY;
 
-/** What a renewal reports to the leader. */
+/** The information that a renewal reports to the leader. */
 export interface HolderReport {
   readonly appliedIndex: LogIndex;
   readonly releasedVersion: LogIndex;
@@ -32,7 +38,10 @@ export class HolderLease {
   readonly #self: OwnerPair & { readonly dirLocked: boolean };
   readonly #rules: OwnershipRules;
   readonly #random: Random;
-  /** Sending time of each unanswered renewal, by seq, oldest first; moved back by clock jumps like the lease itself. */
+  /**
+   * The send time of each outstanding renewal, keyed by sequence number, oldest first. Clock jumps shift these times
+   * back, like the lease itself.
+   */
   readonly #open: Map<number, number> = new Map();
   readonly #rates: ClockRates = new ClockRates();
   #seq = 0;
@@ -44,7 +53,7 @@ export class HolderLease {
   #leader: NodeId | undefined;
   #renewAt: number = Number.POSITIVE_INFINITY;
   #renewedAt = NEVER;
-  /** When a frame of the leader was last answered. */
+  /** The time at which this node last responded to a frame from the leader. */
   #leaderHeardAt = NEVER;
   #answered: { readonly term: Term; readonly seq: number } = { term: 0 as Term, seq: 0 };
   #answeredAt = NEVER;
@@ -61,20 +70,20 @@ export class HolderLease {
     this.#rules = rules;
   }
 
-  /** The lease runs while `now` is below this; -Infinity for none (O-2). */
+  /** The time at which the lease expires, or -Infinity if there is no lease (O-2). */
   get until(): number {
     if (this.#isStopped || this.#isSuspended) return NEVER;
     if (this.#rests === 'onGrant') return this.#grantUntil;
-    // A ready leader has no grant (O-3): the greater one is its leader lease.
+    // A ready leader has no grant (O-3), so the maximum is its leader lease.
     return Math.max(this.#leaderUntil, this.#grantUntil);
   }
 
-  /** When the next renewal is due; Infinity while no other node is known to lead. */
+  /** The time at which the next renewal is due, or Infinity unless another node is known to be the leader. */
   get renewAt(): number {
     return this.#renewAt;
   }
 
-  /** When an answer came last; -Infinity for never. */
+  /** The time of the last response, or -Infinity if there has been none. */
   get answeredAt(): number {
     return this.#answeredAt;
   }
@@ -87,7 +96,7 @@ export class HolderLease {
     return this.#seq;
   }
 
-  /** The known leader, or undefined. A new leader gets a renewal at once (O-8). */
+  /** Sets the known leader, if there is one. A new leader is sent a renewal immediately (O-8). */
   onLeaderKnown(leader: NodeId | undefined, now: number): void {
     const isNew = leader !== this.#leader;
     this.#leader = leader;
@@ -95,14 +104,15 @@ export class HolderLease {
     else if (isNew || this.#renewAt === Number.POSITIVE_INFINITY) this.#renewAt = now;
   }
 
-  /** Makes the next renewal due (O-8), if a leader is known. */
+  /** Makes the next renewal due immediately (O-8), if a leader is known. */
   renewNow(now: number): void {
     if (this.#renewAt !== Number.POSITIVE_INFINITY) this.#renewAt = Math.min(this.#renewAt, now);
   }
 
   /**
-   * A frame of the leader is being answered in this turn. True: send the renewal along with the answer, for the next frame would come too late.
-   * False: the timer waits a little longer than usual for the next frame.
+   * Called when this turn responds to a frame from the leader. Returns true if the renewal should be sent with the
+   * response, because the next frame would arrive too late. Otherwise, the timer waits slightly longer than usual for
+   * the next frame.
    */
   onLeaderHeard(now: number): boolean {
     const gapMs = now - this.#leaderHeardAt;
@@ -115,7 +125,7 @@ export class HolderLease {
     return this.#renewAt <= now;
   }
 
-  /** The next renewal, sent in this step: the lease it may bring counts from here. */
+  /** Returns the next renewal, which must be sent in this step, because any resulting lease is measured from now. */
   renew(report: HolderReport, now: number): LeaseRenew {
     this.#seq += 1;
     this.#renewedAt = now;
@@ -140,7 +150,7 @@ export class HolderLease {
     };
   }
 
-  /** O-2. An answer that is not to a request of this boot still open counts for nothing. */
+  /** Handles a grant (O-2). It has no effect unless it responds to an outstanding request from this boot. */
   onGrant(grant: LeaseGrant, now: number, effects: ShardingEffect[]): void {
     if (grant.boot !== this.#self.boot || this.#isStopped) return;
     this.#onAnswer(grant, now);
@@ -152,7 +162,7 @@ export class HolderLease {
     for (const seq of this.#open.keys()) {
       if (seq <= grant.seq) this.#open.delete(seq);
     }
-    // The leader's clock may run faster than ours: its grants could end there before they end here.
+    // The leader's clock may run faster than this node's, so it could consider a grant expired before this node does.
     if (this.#rates.isApart) return;
     const from = this.#rules.grantCountsFrom({ sentAt, receivedAt: now });
     this.#grantUntil = Math.max(this.#grantUntil, from + this.#config.leaseMs - LEASE_MARGIN_MS);
@@ -162,7 +172,10 @@ export class HolderLease {
     if (refusal.boot === this.#self.boot && !this.#isStopped) this.#onAnswer(refusal, now);
   }
 
-  /** O-3: readiness and the drop are one step. O-4: the leader lease ends in the step that leaves the role. */
+  /**
+   * A leader drops its grant in the step in which it becomes ready (O-3), and its leader lease ends in the step in
+   * which it stops being the leader (O-4).
+   */
   onLeadership(role: { readonly isLeader: boolean; readonly isReady: boolean }, now: number): void {
     if (role.isLeader) this.#renewAt = Number.POSITIVE_INFINITY;
     else this.onLeaderKnown(this.#leader, now);
@@ -181,12 +194,15 @@ export class HolderLease {
     this.#leaderUntil = until;
   }
 
-  /** No lease while suspended; a grant that still runs afterwards counts again. */
+  /** The process holds no lease while it is suspended. A grant that has not expired becomes valid again afterward. */
   onSuspended(active: boolean): void {
     this.#isSuspended = active;
   }
 
-  /** The wall clock ran ahead of the monotonic one, as after a suspended virtual machine: leases and open renewals are that much older. */
+  /**
+   * Ages the leases and outstanding renewals because the wall clock has jumped ahead of the monotonic clock, as it does
+   * after a virtual machine was suspended.
+   */
   onJump(byMs: number): void {
     if (!(byMs > 0)) return;
     this.#rates.forget();
@@ -195,7 +211,7 @@ export class HolderLease {
     for (const [seq, sentAt] of this.#open) this.#open.set(seq, sentAt - byMs);
   }
 
-  /** No renewal and no lease from here on. Late grants are ignored, for no renewal is open. */
+  /** Ends the lease and stops renewing it. Late grants are ignored, because no renewal is outstanding. */
   stop(): void {
     this.#isStopped = true;
     this.#renewAt = Number.POSITIVE_INFINITY;
@@ -213,7 +229,10 @@ export class HolderLease {
     );
   }
 
-  /** Remembers the newest answer. The first one of a term is echoed by a renewal at once: the leader waits for that proof of life (O-13). */
+  /**
+   * Records the latest response. The first response in a term is echoed immediately in a renewal, because the leader is
+   * waiting for that proof of life (O-13).
+   */
   #onAnswer(answer: LeaseGrant | LeaseRefusal, now: number): void {
     if (answer.seq > this.#seq || answer.term < this.#answered.term) return;
     const isFirst = answer.term > this.#answered.term;

@@ -1,6 +1,7 @@
 /**
- * The replicated part of shard ownership: an active map and at most one pending one, changed by log entries alone, so that every node
- * that has applied the same entries holds the same value. docs/ownership.md sections 1, 2 and 5.
+ * The replicated part of shard ownership, which consists of an active map and at most one pending map. Only log entries
+ * change it, so all nodes that have applied the same entries have the same value (docs/ownership.md sections 1, 2 and
+ * 5).
  */
 import { assert } from '../../base/assert.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -15,8 +16,9 @@ import { type Numbering, numberingAfter } from './resizing.ts';
 export type { PendingMap } from '../../wire/sharding/map-image.ts';
 
 /**
- * What an entry did. `ignored`: its command is of another term than the entry, has a number of shards that the settings do not allow, reuses a
- * worker id in quarantine, commits a map that is not pending, or changes settings that were changed meanwhile.
+ * The effect of an entry. It is `ignored` if its command comes from a different term than the entry, has a number of
+ * shards that the settings do not allow, reuses a quarantined worker ID, commits a map that is not pending, or is based
+ * on settings that have since changed.
  */
 export type MapChange = 'ignored' | 'proposed' | 'committed' | 'configured';
 
@@ -28,14 +30,16 @@ export class MapState {
   #logTimeMs = 0;
   #quarantined: Map<number, number> = new Map();
   #moved = 0;
-  /** The encoded state, until it changes. Digests of the state ask for it while keys are written. */
+  /**
+   * The encoded state, which is cached until it changes because state digests request it while keys are being written.
+   */
   #image: Uint8Array | undefined;
 
   get active(): ShardMap | undefined {
     return this.#active;
   }
 
-  /** Version, or 0 before the first map. */
+  /** The version of the active map, or 0 before the first map. */
   get activeVersion(): LogIndex {
     return this.#active?.version ?? (0 as LogIndex);
   }
@@ -48,38 +52,41 @@ export class MapState {
     return this.#settings;
   }
 
-  /** The worker id that was handed out last; the highest before the first, so that the lowest comes next. */
+  /** The most recently assigned worker ID. It starts at the highest ID, so that the lowest is assigned first. */
   get lastWorkerId(): number {
     return this.#lastWorkerId;
   }
 
-  /** Shards that got another owner by the last commit. */
+  /** The number of shards that changed owner in the last commit. */
   get moved(): number {
     return this.#moved;
   }
 
-  /** The wall clock of the log after an entry written at `atMs`: it never goes back. */
+  /** Returns the log time after an entry written at `atMs`. Log time never decreases. */
   timeAt(atMs: number): number {
     return Math.max(this.#logTimeMs, atMs);
   }
 
-  /** Whether a worker id is in quarantine at `atMs`, the wall clock of the planning leader. */
+  /** Returns true if a worker ID is quarantined at `atMs`, which is the wall clock time of the planning leader. */
   isQuarantined(workerId: number, atMs: number): boolean {
     const since = this.#quarantined.get(workerId);
     return since !== undefined && this.timeAt(atMs) - since < this.#settings.workerQuarantineMs;
   }
 
-  /** Worker ids in quarantine, including those whose time is over and that have not been removed yet. */
+  /** The number of quarantined worker IDs, including expired ones that have not been removed yet. */
   get quarantinedCount(): number {
     return this.#quarantined.size;
   }
 
-  /** The numbers of shards of the next map; undefined before the first map. */
+  /** The shard counts of the next map, or undefined before the first map. */
   get numbering(): Numbering | undefined {
     return this.#active === undefined ? undefined : numberingAfter(this.#active, this.#settings);
   }
 
-  /** `index` and `term` are the entry's. A command whose author led another term was delayed past its leadership (raft.md 6.5). */
+  /**
+   * Applies a command from the entry with this `index` and `term`. A command from a different term was delayed beyond
+   * its author's leadership, and is ignored (raft.md 6.5).
+   */
   apply(index: LogIndex, term: Term, command: ShardCommand): MapChange {
     if (command.term !== term) return 'ignored';
     this.#image = undefined;
@@ -111,7 +118,7 @@ export class MapState {
     return this.#image;
   }
 
-  /** Replaces everything by what a snapshot holds. */
+  /** Replaces the whole state with the contents of a snapshot. */
   install(image: Uint8Array): void {
     const decoded = decodeMapImage(image);
     assert(!(decoded instanceof DecodeError), 'a snapshot with a valid checksum must contain a valid shard map');
@@ -128,7 +135,7 @@ export class MapState {
     const { term, atMs = 0, shardCount, nextShardCount, owners, ownerOf, standbys } = command;
     if (!this.#isNumbered(command)) return 'ignored';
     const before = this.#active?.owners ?? [];
-    // The planner avoids such ids already; only this check, which every node makes, guarantees it.
+    // The planner already avoids such IDs, but only this check, which runs on every node, guarantees it.
     const isReissued = owners.some((owner) => placeOf(before, owner) < 0 && this.isQuarantined(owner.workerId, atMs));
     if (isReissued) return 'ignored';
     this.#logTimeMs = this.timeAt(atMs);
@@ -145,7 +152,7 @@ export class MapState {
     return 'proposed';
   }
 
-  /** The numbers of shards change only as the settings say. */
+  /** Returns true if the shard counts are unchanged, or change as the settings specify. */
   #isNumbered({ shardCount, nextShardCount }: Numbering): boolean {
     const active = this.#active;
     if (active === undefined) return nextShardCount === undefined;
@@ -183,7 +190,7 @@ export class MapState {
     this.#pending = undefined;
   }
 
-  /** The worker ids of removed owners go into quarantine; those whose quarantine is over leave it. */
+  /** Quarantines the worker IDs of removed owners, and frees the IDs whose quarantine has expired. */
   #rest(before: readonly Owner[], after: readonly Owner[]): void {
     for (const [workerId, since] of this.#quarantined) {
       if (this.#logTimeMs - since >= this.#settings.workerQuarantineMs) this.#quarantined.delete(workerId);
@@ -193,7 +200,7 @@ export class MapState {
   }
 }
 
-/** Index of the owner that is the same process, or -1. Owners are sorted by node id. */
+/** Returns the index of the owner that is the same process, or -1. The owners must be sorted by node ID. */
 export function placeOf(owners: readonly Owner[], wanted: Pick<Owner, 'node' | 'boot'>): number {
   let low = 0;
   let high = owners.length - 1;
@@ -208,8 +215,9 @@ export function placeOf(owners: readonly Owner[], wanted: Pick<Owner, 'node' | '
 }
 
 /**
- * Worker ids wrap around: the new `last` is the newly assigned id that is furthest ahead of the old one. An id more than half a round
- * ahead counts as behind: a replaced proposal had assigned it already.
+ * Returns the new value for `last`, which is the newly assigned ID that is furthest ahead of the old value. Worker IDs
+ * wrap around, and an ID that is more than half the range ahead counts as behind, because a replaced proposal had
+ * already assigned it.
  */
 function furthestWorkerId(last: number, owners: readonly Owner[], before: readonly Owner[]): number {
   const kept = new Set(before.map((owner) => owner.workerId));

@@ -1,13 +1,16 @@
 /**
- * Which shards the maps let this process serve, and which it still has to release. docs/ownership.md O-1, O-5, O-6, O-7.
+ * Tracks which shards the maps allow this process to serve, and which it still has to release (docs/ownership.md O-1,
+ * O-5, O-6, O-7).
  *
- *   not mine -> serving      a commit names this process (O-7)
- *   not mine -> loading -> serving   the same, when the application is to be ready first
- *   serving, loading -> draining     a proposal takes it away: new work stops at once (O-5)
- *   draining -> drained      the application has released it
- *   draining, drained -> serving (or loading)   a newer proposal does not take it (O-6)
- *   draining -> left         a commit took it before the application was done
- *   drained, left -> not mine
+ * ```
+ * not mine -> serving                        a commit assigns the shard to this process (O-7)
+ * not mine -> loading -> serving             likewise, if the application must become ready first
+ * serving, loading -> draining               a proposal takes it away, and new work stops immediately (O-5)
+ * draining -> drained                        the application has released it
+ * draining, drained -> serving (or loading)  a newer proposal does not take it away (O-6)
+ * draining -> left                           a commit took it before the application had finished
+ * drained, left -> not mine
+ * ```
  */
 import { assert } from '../../base/assert.ts';
 import type { LogIndex, ShardId } from '../../model/ids.ts';
@@ -34,11 +37,14 @@ const LOADING = 5;
 export interface MapView {
   readonly active: ShardMap | undefined;
   readonly pending: PendingMap | undefined;
-  /** The map that was active before this change, if known: it names the former owner of a shard that starts here. */
+  /**
+   * The map that was active before this change, if it is known. It identifies the previous owner of each shard that
+   * starts on this node.
+   */
   readonly before?: ShardMap | undefined;
 }
 
-/** Shards of one epoch that start for the same reason, in one effect. */
+/** Shards with the same epoch that start for the same reason, which are reported in one effect. */
 interface Starting {
   readonly epoch: LogIndex;
   readonly isResumed: boolean;
@@ -53,7 +59,7 @@ export class OwnShards {
   #status: Uint8Array = new Uint8Array(0);
   #epochs: Float64Array = new Float64Array(0);
   #numbering: Numbering = { shardCount: 0 };
-  /** No map has given this process a shard yet. */
+  /** Whether no map has assigned a shard to this process yet. */
   #isBlank = true;
   #servingCount = 0;
   #loadingCount = 0;
@@ -67,7 +73,7 @@ export class OwnShards {
     this.#startsLoading = startsLoading;
   }
 
-  /** The newest proposal whose losses are released here; never falls (SO-8). */
+  /** The latest proposal for which this process has released the shards that it loses. It never decreases (SO-8). */
   get releasedVersion(): LogIndex {
     return this.#releasedVersion;
   }
@@ -76,24 +82,25 @@ export class OwnShards {
     return this.#servingCount;
   }
 
-  /** Shards of this process that are not served yet: the application is loading them. */
+  /** The number of this process's shards that are not served yet because the application is loading them. */
   get loadingCount(): number {
     return this.#loadingCount;
   }
 
-  /** A new object whenever a result of `epochOf` may have changed. */
+  /** An object that is replaced whenever a result of `epochOf` may have changed. */
   get edition(): ServingEdition {
     return this.#edition;
   }
 
-  /** The epoch under which the maps let this process serve `shard`. Says nothing about the lease. */
+  /** Returns the epoch under which the maps allow this process to serve `shard`. It does not check the lease. */
   epochOf(shard: ShardId): LogIndex | undefined {
     return this.#status[shard] === SERVING ? (this.#epochs[shard] as LogIndex) : undefined;
   }
 
   /**
-   * The maps have changed: stops lost shards at once, starts new ones, and has the application release the lost ones by `deadline`. True when
-   * the pending map takes only shards that were released for an older map: then a renewal acknowledges it at once.
+   * Applies a change of the maps. It stops lost shards immediately, starts new ones, and asks the application to
+   * release the lost ones by `deadline`. Returns true if the pending map takes only shards that were already released
+   * for an older map, in which case a renewal should acknowledge it immediately.
    */
   follow(maps: MapView, deadline: number, effects: ShardingEffect[]): boolean {
     const { active, pending } = maps;
@@ -118,9 +125,9 @@ export class OwnShards {
     for (let shard = first; shard < end; shard++) {
       const byActive = ownerOf !== undefined && ownerOf[shard] === mine;
       const before = status[shard] as number;
-      // Most shards belong to other nodes, before and after.
+      // Most shards belong to other nodes both before and after the change.
       if (!byActive && before === NOT_MINE && !mayServeOthers) continue;
-      // A shard that the pending map does not have counts as lost.
+      // A shard that does not exist in the pending map counts as lost.
       const byPending = pending === undefined ? undefined : pending.ownerOf[slotInPending(shard)] === mineNext;
       if (this.#rules.mayServe(byActive, byPending)) {
         const epoch = (byActive ? (active?.epochs[shard] as number) : 0) as LogIndex;
@@ -146,7 +153,7 @@ export class OwnShards {
     return this.#ask(request, toRelease, ownerNext, effects) && drainedCount > 0;
   }
 
-  /** The application is ready for these shards. Those that were lost meanwhile, or have another epoch, are skipped. */
+  /** Marks these shards as ready to serve. Shards that have since been lost or have a different epoch are skipped. */
   onAcquired(shards: readonly ShardId[], epoch: LogIndex): void {
     for (const shard of shards) {
       if (this.#status[shard] !== LOADING || this.#epochs[shard] !== epoch) continue;
@@ -157,7 +164,10 @@ export class OwnShards {
     this.#edition = { shardCount: this.#status.length };
   }
 
-  /** The application has released what `release` named. True when the leader must be informed. */
+  /**
+   * Called when the application has released the shards requested by `release`. Returns true if the leader must be
+   * notified.
+   */
   onReleased(version: LogIndex, now: number): boolean {
     const releasing = this.#releasing;
     if (releasing === undefined || releasing.version !== version) return false;
@@ -166,17 +176,17 @@ export class OwnShards {
       if (this.#status[shard] === DRAINING) this.#status[shard] = DRAINED;
       else if (this.#status[shard] === LEFT) this.#status[shard] = NOT_MINE;
     }
-    // O-5: too late to acknowledge. The leader leaves this node out, or has proposed anew already.
+    // It is too late to acknowledge (O-5). The leader will leave this node out, or has already made a new proposal.
     if (now > releasing.deadline) return false;
     return this.#acknowledge(version);
   }
 
-  /** Nothing is served any more, whatever maps come (orderly stop). */
+  /** Stops serving all shards for a graceful stop, regardless of later maps. */
   stop(): void {
     this.#renumber({ shardCount: 0 });
   }
 
-  /** Throws unless what is served agrees with the maps. */
+  /** Throws if the served shards are inconsistent with the maps. */
   check(maps: MapView): void {
     const { active, pending } = maps;
     const slotInPending = slotsIn(pending, this.#numbering);
@@ -199,7 +209,9 @@ export class OwnShards {
     assert(count === this.#servingCount, 'the count of served shards must be accurate');
   }
 
-  /** Has the application release `shards`. True when there are none, and the leader must be informed of that. */
+  /**
+   * Asks the application to release `shards`. Returns true if there are none and the leader must be notified of that.
+   */
   #ask(
     request: { readonly version: LogIndex; readonly deadline: number },
     shards: readonly ShardId[],
@@ -218,7 +230,7 @@ export class OwnShards {
     return false;
   }
 
-  /** The maps let this process serve `shard` under `epoch`. */
+  /** Records that the maps allow this process to serve `shard` under `epoch`. */
   #keep(
     shard: ShardId,
     epoch: LogIndex,
@@ -248,7 +260,7 @@ export class OwnShards {
     return true;
   }
 
-  /** Shards that the new numbering has too keep their status; the others are dropped. */
+  /** Shards that also exist in the new numbering keep their status, and the others are dropped. */
   #renumber(numbering: Numbering): void {
     const { shardCount, nextShardCount } = numbering;
     if (shardCount === this.#numbering.shardCount && nextShardCount === this.#numbering.nextShardCount) return;
@@ -258,7 +270,7 @@ export class OwnShards {
     for (const { count, before, after } of sharedShards(this.#numbering, numbering)) {
       this.#status.set(status.subarray(before, before + count), after);
       this.#epochs.set(epochs.subarray(before, before + count), after);
-      // A shard that is loading starts anew: the application would report it ready under its old number.
+      // Restart shards that are loading, because the application would report them as ready under their old numbers.
       if (before !== after) startAnew(this.#status.subarray(after, after + count));
     }
     this.#numbering = { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) };
@@ -276,12 +288,12 @@ export class OwnShards {
   }
 }
 
-/** The first shard of that owner, and the one after its last. */
+/** Returns the owner's first shard, and the shard after its last. */
 function findSpan(ownerOf: Uint16Array | undefined, owner: number): readonly [number, number] {
   return ownerOf?.includes(owner) === true ? [ownerOf.indexOf(owner), ownerOf.lastIndexOf(owner) + 1] : [0, 0];
 }
 
-/** Adds the group if it is missing. */
+/** Returns the matching group, and adds it if it does not exist. */
 function findGroup(started: Starting[], epoch: LogIndex, isResumed: boolean): Starting {
   const found = started.find((one) => one.epoch === epoch && one.isResumed === isResumed);
   if (found !== undefined) return found;
@@ -290,7 +302,10 @@ function findGroup(started: Starting[], epoch: LogIndex, isResumed: boolean): St
   return group;
 }
 
-/** From a slot of `numbering` to the slot of the same shard in `map`; -1 if the shard is not there. */
+/**
+ * Returns a function that maps a slot of `numbering` to the same shard's slot in `map`, or to -1 if `map` does not
+ * contain that shard.
+ */
 function slotsIn(map: Numbering | undefined, numbering: Numbering): (slot: number) => number {
   if (map === undefined) return () => -1;
   if (map.shardCount === numbering.shardCount && map.nextShardCount === numbering.nextShardCount) return (slot) => slot;
@@ -301,7 +316,10 @@ function slotsIn(map: Numbering | undefined, numbering: Numbering): (slot: numbe
   };
 }
 
-/** The next status of a shard that may not be served. `byActive`: the active map still names this process. */
+/**
+ * Returns the next status of a shard that may not be served. `byActive` is true if the active map still assigns it to
+ * this process.
+ */
 function afterLoss(before: number, byActive: boolean): number {
   switch (before) {
     case SERVING:
@@ -314,12 +332,15 @@ function afterLoss(before: number, byActive: boolean): number {
     case LEFT:
       return LEFT;
     default:
-      // The pending map takes it before it was ever served here: there is nothing to release.
+      // The pending map takes the shard before it was ever served here, so there is nothing to release.
       return byActive ? DRAINED : NOT_MINE;
   }
 }
 
-/** The owner of each shard in that map. Shards share one object per owner and epoch, which makes the message to another thread smaller. */
+/**
+ * Returns a function that looks up each shard's owner in the map. Shards with the same owner and epoch share one
+ * object, which makes messages to another thread smaller.
+ */
 function formerOwners(
   map: ShardMap | undefined,
   slotIn: (slot: number) => number,

@@ -1,4 +1,7 @@
-/** Explains a plan: how many shards each node gets, why each shard moves, and the fewest moves possible. Pure; docs/ownership.md section 10. */
+/**
+ * Pure functions that explain a plan: how many shards each node gets, why each shard moves, and the minimum possible
+ * number of moves (docs/ownership.md section 10).
+ */
 import type { LogIndex, NodeId } from '../../model/ids.ts';
 import { isMeant } from '../../model/node-selector.ts';
 import { NO_STANDBY, sharedShards, type ShardMap, slotCount } from '../../model/shard-map.ts';
@@ -16,7 +19,7 @@ import { NO_TRAITS, type NodeTraits } from './targets.ts';
 import { sharesOf } from './quotas.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
-/** Highest reported number of maps until a capped plan is done. */
+/** The upper limit on the reported number of maps that a capped plan needs. */
 const STEPS_MAX = 100_000;
 
 export interface ReportRequest {
@@ -24,7 +27,7 @@ export interface ReportRequest {
   readonly active: ShardMap | undefined;
 }
 
-/** Undefined without any candidate. */
+/** Returns undefined if there are no candidates. */
 export function explainPlan({ request, active }: ReportRequest): ShardPlanReport | undefined {
   const settings = request.settings ?? DEFAULT_SHARD_SETTINGS;
   const plan = planShards({ ...request, isPaused: false, settings: { ...settings, moveCap: 0 } });
@@ -42,7 +45,7 @@ export function explainPlan({ request, active }: ReportRequest): ShardPlanReport
     nodes: listNodes(plan, moves, { request, active }),
     moves,
     moved,
-    // In a rolling update fewer move than balance needs.
+    // During a rolling update, fewer shards move than balancing requires.
     fewest: Math.min(least, moved),
     isFewestExact: settings.shardCosts.length === 0,
     ...standbyMoves(plan, { request, active }),
@@ -54,7 +57,7 @@ export function explainPlan({ request, active }: ReportRequest): ShardPlanReport
   };
 }
 
-/** Per slot of the plan: the slot of the same shard in the active map; -1 for none. */
+/** Returns, for each slot of the plan, the same shard's slot in the active map, or -1 if there is none. */
 function placesBefore(active: ShardMap | undefined, request: PlanRequest): Int32Array {
   const places = new Int32Array(slotCount(request)).fill(-1);
   if (active === undefined) return places;
@@ -90,7 +93,7 @@ interface Move {
   readonly from: NodeId | '';
   readonly to: NodeId;
   readonly request: PlanRequest;
-  /** Nodes that may be given shards. */
+  /** The nodes that can take shards. */
   readonly present: ReadonlySet<NodeId>;
 }
 
@@ -169,8 +172,9 @@ function standbyMoves(
 }
 
 /**
- * The fewest moves of any plan that leaves each node within one shard of its share: the shards that cannot stay, and what each node has above
- * its quota. With different costs it is a lower bound.
+ * Returns the minimum number of moves in any plan that leaves each node within one shard of its share. This counts the
+ * shards that cannot stay, plus each node's excess over its quota. If shards have different costs, the result is a
+ * lower bound.
  */
 function fewestMoves(plan: Plan, { request, active }: ReportRequest): number {
   const settings = request.settings ?? DEFAULT_SHARD_SETTINGS;
@@ -201,7 +205,7 @@ function fewestMoves(plan: Plan, { request, active }: ReportRequest): number {
   return fewest;
 }
 
-/** The rules about single shards, per shard. */
+/** Expands the shard-specific rules into per-shard values. */
 function rulesOf(
   count: number,
   given: {

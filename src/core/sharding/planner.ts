@@ -1,11 +1,15 @@
 /**
- * The planner: from the present map and the live processes to the next map. Pure and deterministic. It moves no more shards than balance needs,
- * and leaves the load of each candidate within one shard of its share.
+ * The planner, which computes the next map from the current map and the live processes. It is pure and deterministic.
+ * It moves no more shards than balancing requires, and leaves each candidate's load within one shard of its share.
  *
- *   targets.ts  the owners of the next map      quotas.ts  how many shards each one gets      worker-ids.ts  their worker ids
- *   even-spread.ts  shards of one cost without rules      weighted-spread.ts  all others      standbys.ts  where the copies are
+ * - targets.ts lists the owners in the next map.
+ * - quotas.ts computes how many shards each one gets.
+ * - worker-ids.ts assigns their worker IDs.
+ * - even-spread.ts distributes shards that have equal costs and no rules.
+ * - weighted-spread.ts distributes all other shards.
+ * - standbys.ts places the standbys.
  *
- * docs/ownership.md section 10 says what a plan holds to.
+ * docs/ownership.md section 10 lists the rules that a plan follows.
  */
 import { assert } from '../../base/assert.ts';
 import type { NodeId } from '../../model/ids.ts';
@@ -23,37 +27,43 @@ import { assignWorkerIds } from './worker-ids.ts';
 
 export interface PlanRequest {
   readonly shardCount: number;
-  /** While the number of shards changes. */
+  /** Set during a resize. */
   readonly nextShardCount?: number;
-  /** The active map; undefined before the first. */
+  /** The active map, or undefined before the first. */
   readonly previous: PreviousMap | undefined;
-  /** Shards per previous owner, if the caller has counted them already. Ignored while the number of shards changes. */
+  /** The number of shards per previous owner, if the caller has already counted them. It is ignored during a resize. */
   readonly loads?: Uint32Array;
-  /** Previous owners that keep exactly what they have (O-18), by index. No candidate bears the node id of one. */
+  /**
+   * The indexes of the previous owners that keep exactly the shards that they have (O-18). No candidate has the same
+   * node ID as any of them.
+   */
   readonly pinned: ReadonlySet<number>;
-  /** Previous owners that are to lose all their shards and still serve them, by index. */
+  /** The indexes of the previous owners that must give up all their shards but are still serving them. */
   readonly leaving?: ReadonlySet<number>;
-  /** Only shards that must move do: those of owners that are gone or leave. */
+  /** If true, only shards whose owners are gone or leaving are moved. */
   readonly isPaused?: boolean;
-  /** Who may be given shards; sorted by node id, each node once. A restarted one inherits the shards of its older boot. */
+  /**
+   * The processes that can take shards, sorted by node ID, with at most one per node. A restarted process inherits the
+   * shards of its previous boot.
+   */
   readonly candidates: readonly OwnerPair[];
-  /** Weight and zone from the tags of the nodes. */
+  /** The weights and zones from the nodes' tags. */
   readonly traits?: ReadonlyMap<NodeId, NodeTraits>;
-  /** The present time in milliseconds since 1970. Without it no rolling update is noticed. */
+  /** The current time in Unix milliseconds. Without it, rolling updates are not detected. */
   readonly atMs?: number | undefined;
   readonly arrivals?: Arrivals | undefined;
   readonly settings?: ShardSettings;
-  /** Owners of a pending map: a candidate that was promised a worker id there gets that one. */
+  /** The owners in the pending map. A candidate that was promised a worker ID in that map gets the same ID. */
   readonly promised: readonly Owner[];
   readonly lastWorkerId: number;
-  /** Whether a worker id may not be handed out yet. */
+  /** Returns true if a worker ID may not be assigned yet. */
   readonly isQuarantined?: (workerId: number) => boolean;
 }
 
 export interface PreviousMap {
   readonly owners: readonly Owner[];
   readonly ownerOf: Uint16Array;
-  /** The older number of shards while that changes; by default the length of `ownerOf`. */
+  /** The old number of shards during a resize. Defaults to the length of `ownerOf`. */
   readonly shardCount?: number;
   readonly standbys?: readonly Uint16Array[];
 }
@@ -61,7 +71,7 @@ export interface PreviousMap {
 export interface Plan {
   readonly owners: readonly Owner[];
   readonly ownerOf: Uint16Array;
-  /** Absent when none are wanted. */
+  /** Omitted if no standbys are configured. */
   readonly standbys?: readonly Uint16Array[];
 }
 
@@ -69,7 +79,7 @@ const EMPTY: PreviousMap = { owners: [], ownerOf: new Uint16Array(0) };
 const NOBODY: ReadonlySet<number> = new Set();
 const NO_NODES: ReadonlyMap<NodeId, NodeTraits> = new Map();
 
-/** The next map; undefined without any candidate. */
+/** Returns the next map, or undefined if there are no candidates. */
 export function planShards(request: PlanRequest): Plan | undefined {
   const { previous = EMPTY, settings = DEFAULT_SHARD_SETTINGS } = request;
   const { targets, owners: named, isUpdating } = listTargets(request, previous, settings);
@@ -96,7 +106,7 @@ export function planShards(request: PlanRequest): Plan | undefined {
   return { owners, ownerOf, standbys };
 }
 
-/** Shards per owner. */
+/** Returns the number of shards per owner. */
 export function countLoads(ownerOf: Uint16Array, ownerCount: number): Uint32Array {
   const loads = new Uint32Array(ownerCount);
   for (let shard = 0; shard < ownerOf.length; shard++) {
@@ -106,10 +116,16 @@ export function countLoads(ownerOf: Uint16Array, ownerCount: number): Uint32Arra
   return loads;
 }
 
-/** The shards of one numbering. Each numbering is spread by itself, so that the loads are balanced when the other one ends. */
+/**
+ * The shards of one numbering. Each numbering is distributed separately, so that the loads are still balanced when the
+ * other one is retired.
+ */
 interface Section {
   readonly count: number;
-  /** Where it begins in the columns of the new map, and of the previous one; -1 if it is not there. */
+  /**
+   * The section's offset in the columns of the new map and of the previous map. The latter is -1 if the previous map
+   * does not contain it.
+   */
   readonly base: number;
   readonly baseBefore: number;
 }
@@ -131,7 +147,7 @@ function sectionsOf({ shardCount, nextShardCount }: PlanRequest, previous: Previ
   return sections;
 }
 
-/** The targets, each with its worker id. */
+/** Returns the targets, each with its worker ID. */
 function listTargets(
   request: PlanRequest,
   previous: PreviousMap,
@@ -157,7 +173,7 @@ function listTargets(
   return { ...named, isUpdating: update !== undefined };
 }
 
-/** The weights of the settings override those of the tags. */
+/** Overrides the weights from the tags with those from the settings. */
 function weighed(traits: ReadonlyMap<NodeId, NodeTraits>, { nodeWeights }: ShardSettings): typeof traits {
   if (nodeWeights.size === 0) return traits;
   const all = new Map(traits);
@@ -175,7 +191,7 @@ interface SpreadContext {
 
 function spreadSection(section: Section, context: SpreadContext): Uint16Array {
   const { settings, request } = context;
-  // Costs and rules apply to shards of the older numbering only.
+  // Costs and rules apply only to the shards of the old numbering.
   const hasRules = settings.shardCosts.length + settings.pins.length + settings.avoided.length > 0;
   const isRuled = hasRules && section.base === 0 && section.count === request.shardCount;
   return isRuled ? spreadRuled(section, context) : spreadPlain(section, context);
@@ -201,7 +217,7 @@ function spreadPlain(section: Section, { request, previous, targets, isUpdating 
   return spreadEvenly({ targets, quotas, shardCount: count, before });
 }
 
-/** Per target: of how many shards whose owner is gone it is the first standby. */
+/** Returns, for each target, the number of shards whose owner is gone and for which it is the first standby. */
 function pullOf(
   targets: readonly Target[],
   { ownerOf, loads, standbys }: { ownerOf: Uint16Array; loads: Uint32Array; standbys: readonly Uint16Array[] },
@@ -239,7 +255,7 @@ function spreadRuled(section: Section, { previous, settings, targets, isUpdating
   });
 }
 
-/** Whether no copy of a shard may be on a target. */
+/** Returns a function that reports whether a target must not hold a copy of a shard. */
 function forbidding(
   targets: readonly Target[],
   avoided: readonly ShardRule[],
@@ -251,7 +267,7 @@ function forbidding(
     slot < shardCount && (byTarget[target] ?? []).some((rule) => rule.from <= slot && slot <= rule.to);
 }
 
-/** The former owner and the former standbys of a shard, as targets. */
+/** Returns functions that look up a shard's previous owner and previous standbys as target indexes. */
 function formerCopies({ sections, targets, previous }: Omit<MoveLimit, 'cap' | 'isPaused'>): {
   readonly before: (slot: number) => number;
   readonly standbysOf: (slot: number) => readonly number[];
@@ -275,12 +291,15 @@ interface MoveLimit {
   readonly sections: readonly Section[];
   readonly targets: readonly Target[];
   readonly previous: PreviousMap;
-  /** 0 for none. */
+  /** The maximum number of moves, or 0 for no limit. */
   readonly cap: number;
   readonly isPaused: boolean;
 }
 
-/** Takes back the moves beyond the cap, and in a pause all that are voluntary: a later map continues with them. Shards of dead owners always move. */
+/**
+ * Reverts the moves that exceed the cap and, during a pause, all voluntary moves. A later map performs them. The shards
+ * of dead owners always move.
+ */
 function limitMoves(ownerOf: Uint16Array, limit: MoveLimit): void {
   const { before } = formerCopies(limit);
   let moves = 0;
@@ -293,7 +312,10 @@ function limitMoves(ownerOf: Uint16Array, limit: MoveLimit): void {
   }
 }
 
-/** Removes leaving owners without shards, and renumbers the targets in `ownerOf` in place. Undefined when there are none. */
+/**
+ * Removes leaving owners that have no shards, and renumbers the targets in `ownerOf` in place. Returns undefined if
+ * there are no such owners.
+ */
 function dropEmptied(targets: readonly Target[], ownerOf: Uint16Array): ((target: number) => boolean) | undefined {
   const loads = countLoads(ownerOf, targets.length);
   const isEmptied = (target: number): boolean => targets[target]?.kind === 'leaving' && loads[target] === 0;

@@ -1,21 +1,24 @@
-/** How many shards each target gets: its share by weight, rounded up or down so that the fewest shards move. */
+/**
+ * Computes how many shards each target gets. Each quota is the target's weighted share, rounded up or down so that the
+ * fewest shards move.
+ */
 import { assert } from '../../base/assert.ts';
 
-/** Shares are quotients: a share this close to a whole number counts as whole. */
+/** Shares are floating-point quotients, so a share this close to an integer is treated as that integer. */
 const ROUNDING = 1e-9;
 
 export interface ShareRequest {
-  /** Per target: 0 if it may get nothing. */
+  /** The weight of each target, or 0 if it must not get any shards. */
   readonly weights: readonly number[];
-  /** Per target: the load that it certainly keeps. */
+  /** The load that each target is guaranteed to keep. */
   readonly floors: ArrayLike<number>;
-  /** The whole load, floors included. */
+  /** The total load, including the floors. */
   readonly total: number;
 }
 
 /**
- * Shares by weight. A target whose floor is above its share gets its floor, and the others share the rest; repeated until no floor is above
- * its share.
+ * Computes weighted shares. A target whose floor exceeds its share gets its floor, and the others divide the rest. This
+ * is repeated until no floor exceeds its share.
  */
 export function sharesOf({ weights, floors, total }: ShareRequest): number[] {
   const shares = weights.map((_, i) => floors[i] as number);
@@ -42,15 +45,15 @@ export function sharesOf({ weights, floors, total }: ShareRequest): number[] {
 export interface QuotaRequest {
   readonly shares: readonly number[];
   readonly total: number;
-  /** Per target: how many of its present shards it may keep. */
+  /** For each target, the number of its current shards that it may keep. */
   readonly held: ArrayLike<number>;
-  /** Per target: for how many shards without an owner it is the first standby. */
+  /** For each target, the number of unowned shards for which it is the first standby. */
   readonly wanted?: ArrayLike<number>;
 }
 
 /**
- * Shares, rounded to whole numbers. First all are rounded down; the shards that are left over go to targets that have them already, then to their
- * standbys, then to the largest fractions, then in order.
+ * Rounds the shares to integers. All are rounded down first. The leftover shards then go to the targets that already
+ * have them, then to their standbys, then to the targets with the largest fractions, and finally in index order.
  */
 export function quotasOf({ shares, total, held, wanted }: QuotaRequest): number[] {
   const quotas = shares.map((share) => Math.floor(share + ROUNDING));
@@ -74,7 +77,9 @@ export function quotasOf({ shares, total, held, wanted }: QuotaRequest): number[
   return quotas;
 }
 
-/** The order in which targets get a shard that is left over. Usually all fractions are equal, and nothing needs sorting. */
+/**
+ * Returns the order in which targets receive leftover shards. Usually all fractions are equal, so no sorting is needed.
+ */
 function inOrder(
   open: number[],
   {

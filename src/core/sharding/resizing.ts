@@ -1,16 +1,21 @@
 /**
- * How the number of shards changes: for a while the map has two numberings, the older and the next, and each shard of both has an owner and an
- * epoch like any other. docs/ownership.md section 10.
+ * Changes the number of shards. During a resize, the map has two numberings, the old and the new, and every shard in
+ * both has an owner and an epoch as usual (docs/ownership.md section 10).
  *
- *   [a] -> [a b]   begun: nextShardCount is b        [a b] -> [b]   done: shardCount is b, nextShardCount 0
- *   [a b] -> [a]   aborted: shardCount is a, nextShardCount 0
+ * ```
+ * [a]   -> [a b]   started: nextShardCount is b
+ * [a b] -> [b]     done:    shardCount is b, and nextShardCount is 0
+ * [a b] -> [a]     aborted: shardCount is a, and nextShardCount is 0
+ * ```
  */
 import type { ShardMap } from '../../model/shard-map.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
 
 export type Numbering = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
 
-/** The numbering of the next map, from that of the present map and the settings. It takes one step at a time. */
+/**
+ * Returns the next map's numbering, given the current map's numbering and the settings. It advances one step at a time.
+ */
 export function numberingAfter({ shardCount, nextShardCount }: Numbering, settings: ShardSettings): Numbering {
   if (nextShardCount === undefined) {
     const isBegun = settings.nextShardCount !== 0 && settings.nextShardCount !== shardCount;

@@ -1,6 +1,7 @@
 /**
- * The decisions that keep a shard from having two owners, each as one pure function. They are separate so that the model test can replace one by
- * a planted mistake and show that it is found (docs/ownership.md section 8). All other callers use `OWNERSHIP_RULES`.
+ * The decisions that prevent a shard from having two owners, each expressed as a pure function. They are kept separate
+ * so that the model test can replace any of them with a planted bug and show that the bug is detected
+ * (docs/ownership.md section 8). All other callers use `OWNERSHIP_RULES`.
  */
 import type { LogIndex } from '../../model/ids.ts';
 import type { OwnerPair } from '../../model/shard-map.ts';
@@ -8,27 +9,33 @@ import type { OwnerPair } from '../../model/shard-map.ts';
 export type { OwnerPair } from '../../model/shard-map.ts';
 
 export interface OwnershipRules {
-  /** Section 1: a restarted process is another owner. */
+  /** Returns true if both are the same process. A restarted process is a different owner (section 1). */
   isSameOwner(a: OwnerPair, b: OwnerPair): boolean;
-  /** O-1: `byPending` is undefined when no map is pending. */
+  /** Returns true if the maps allow serving a shard (O-1). `byPending` is undefined if no map is pending. */
   mayServe(byActive: boolean, byPending: boolean | undefined): boolean;
-  /** O-2: the start of a granted lease. */
+  /** Returns the time from which a granted lease is measured (O-2). */
   grantCountsFrom(grant: { readonly sentAt: number; readonly receivedAt: number }): number;
-  /** O-3: whether a new leader keeps its grant and its open renewals when it becomes ready. */
+  /** Returns true if a new leader keeps its grant or its outstanding renewals when it becomes ready (O-3). */
   keepsAtReadiness(what: 'grant' | 'openRequests'): boolean;
-  /** O-9. */
+  /** Returns true if the leader may grant leases (O-9). */
   mayGrant(leader: { readonly isReady: boolean; readonly isSuspended: boolean; readonly holdsLease: boolean }): boolean;
-  /** O-11: `active` is the version of the active map, `appended` the newest one for which a commit was appended. */
+  /**
+   * Returns the floor (O-11). `active` is the version of the active map, and `appended` is the latest version for which
+   * a commit was appended.
+   */
   floor(versions: { readonly active: LogIndex; readonly appended: LogIndex }): LogIndex;
-  /** O-13: `seenAfter`: the new boot has proved that it was alive after the old one was last heard. */
+  /**
+   * Returns true if a new boot proves that the old one is dead (O-13). `seenAfter` is true if the new boot has proved
+   * that it was alive after the old one was last heard from.
+   */
   isProvenDead(oldBoot: {
     readonly newLocked: boolean;
     readonly isVoter: boolean;
     readonly seenAfter: boolean;
   }): boolean;
-  /** O-14: the latest time at which a holder may have been granted its lease, here or by an earlier leader. */
+  /** Returns the latest time at which this leader or an earlier one may have granted the holder a lease (O-14). */
   lastGrantAt(times: { readonly electedAt: number; readonly recordedAt: number | undefined }): number;
-  /** O-17: whether `released`, as reported by a holder, acknowledges the map `version`. */
+  /** Returns true if `released`, as reported by a holder, acknowledges the map `version` (O-17). */
   isAcknowledged(released: LogIndex, version: LogIndex): boolean;
 }
 

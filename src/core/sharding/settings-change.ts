@@ -1,4 +1,4 @@
-/** Applies an operator's change to the shard settings, or says why it is refused. Pure. */
+/** Pure functions that apply an operator's change to the shard settings, or explain why it is rejected. */
 import type { NodeId } from '../../model/ids.ts';
 import { isNodeId } from '../../model/ids.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
@@ -19,12 +19,12 @@ import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
 
 type Numbering = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
 
-/** Why a change is refused, in one sentence for people. */
+/** A human-readable sentence that explains why a change was rejected. */
 export interface SettingsProblem {
   readonly problem: string;
 }
 
-/** `map`: the active one, for the numbers of shards. */
+/** `map` is the active map, which provides the shard counts. */
 export function changedSettings(
   settings: ShardSettings,
   change: ShardSettingsChange,
@@ -60,7 +60,7 @@ export function changedSettings(
   return changed;
 }
 
-/** The first value that is out of bounds. */
+/** Returns an error message for the first value that is out of range. */
 function problemOf(change: ShardSettingsChange, map: Numbering | undefined): string | undefined {
   const { replicas = 0, moveCap = 0, workerQuarantineMs = 0 } = change;
   if (!isWhole(replicas, 0, REPLICAS_MAX))
@@ -115,7 +115,7 @@ function resizedSettings(
       if (!isAgreed) return 'no change of the shard count is in progress';
       if (nextShardCount !== settings.nextShardCount)
         return 'the new shards have no owners yet: try again in a few seconds';
-      // Rules for single shards were made for those that end here.
+      // Discard the shard-specific rules, because they refer to the shards that are being retired.
       return { shardCount: nextShardCount, nextShardCount: 0, shardCosts: [], pins: [], avoided: [] };
     case 'abort':
       if (!isAgreed) return 'no change of the shard count is in progress';
@@ -154,7 +154,7 @@ function isSameNode(a: ShardRule, b: ShardRule): boolean {
   return a.node === b.node;
 }
 
-/** Disjoint ascending ranges, overwritten by `over`; equal neighbours are merged. */
+/** Overlays `over` on disjoint, ascending ranges, and merges adjacent ranges that are equal. */
 function overlaid<T extends ShardRange>(
   before: readonly T[],
   over: readonly T[],
@@ -172,7 +172,7 @@ function overlaid<T extends ShardRange>(
   return merged;
 }
 
-/** What is left of ranges when others are cut out of them. */
+/** Returns the parts of the ranges that remain after `cuts` have been removed. */
 function without<T extends ShardRange>(before: readonly T[], cuts: readonly ShardRange[]): T[] {
   let ranges = [...before];
   for (const { from, to } of cuts) {

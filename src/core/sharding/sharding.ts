@@ -1,17 +1,23 @@
 /**
- * Decides which shards this process may serve, and on the leader also who gets which shard. Rules: docs/ownership.md.
+ * The sharding core, which decides which shards this process may serve and, on the leader, which node gets each shard.
+ * The rules are defined in docs/ownership.md.
  *
- * In: applied log entries and snapshots, lease messages, changes of leadership, what the application has released (`ShardingInput`).
- * Out: lease messages, log entries to append, shards to start and to release, the end of the lease (`ShardingEffect`).
+ * Its inputs are applied log entries and snapshots, lease messages, leadership changes, and the application's releases
+ * (`ShardingInput`). Its outputs are lease messages, log entries to append, shards to start and release, and lease
+ * expiry (`ShardingEffect`).
  *
- *   lease.ts        holder: until when this process may serve    own-shards.ts   holder: which shards the maps give it
- *   grants.ts       leader: who gets a lease, who is gone        coordinator.ts  leader: propose a map, gather acknowledgements, commit
- *   map-state.ts    the replicated maps                          planner.ts      from the present map to the next
+ * - lease.ts determines how long a holder may serve.
+ * - own-shards.ts determines which shards the maps assign to a holder.
+ * - grants.ts decides, on the leader, which processes get a lease and which are gone.
+ * - coordinator.ts proposes a map on the leader, collects acknowledgements and commits it.
+ * - map-state.ts holds the replicated maps.
+ * - planner.ts computes the next map from the current one.
  *
- * Begin with `map-state.ts` and `own-shards.ts`.
+ * Start reading at `map-state.ts` and `own-shards.ts`.
  *
- * The promise (SO-1): at no instant do two processes serve one shard. `owns(shard)` is `serving(shard)` while
- * `now + max(0, jump - 5 ms) < leaseUntil`, both clocks read at the call.
+ * The core guarantees that two processes never serve the same shard at the same time (SO-1). `owns(shard)` equals
+ * `serving(shard)` as long as `now + max(0, jump - 5 ms) < leaseUntil`, where both clocks are read at the time of the
+ * call.
  */
 import { assert, unreachable } from '../../base/assert.ts';
 import type { Machine, MonotonicMs } from '../../base/machine.ts';
@@ -44,22 +50,25 @@ export { countLoads, type Plan, planShards } from './planner.ts';
 export interface ShardingSelf {
   readonly node: NodeId;
   readonly boot: Boot;
-  /** This process holds the lock of its data directory (O-13). */
+  /** Whether this process holds the lock on its data directory (O-13). */
   readonly dirLocked: boolean;
-  /** Wall clock minus monotonic clock at the start of the process, milliseconds. Without it the maps of this leader carry no time. */
+  /**
+   * The wall clock minus the monotonic clock at process startup, in milliseconds. Without it, this leader's maps have
+   * no timestamps.
+   */
   readonly wallOffsetMs?: number;
 }
 
 type Leading = { readonly term: Term; readonly grants: Grants; readonly coordinator: Coordinator };
 
-/** Dead nodes that are remembered: as many as may hold leases. */
+/** The maximum number of dead nodes that are remembered, which equals the number that can hold leases. */
 const CALLED_DEAD_MAX = 5_000;
 
-/** The replicated part alone, for tools that read a log. */
+/** The replicated part on its own, for tools that read a log. */
 export { MapState };
 
 export class Sharding implements Machine<ShardingInput, ShardingEffect> {
-  /** One object for all parts: the cluster's timing takes effect in each of them at once. */
+  /** All components share this object, so the cluster's timing takes effect in all of them at once. */
   readonly #config: { -readonly [Setting in keyof ShardingConfig]: ShardingConfig[Setting] };
   readonly #self: ShardingSelf;
   readonly #rules: OwnershipRules;
@@ -80,7 +89,10 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   #appliedIndex: LogIndex = 0 as LogIndex;
   #leaseUntil: number = Number.NEGATIVE_INFINITY;
   #hasLease = false;
-  /** Renew as soon as something is applied: an answer said `behind`, or a leader is new and its noop is on the way (O-8). */
+  /**
+   * Whether to renew as soon as an entry is applied, because a response said `behind` or a new leader's noop is in
+   * flight (O-8).
+   */
   #renewOnApply = false;
   #drain: { readonly sinceSeq: number; isReported: boolean } | undefined;
   #isStopped = false;
@@ -102,12 +114,18 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#stats = emptyStats();
   }
 
-  /** The process of `node` that this leader accepts as its holder and has heard lately; undefined elsewhere. */
+  /**
+   * Returns the boot of `node` that this leader accepts as the holder and has heard from recently. For other nodes, it
+   * returns undefined unless this node is the leader.
+   */
   holderBoot(node: NodeId): Boot | undefined {
     return node === this.#self.node ? this.#self.boot : this.#leading?.grants.liveBoot(node, this.#now);
   }
 
-  /** Why the shards are not settled for this leader; undefined when they are: the plan is the map, and every owner renews. */
+  /**
+   * Returns the reason why this leader does not consider the shards settled. Returns undefined if the map matches the
+   * plan and every owner is renewing its lease.
+   */
   unsettled(now: MonotonicMs): string | undefined {
     const leading = this.#leading;
     if (leading === undefined || !leading.grants.isReady) return 'this node is not the leader';
@@ -115,37 +133,44 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     return leading.coordinator.unsettled(now);
   }
 
-  /** O-1 without the lease: the epoch under which the maps let this process serve `shard`. */
+  /**
+   * Returns the epoch under which the maps allow this process to serve `shard`. This is O-1 without the lease check.
+   */
   serving(shard: ShardId): LogIndex | undefined {
     return this.#isStopped ? undefined : this.#shards.epochOf(shard);
   }
 
-  /** An operator wants its shards away. */
+  /** Whether this node has been asked to give up its shards. */
   get isDraining(): boolean {
     return this.#drain !== undefined;
   }
 
-  /** Leader only: no shards are moving, and no node may get any. */
+  /** Whether no shards are moving and no node can take any. It is true only on the leader. */
   get hasNoCandidates(): boolean {
     return this.#leading?.coordinator.hasNobody === true && this.#maps.pending === undefined;
   }
 
-  /** A new object whenever a result of `serving` may have changed. */
+  /** An object that is replaced whenever a result of `serving` may have changed. */
   get servingEdition(): ServingEdition {
     return this.#shards.edition;
   }
 
-  /** Shards that the maps give to this process, including those that the application is still loading. */
+  /**
+   * The number of shards that the maps assign to this process, including those that the application is still loading.
+   */
   get ownedCount(): number {
     return this.#shards.servingCount + this.#shards.loadingCount;
   }
 
-  /** O-2: the end of the lease after the last step. -Infinity: no lease. */
+  /** The lease's expiry as of the last step, or -Infinity if there is no lease (O-2). */
   get leaseUntil(): number {
     return this.#leaseUntil;
   }
 
-  /** When the leader answered last; -Infinity for never. After a long silence a non-voter follows another voter (O-16). */
+  /**
+   * The time of the leader's last response, or -Infinity if there has been none. After a long silence, a non-voter
+   * switches to another voter (O-16).
+   */
   get answeredAt(): number {
     return this.#lease.answeredAt;
   }
@@ -162,17 +187,19 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     return this.#stats;
   }
 
-  /** The replicated settings of operators. */
+  /** The replicated settings that operators have made. */
   get settings(): ShardSettings {
     return this.#maps.settings;
   }
 
-  /** Leader only: the plan for a hypothetical change, or why there is none. Changes nothing. */
+  /**
+   * On the leader, returns the plan for a hypothetical change, or the reason why there is none. It has no side effects.
+   */
   whatIf(question: ShardWhatIf, now: MonotonicMs): ShardPlanReport | SettingsProblem | undefined {
     return this.#leading?.grants.isReady === true ? this.#leading.coordinator.whatIf(question, now) : undefined;
   }
 
-  /** Leader only: the log entry that changes the settings, or why the change is refused. */
+  /** On the leader, returns the log entry that changes the settings, or the reason why the change is rejected. */
   configure(change: ShardSettingsChange): WrittenShardCommand | SettingsProblem | undefined {
     if (this.#leading?.grants.isReady !== true) return undefined;
     const { settings, active } = this.#maps;
@@ -186,12 +213,15 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     };
   }
 
-  /** The replicated part, for a snapshot at the applied index. */
+  /** Serializes the replicated part for a snapshot at the applied index. */
   image(): Uint8Array {
     return this.#maps.image();
   }
 
-  /** clusterfunk's `ConfirmShardMap`: an acknowledgement by RPC. Not a success when this node is not the leader, or another map is pending. */
+  /**
+   * Handles clusterfunk's `ConfirmShardMap`, which is an acknowledgement by RPC. It fails if this node is not the
+   * leader or a different map is pending.
+   */
   confirm(
     confirmation: { readonly node: NodeId; readonly version: LogIndex },
     now: MonotonicMs,
@@ -363,7 +393,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
       this.#voided(pending.version, effects);
     }
     const change = this.#maps.activeVersion === activeVersion ? 'proposed' : 'committed';
-    // The maps between the two are not known here, so neither are the former owners.
+    // The intermediate maps are unknown to this node, so the previous owners are too.
     this.#followMaps({ change, before: undefined }, now, effects);
   }
 
@@ -375,7 +405,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#lease.renewNow(now);
   }
 
-  /** O-5, O-6, O-7: what the new maps mean for this process, and for the leader's floor. */
+  /** Applies the new maps to this process's shards (O-5, O-6, O-7) and to the leader's floor. */
   #followMaps(
     { change, before }: { readonly change: MapChange; readonly before: ShardMap | undefined },
     now: number,
@@ -390,7 +420,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     const active = this.#maps.active;
     if (change !== 'committed' || active === undefined) return;
     this.#leading?.grants.onActive(active.version, active.owners);
-    // Only the leader counts a change, and not those that it replays from the log.
+    // Only the leader counts changes, and it skips those that it replays from the log.
     if (this.#leading?.grants.isReady === true) {
       this.#stats.commits += 1;
       this.#stats.shardsMoved += this.#maps.moved;
@@ -421,7 +451,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     this.#leading?.grants.noteChange();
   }
 
-  /** O-23: nothing is served from here on, so the leader may be sent the release in the same step. */
+  /** Stops serving immediately, so that the release can be sent to the leader in the same step (O-23). */
   #onStopping(now: number, effects: ShardingEffect[]): void {
     if (this.#isStopped) return;
     const hasLeader = this.#lease.renewAt !== Number.POSITIVE_INFINITY;
@@ -433,7 +463,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     if (hasLeader) effects.push({ kind: 'sendToLeader', message: { kind: 'release', node, boot } });
   }
 
-  /** The end of every step: due deadlines, the lease, the statistics. */
+  /** Runs at the end of every step to handle due deadlines and update the lease and the statistics. */
   #finish(now: number, effects: ShardingEffect[]): void {
     this.#leading?.coordinator.evaluate(now, effects);
     if (now >= this.#lease.renewAt) this.#renew(now, effects);
@@ -467,7 +497,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     notify(effects, { kind: hasLease ? 'leaseGained' : 'leaseLost' });
   }
 
-  /** O-23: drained when no map names this process and the leader has seen the wish to drain. */
+  /**
+   * Reports the drain as complete when this process appears in no map and the leader has seen the drain request (O-23).
+   */
   #reportDrained(effects: ShardingEffect[]): void {
     const drain = this.#drain;
     if (drain === undefined || drain.isReported) return;

@@ -1,30 +1,34 @@
 /**
- * Places the standbys of each shard: on other nodes than its owner, in other zones if there are enough. The standbys for one node's shards are
- * spread over all other nodes, so that its death adds little load to each. Present standbys stay where they are if possible.
+ * Places each shard's standbys on nodes other than its owner, and in other zones if there are enough. The standbys for
+ * one node's shards are spread over all other nodes, so that its failure adds little load to each. Existing standbys
+ * stay in place if possible.
  */
 import { NO_STANDBY } from '../../model/shard-map.ts';
 import type { Target } from './targets.ts';
 
-/** Passes over all standbys that move them from nodes with many to nodes with few; a few passes are enough. */
+/** The maximum number of passes that move standbys from nodes with many to nodes with few. A few passes are enough. */
 const BALANCING_PASSES = 8;
-/** A prime far above every number of shards (Knuth's multiplicative hash): its multiples reach each shard once. */
+/**
+ * A prime that is much larger than any shard count (from Knuth's multiplicative hash), so its multiples visit each
+ * shard exactly once.
+ */
 const STRIDE = 2_654_435_761;
-/** Levels are quotients: smaller differences are rounding errors. */
+/** Levels are floating-point quotients, so smaller differences are rounding errors. */
 const ROUNDING = 1e-9;
 
 export interface StandbyRequest {
   readonly replicas: number;
   readonly targets: readonly Target[];
-  /** Per shard: its target. */
+  /** The target that owns each shard. */
   readonly ownerOf: Uint16Array;
-  /** Per shard: its present standbys, by rank. */
+  /** Returns a shard's current standbys, ordered by rank. */
   readonly standbysOf: (shard: number) => readonly number[];
-  /** Per shard: its former owner, or -1. That one still has the shard's state. */
+  /** Returns a shard's previous owner, which still has the shard's state, or -1 if there is none. */
   readonly before: (shard: number) => number;
   readonly isForbidden: (shard: number, target: number) => boolean;
 }
 
-/** One column for each rank. */
+/** Returns one column per rank. */
 export function placeStandbys(request: StandbyRequest): Uint16Array[] {
   if (request.replicas === 0) return [];
   const places = new StandbyPlacement(request);
@@ -34,7 +38,7 @@ export function placeStandbys(request: StandbyRequest): Uint16Array[] {
   return places.columns;
 }
 
-/** How many copies of one shard may be in one zone: one, if there are enough zones. */
+/** Returns the maximum number of copies of a shard per zone, which is one if there are enough zones. */
 export function copiesPerZone(targets: readonly Target[], replicas: number): number {
   const zones = new Set<string>();
   let takers = 0;
@@ -51,7 +55,7 @@ class StandbyPlacement {
   readonly #request: StandbyRequest;
   readonly #perZone: number;
   readonly #loads: Float64Array;
-  /** Number of standbys for each pair of owner and standby, at `owner * targets.length + standby`. */
+  /** The number of standbys for each pair of owner and standby node, indexed by `owner * targets.length + standby`. */
   readonly #pairs: Uint32Array | undefined;
 
   constructor(request: StandbyRequest) {
@@ -60,7 +64,7 @@ class StandbyPlacement {
     this.columns = Array.from({ length: replicas }, () => new Uint16Array(ownerOf.length).fill(NO_STANDBY));
     this.#perZone = copiesPerZone(targets, replicas);
     this.#loads = new Float64Array(targets.length);
-    // Among very many nodes each is standby for few shards of another without this.
+    // In a very large cluster, each node is a standby for only a few of another's shards even without this table.
     if (targets.length <= 512) this.#pairs = new Uint32Array(targets.length * targets.length);
   }
 
@@ -74,7 +78,7 @@ class StandbyPlacement {
     }
   }
 
-  /** Fills the empty places, rank by rank. */
+  /** Fills the empty slots, one rank at a time. */
   fill(): void {
     for (let rank = 0; rank < this.columns.length; rank++) {
       const column = this.columns[rank] as Uint16Array;
@@ -86,14 +90,18 @@ class StandbyPlacement {
     }
   }
 
-  /** Moves standbys from nodes that have many to nodes that have few. False when no single move improves the balance. */
+  /**
+   * Moves standbys from nodes that have many to nodes that have few. Returns false if no single move improves the
+   * balance.
+   */
   balance(): boolean {
     const { targets } = this.#request;
     let hasMoved = false;
     for (let rank = 0; rank < this.columns.length; rank++) {
       const column = this.columns[rank] as Uint16Array;
       for (let i = 0; i < column.length; i++) {
-        // Not in order: neighbouring shards often have one owner, whose standbys must not all go to one node.
+        // Visit the shards out of order, because adjacent shards often share an owner whose standbys must not all move
+        // to one node.
         const shard = (i * STRIDE) % column.length;
         const target = column[shard] as number;
         if (target === NO_STANDBY || targets[target]?.kind !== 'candidate') continue;
@@ -108,7 +116,7 @@ class StandbyPlacement {
     return hasMoved;
   }
 
-  /** The lowest level that a candidate would have with one standby more. */
+  /** Returns the lowest level that any candidate would have with one more standby. */
   #lowest(): number {
     let lowest = Number.POSITIVE_INFINITY;
     for (let i = 0; i < this.#request.targets.length; i++) {
@@ -117,7 +125,10 @@ class StandbyPlacement {
     return lowest;
   }
 
-  /** The target with the lowest level; among equals the former owner, then the one with the fewest standbys for the same owner. */
+  /**
+   * Returns the target with the lowest level. Ties go to the previous owner, and then to the target with the fewest
+   * standbys for the same owner.
+   */
   #bestFor(shard: number, rank: number): number {
     const { targets, ownerOf, before } = this.#request;
     const owner = ownerOf[shard] as number;
@@ -143,7 +154,7 @@ class StandbyPlacement {
     const owner = ownerOf[shard] as number;
     const place = targets[target];
     if (place === undefined || place.kind === 'leaving' || target === owner || isForbidden(shard, target)) return false;
-    // A silent node stays where it is until it is gone or heard again.
+    // A silent node keeps its standbys until it is gone or heard from again.
     if (place.kind === 'pinned')
       return this.#request.standbysOf(shard).includes(target) && !this.#has(shard, target, rank);
     let inZone = targets[owner]?.zone === place.zone ? 1 : 0;
@@ -160,7 +171,7 @@ class StandbyPlacement {
     return this.columns.some((column, other) => other !== rank && column[shard] === target);
   }
 
-  /** The standbys of a target, plus `more`, divided by its weight. */
+  /** Returns a target's number of standbys plus `more`, divided by its weight. */
   #level(target: number, more: number): number {
     return ((this.#loads[target] as number) + more) / (this.#request.targets[target]?.weight || 1);
   }

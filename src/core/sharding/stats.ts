@@ -1,4 +1,4 @@
-/** The statistics of shard ownership at the start. */
+/** The initial statistics of shard ownership. */
 import type { ShardingStats } from '../../model/node-stats.ts';
 
 export function emptyStats(): ShardingStats {

@@ -1,66 +1,73 @@
 /**
- * The targets of a plan: the owners of the map that is being planned. These are all nodes that may get shards, and present owners that keep
- * theirs because they are silent, or still give theirs away.
+ * Lists a plan's targets, which are the owners in the map that is being planned. They include all nodes that can take
+ * shards, and current owners that keep their shards because they are silent or are still giving them up.
  */
 import { assert } from '../../base/assert.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Owner } from '../../model/shard-map.ts';
 import type { OwnerPair } from './rules.ts';
 
-/** What a node says of itself in its tags. */
+/** The properties that a node publishes in its tags. */
 export interface NodeTraits {
-  /** Its share of the shards, relative to the other nodes. */
+  /** The node's share of the shards, relative to the other nodes. */
   readonly weight: number;
-  /** Nodes of one zone may fail together. Nodes that name none are in one zone. */
+  /** The node's zone. Nodes in the same zone may fail together, and all nodes without a zone count as one zone. */
   readonly zone: string;
-  /** Its application fails its check, has begun to, or has not worked yet; undefined if it works, or is not checked. */
+  /**
+   * Whether the node's application is failing its health check (`down`), has started to fail (`doubt`), or has not
+   * passed it yet (`starting`). It is undefined if the application is healthy or is not checked.
+   */
   readonly application?: 'down' | 'doubt' | 'starting' | undefined;
   readonly deployment?: Deployment | undefined;
-  /** For rules that name nodes by their tags. */
+  /** The node's tags, for rules that select nodes by tag. */
   readonly tags?: ReadonlyMap<string, string> | undefined;
 }
 
-/** What a node was started with; several nodes have the same one. */
+/** The deployment that a node was started with, which several nodes share. */
 export interface Deployment {
   readonly name: string;
-  /** When the process of this node began, in milliseconds since 1970. */
+  /** The time at which the node's process started, in Unix milliseconds. */
   readonly startedMs: number;
 }
 
 export const NO_TRAITS: NodeTraits = { weight: 1, zone: '' };
 
 /**
- * `candidate` may get and lose shards; `pinned` keeps exactly what it has (O-18); `leaving` loses all, as fast as the cap on moves allows.
+ * A `candidate` may gain and lose shards. A `pinned` target keeps exactly the shards that it has (O-18). A `leaving`
+ * target loses all of them, as fast as the cap on moves allows.
  */
 export type TargetKind = 'candidate' | 'pinned' | 'leaving';
 
-/** One owner of the new map. */
+/** An owner in the new map. */
 export interface Target {
   readonly pair: OwnerPair;
-  /** Index of the owner in the previous map whose shards it continues with; -1 for none. */
+  /** The index of the owner in the previous map whose shards this target inherits, or -1 if there is none. */
   readonly from: number;
   readonly kind: TargetKind;
-  /** 0 unless it is a candidate. */
+  /** The weight, which is 0 unless the target is a candidate. */
   readonly weight: number;
   readonly zone: string;
   readonly tags?: ReadonlyMap<string, string> | undefined;
-  /** Another candidate is of a newer deployment. */
+  /** Whether another candidate belongs to a newer deployment. */
   readonly isOlder?: boolean;
 }
 
-/** Owners of one map: far more than one leader can grant leases to, and enough worker ids remain to keep old ones in quarantine. */
+/**
+ * The maximum number of owners in a map. It is far more than one leader can grant leases to, and leaves enough worker
+ * IDs to quarantine old ones.
+ */
 export const PLAN_OWNERS_MAX = 5_000;
 
 export interface TargetRequest {
-  /** Sorted by node id, each node once. */
+  /** The candidates, sorted by node ID, with at most one per node. */
   readonly candidates: readonly OwnerPair[];
-  /** Previous owners that stay in the map without being candidates, by index. */
+  /** The previous owners that stay in the map without being candidates, keyed by index. */
   readonly kept: ReadonlyMap<number, 'pinned' | 'leaving'>;
   readonly traits: ReadonlyMap<NodeId, NodeTraits>;
   readonly older?: ReadonlySet<NodeId> | undefined;
 }
 
-/** All owners of the new map, sorted by node id. */
+/** Returns all owners in the new map, sorted by node ID. */
 export function planTargets({ candidates, kept, traits, older }: TargetRequest, before: readonly Owner[]): Target[] {
   const targets: Target[] = [];
   const hasTraits = traits.size > 0;
@@ -89,7 +96,7 @@ export function planTargets({ candidates, kept, traits, older }: TargetRequest, 
   return targets;
 }
 
-/** Per previous owner: the target that continues with its shards; -1 for none. */
+/** Returns, for each previous owner, the target that inherits its shards, or -1 if there is none. */
 export function targetOfOwners(targets: readonly Target[], ownerCount: number): Int32Array {
   const targetOf = new Int32Array(ownerCount).fill(-1);
   for (let i = 0; i < targets.length; i++) {

@@ -1,8 +1,10 @@
 /**
- * Spreads shards of different costs, and shards that are pinned to a node or must avoid one. Greedy: a target above its quota gives away shards,
- * the costliest first that does not take it below; shards without an owner go, the costliest first, to the target that is furthest below its quota.
- * With one cost that takes the fewest moves. With several costs the fewest moves are a bin packing problem, and the result comes close to
- * them (test/core/sharding/spread.test.ts compares).
+ * Distributes shards that have different costs, or that are pinned to a node or must avoid one. The algorithm is
+ * greedy. A target above its quota gives up shards, starting with the most expensive one that does not take it below
+ * the quota. Unowned shards, most expensive first, go to the target that is furthest below its quota.
+ *
+ * With equal costs, this minimizes the number of moves. With different costs, finding the minimum is a bin packing
+ * problem, and the result comes close to it (see test/core/sharding/spread.test.ts).
  */
 import { sharesInUpdate } from './deployments.ts';
 import { quotasOf, sharesOf } from './quotas.ts';
@@ -13,14 +15,14 @@ const NOWHERE = -1;
 
 export interface WeightedSpread {
   readonly targets: readonly Target[];
-  /** Per shard: the target of its present owner, or -1. */
+  /** For each shard, the target index of its current owner, or -1. */
   readonly before: Int32Array;
-  /** Per shard. */
+  /** The cost of each shard. */
   readonly costs: Uint32Array;
-  /** Per shard: the target to which it is pinned, or -1. */
+  /** For each shard, the target that it is pinned to, or -1. */
   readonly pinnedTo: Int32Array;
   readonly isForbidden: (shard: number, target: number) => boolean;
-  /** Targets of a shard's standbys. */
+  /** Returns the target indexes of a shard's standbys. */
   readonly standbysOf: (shard: number) => readonly number[];
   readonly isUpdating: boolean;
 }
@@ -38,9 +40,9 @@ class Assignment {
   readonly #spread: WeightedSpread;
   readonly #loads: Float64Array;
   readonly #quotas: readonly number[];
-  /** Shards that may move, by target. */
+  /** The shards that may move, indexed by target. */
   readonly #movable: Set<number>[];
-  /** Shards without an owner, by cost. */
+  /** The unowned shards, grouped by cost. */
   readonly #orphans: Map<number, number[]> = new Map();
   #highestCost = 1;
 
@@ -66,13 +68,16 @@ class Assignment {
       if (shards.length === 0) this.#orphans.delete(cost);
       const target = this.#bestFor(shard);
       this.#put(shard, target);
-      // The best target is full: the shard stays there, and the target gives away others.
+      // If even the best target was full, keep the shard there and make the target give up others.
       if (this.#lack(target) <= -cost + ROUNDING) this.#movable[target]?.delete(shard);
       this.#shed(target);
     }
   }
 
-  /** A target may still lack more than the costliest shard, when no other one was far enough above its quota to give one away. */
+  /**
+   * Moves shards to targets that are still short by more than the most expensive shard. This can happen if no other
+   * target was far enough above its quota to give one up.
+   */
   fillTheLow(): void {
     const { targets, costs } = this.#spread;
     for (let turns = 0; turns < costs.length; turns++) {
@@ -87,7 +92,7 @@ class Assignment {
     }
   }
 
-  /** Places shards that are pinned or of a silent owner; returns their cost, by target. */
+  /** Places the shards that are pinned or belong to a silent owner. Returns their total cost per target. */
   #placeFixed(): Float64Array {
     const { targets, before, costs, pinnedTo } = this.#spread;
     for (let shard = 0; shard < costs.length; shard++) {
@@ -109,7 +114,7 @@ class Assignment {
     else this.#orphan(shard);
   }
 
-  /** The load that each target should have: whole numbers when all shards cost the same. */
+  /** Returns the load that each target should have. The values are integers if all shards have the same cost. */
   #makeQuotas(floors: Float64Array): number[] {
     const { targets, costs } = this.#spread;
     let total = 0;
@@ -119,7 +124,7 @@ class Assignment {
     return this.#highestCost === 1 ? quotasOf({ shares, total, held: this.#loads }) : shares;
   }
 
-  /** Gives away shards of this target while that does not take it below its quota. */
+  /** Removes shards from this target as long as that does not take it below its quota. */
   #shed(target: number): void {
     const { costs, before } = this.#spread;
     let excess = -this.#lack(target);
@@ -137,13 +142,13 @@ class Assignment {
     }
   }
 
-  /** A standby that is below its quota; else the target that is furthest below, among those allowed. */
+  /** Returns a standby that is below its quota, or otherwise the allowed target that is furthest below its quota. */
   #bestFor(shard: number): number {
     const { targets, standbysOf, isForbidden } = this.#spread;
     const mayBe = (target: number): boolean => this.#isOpen(target) && !isForbidden(shard, target);
     for (const target of standbysOf(shard)) if (mayBe(target) && this.#lack(target) > ROUNDING) return target;
     const best = argBest(targets, (_, i) => (mayBe(i) ? this.#lack(i) : Number.NEGATIVE_INFINITY));
-    // When every target is forbidden, the rule is broken: a shard without an owner would be worse.
+    // If every target is forbidden, break the rule, because an unowned shard would be worse.
     return best >= 0 ? best : argBest(targets, (_, i) => (this.#isOpen(i) ? this.#lack(i) : Number.NEGATIVE_INFINITY));
   }
 
@@ -176,7 +181,7 @@ class Assignment {
   }
 }
 
-/** The index of the first item with the highest worth; -1 when none is above minus infinity. */
+/** Returns the index of the first item with the highest score, or -1 if no score is above -Infinity. */
 function argBest<T>(items: readonly T[], worth: (item: T, index: number) => number): number {
   let best = -1;
   let highest = Number.NEGATIVE_INFINITY;

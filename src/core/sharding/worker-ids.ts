@@ -1,6 +1,6 @@
 /**
- * Worker ids: a process keeps its id as long as it is in the map, and a new process gets the next one. An id is reused only after all others
- * (clusterfunk's rule) and after its quarantine.
+ * Assigns worker IDs. A process keeps its ID as long as it is in the map, and a new process gets the next one. An ID is
+ * reused only after all others have been used (clusterfunk's rule) and its quarantine has expired.
  */
 import { assert } from '../../base/assert.ts';
 import type { Owner } from '../../model/shard-map.ts';
@@ -9,16 +9,16 @@ import { placeOf } from './map-state.ts';
 import type { Target } from './targets.ts';
 
 export interface WorkerIds {
-  /** The active map's owners, sorted by node id. */
+  /** The active map's owners, sorted by node ID. */
   readonly before: readonly Owner[];
-  /** Owners of a pending map: a process keeps the id that it was assigned there. */
+  /** The owners in the pending map. A process keeps the ID that it was assigned in that map. */
   readonly promised: readonly Owner[];
   readonly last: number;
-  /** Whether an id is in quarantine. */
+  /** Returns true if an ID is quarantined. */
   readonly isQuarantined: ((workerId: number) => boolean) | undefined;
 }
 
-/** Gives each target its worker id. Targets for which none is free are dropped. */
+/** Assigns each target its worker ID. Targets for which no ID is free are dropped. */
 export function assignWorkerIds(
   targets: readonly Target[],
   ids: WorkerIds,
@@ -43,7 +43,7 @@ export function assignWorkerIds(
   return { targets: left as Target[], owners: present };
 }
 
-/** New ids, up to `count`. */
+/** Returns up to `count` unused IDs. */
 function freshWorkerIds(count: number, ids: WorkerIds): number[] {
   const fresh: number[] = [];
   const taken = new Set([...ids.before, ...ids.promised].map((owner) => owner.workerId));

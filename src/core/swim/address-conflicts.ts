@@ -1,6 +1,7 @@
 /**
- * When another address claims the name of a member, checks whether that member still answers. It is pinged directly and at once: if it is silent, a
- * node that was restarted need not wait until all members have detected the failure of its former process.
+ * Checks whether a member still responds when another address claims its name. The member is pinged directly and
+ * immediately. If it is silent, a restarted node does not have to wait until all members have detected the failure of
+ * its previous process.
  */
 import { assert } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
@@ -12,13 +13,14 @@ import type { Outbox } from './outbox.ts';
 import { sourceFields } from './prober.ts';
 
 /**
- * Pings, a probe timeout apart, before a member counts as silent. At 10 % loss each way, one live member in thirty is missed; that does harm only if
- * two live processes have the same name, and is corrected by their vote.
+ * The number of pings, one probe timeout apart, before a member counts as silent. With 10% loss in each direction, one
+ * live member in thirty is missed. That is harmful only if two live processes have the same name, and their vote
+ * corrects it.
  */
 const PINGS = 2;
-/** Names under check; bounds what made-up conflicts can cause. */
+/** The maximum number of concurrent checks, which limits the work that forged conflicts can cause. */
 const CHECKS_MAX = 64;
-/** A member that has answered is not checked again for this long. */
+/** A member that has responded is not checked again for this long. */
 const TRUSTED_MS = 5_000;
 
 export interface AddressConflict {
@@ -41,7 +43,7 @@ export class AddressConflicts {
   readonly #running: Map<string, Running> = new Map();
   readonly #bySequence: Map<number, Running> = new Map();
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
-  /** When a member last answered, by name. */
+  /** The time of each member's last response, keyed by name. */
   readonly #answeredAt: Map<string, MonotonicMs> = new Map();
 
   constructor(context: SwimContext, outbox: Outbox) {
@@ -49,7 +51,10 @@ export class AddressConflicts {
     this.#outbox = outbox;
   }
 
-  /** If a check of that name is under way at the same address, it continues for this newer claim. */
+  /**
+   * Starts a check. If the name is already being checked at the same address, that check continues on behalf of this
+   * newer claim.
+   */
   begin(check: AddressConflict): void {
     const running = this.#running.get(check.name);
     if (running !== undefined) {
@@ -67,7 +72,7 @@ export class AddressConflicts {
     return this.#running.has(name);
   }
 
-  /** Whether the ack was for one of our pings here. */
+  /** Returns true if the ack belongs to a ping from this class. */
   onAck(sequence: number): boolean {
     const running = this.#bySequence.get(sequence);
     if (running === undefined) return false;
@@ -98,7 +103,7 @@ export class AddressConflicts {
     return this.#deadlines.next();
   }
 
-  /** This process was paused: answers may wait in the socket. */
+  /** Extends the deadlines after this process was paused, because responses may be queued in the socket. */
   postpone(byMs: number): void {
     for (const name of this.#running.keys()) {
       const deadline = this.#deadlines.deadlineOf(name);

@@ -1,4 +1,7 @@
-/** Lifeguard's local health: the worse this node itself performs, the longer its timeouts for others. serf-wire.md 9.5. */
+/**
+ * Lifeguard's local health awareness. The worse this node performs, the longer the timeouts that it applies to other
+ * nodes (serf-wire.md 9.5).
+ */
 
 export class Awareness {
   readonly #maxMultiplier: number;
@@ -8,12 +11,12 @@ export class Awareness {
     this.#maxMultiplier = maxMultiplier;
   }
 
-  /** 0 is healthy. */
+  /** The health score, where 0 is healthy. */
   get score(): number {
     return this.#score;
   }
 
-  /** Positive: worse. */
+  /** A positive `delta` makes the health worse. */
   apply(delta: number): void {
     this.#score = Math.min(this.#maxMultiplier - 1, Math.max(0, this.#score + delta));
   }

@@ -1,6 +1,6 @@
 /**
- * Messages waiting to be gossiped, each a limited number of times, the least transmitted first (serf-wire.md 10.1).
- * A named entry replaces the older entry of the same name: only the newest update about a member is sent.
+ * The queue of messages to gossip. Each is sent a limited number of times, least transmitted first (serf-wire.md 10.1).
+ * A named entry replaces an older entry with the same name, so only the latest update about a member is sent.
  */
 import { assert } from '../../base/assert.ts';
 
@@ -13,26 +13,31 @@ interface Entry {
 }
 
 export interface BroadcastOptions {
-  /** Replaces the queued entry of this name. */
+  /** If set, the entry replaces any queued entry with this name. */
   readonly name?: string;
-  /** Called once, when the entry leaves the queue: `complete` after its last transmit, otherwise replaced or pruned. */
+  /**
+   * Called once, when the entry leaves the queue. `complete` is true after its last transmission, and false if it was
+   * replaced or pruned.
+   */
   readonly onFinished?: (complete: boolean) => void;
 }
 
 export interface BroadcastQueueLimits {
   readonly retransmitMult: number;
-  /** Beyond this the most transmitted entries are dropped. Serf's maximum queue depth is 4096. */
+  /**
+   * The maximum number of entries, beyond which the most transmitted are dropped. Serf's maximum queue depth is 4096.
+   */
   readonly entriesMax: number;
 }
 
-/** How often one message is sent in a cluster of `memberCount`. SWIM §4.1. */
+/** Returns the number of times that a message is sent in a cluster of `memberCount` members (SWIM §4.1). */
 export function retransmitLimit(retransmitMult: number, memberCount: number): number {
   return retransmitMult * Math.ceil(Math.log10(memberCount + 1));
 }
 
 export class BroadcastQueue {
   readonly #limits: BroadcastQueueLimits;
-  /** In the order they are sent: fewest transmits, then longest, then newest. */
+  /** The entries in sending order: fewest transmissions first, then longest, and then newest. */
   #entries: Entry[] = [];
   readonly #named: Map<string, Entry> = new Map();
   #nextId = 1;
@@ -47,7 +52,7 @@ export class BroadcastQueue {
     return this.#entries.length;
   }
 
-  /** How many entries left because the queue was full. */
+  /** The number of entries that were dropped because the queue was full. */
   get pruned(): number {
     return this.#pruned;
   }
@@ -66,13 +71,16 @@ export class BroadcastQueue {
     if (this.#entries.length > this.#limits.entriesMax) this.prune(this.#limits.entriesMax);
   }
 
-  /** Takes messages for one packet, counting a transmit for each. `bytesMax` covers the messages and `overheadBytes` per message. */
+  /**
+   * Takes messages for one packet, and counts a transmission for each. `bytesMax` must cover the messages plus
+   * `overheadBytes` per message.
+   */
   take(overheadBytes: number, bytesMax: number, memberCount: number): Uint8Array[] {
     const limit = retransmitLimit(this.#limits.retransmitMult, memberCount);
     const taken: Entry[] = [];
     let free = bytesMax - overheadBytes;
     for (let i = 0; i < this.#entries.length && free > 0; i++) {
-      // The order of the list is the order of preference, so the first that fits is the one that memberlist picks.
+      // The list is in order of preference, so the first entry that fits is the one that memberlist would pick.
       const entry = this.#entries[i] as Entry;
       if (entry.bytes.length > free) continue;
       taken.push(entry);
@@ -82,7 +90,10 @@ export class BroadcastQueue {
     return taken.map((entry) => entry.bytes);
   }
 
-  /** Drops entries down to `entriesMax`: most transmitted, then shortest, then oldest, first. */
+  /**
+   * Drops entries until `entriesMax` are left, starting with the most transmitted, then the shortest, and then the
+   * oldest.
+   */
   prune(entriesMax: number): void {
     while (this.#entries.length > entriesMax) {
       const last = this.#entries[this.#entries.length - 1] as Entry;

@@ -1,11 +1,20 @@
-/** Which of two claims about a member wins, and which claims are valid: pure rules. SWIM §4.2 as in memberlist, serf-wire.md 8. */
+/**
+ * Pure rules that decide which claims about a member are valid, and which of two claims wins. They follow SWIM §4.2 as
+ * implemented in memberlist (serf-wire.md 8).
+ */
 import { equalBytes, utf8 } from '../../base/bytes.ts';
 import type { SwimClaim, SwimMemberState } from './messages.ts';
 import { META_BYTES_MAX } from './config.ts';
 
-/** Claims of this incarnation and above are refused: the wire has 32 bits, and the accused must be able to go higher. */
+/**
+ * Claims with this incarnation or a higher one are rejected, because the wire format has 32 bits and the accused member
+ * must be able to refute with a higher number.
+ */
 export const INCARNATION_LIMIT = 0xffff_fff0;
-/** Longest accepted name. memberlist's present limit is 128 bytes; older versions had none, but an update must fit into a packet. */
+/**
+ * The maximum accepted name length. memberlist's current limit is 128 bytes. Older versions had no limit, but an update
+ * must fit in a packet.
+ */
 const NAME_BYTES_MAX = 255;
 const VERSION_BYTES = 6;
 
@@ -14,10 +23,10 @@ export interface Held {
   readonly state: SwimMemberState;
 }
 
-/** Whether a claim from the wire replaces what we hold about another node (8.1 to 8.3). */
+/** Returns true if a received claim replaces the known state of another node (serf-wire.md 8.1 to 8.3). */
 export function supersedes(claim: Held, held: Held): boolean {
   switch (claim.state) {
-    case 'alive': // Only the member itself raises its incarnation: higher means it refuted.
+    case 'alive': // Only the member itself raises its incarnation, so a higher one is a refutation.
       return claim.incarnation > held.incarnation;
     case 'suspect':
       return held.state === 'alive' && claim.incarnation >= held.incarnation;
@@ -27,19 +36,19 @@ export function supersedes(claim: Held, held: Held): boolean {
   }
 }
 
-/** A suspect still counts as present: it is probed, counted and gossiped to. */
+/** A suspect still counts as present, so it is probed, counted and sent gossip. */
 export function isPresent(state: SwimMemberState): boolean {
   return state === 'alive' || state === 'suspect';
 }
 
 export type ClaimFault = 'badName' | 'badAddress' | 'badVersions' | 'metaTooLarge' | 'badIncarnation';
 
-/** Why an alive claim is invalid in any case; undefined if it is valid. */
+/** Returns the reason why an alive claim is invalid regardless of the state, or undefined if it is valid. */
 export function faultOf(claim: SwimClaim): ClaimFault | undefined {
   if (!isNameSound(claim.name)) return 'badName';
   if (claim.addressBytes.length !== 4 && claim.addressBytes.length !== 16) return 'badAddress';
   if (claim.meta.length > META_BYTES_MAX) return 'metaTooLarge';
-  // The first alive of any node carries 1.
+  // A node's first alive message has incarnation 1.
   if (claim.incarnation === 0 || claim.incarnation >= INCARNATION_LIMIT) return 'badIncarnation';
   return isVersionsSound(claim.versions) ? undefined : 'badVersions';
 }
@@ -49,8 +58,9 @@ export function isNameSound(name: string): boolean {
 }
 
 /**
- * Six bytes, with the spoken version inside its range, for memberlist and delegate. memberlist checks bytes 0 and 1 only, but a
- * row with zero or contradictory versions makes every later push/pull of the whole cluster fail (serf-wire.md 3.1).
+ * Returns true if there are six bytes, and the current memberlist and delegate versions are within their ranges.
+ * memberlist checks only bytes 0 and 1, but a row with zero or contradictory versions makes every later push/pull in
+ * the whole cluster fail (serf-wire.md 3.1).
  */
 function isVersionsSound(versions: Uint8Array): boolean {
   if (versions.length !== VERSION_BYTES) return false;
@@ -60,14 +70,17 @@ function isVersionsSound(versions: Uint8Array): boolean {
 
 type VersionTuple = readonly [number, number, number, number, number, number];
 
-/** The input of version verification (8.6). */
+/** The input for version verification (serf-wire.md 8.6). */
 export interface Versioned {
   readonly name: string;
   readonly versions: Uint8Array;
   readonly state: SwimMemberState;
 }
 
-/** Why the two lists cannot be one cluster, or undefined. The live nodes define the allowed versions, and all nodes must have them. */
+/**
+ * Returns the reason why the two lists cannot form one cluster, or undefined if they can. The live nodes determine the
+ * allowed versions, and all nodes must use one of them.
+ */
 export function versionConflict(remote: readonly Versioned[], local: readonly Versioned[]): string | undefined {
   const all = [...remote, ...local];
   for (const { what, offset } of VERSION_KINDS) {

@@ -1,4 +1,7 @@
-/** Settings of the SWIM core: memberlist's three profiles (serf-wire.md 11.4), and limits that memberlist does not have. */
+/**
+ * The SWIM core's settings, which consist of memberlist's three profiles (serf-wire.md 11.4) and limits that memberlist
+ * does not have.
+ */
 import { utf8 } from '../../base/bytes.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import { LABEL_BYTES_MAX } from '../../wire/memberlist/guard.ts';
@@ -8,79 +11,101 @@ import { KEYS_MAX } from './keyring.ts';
 
 /** Memberlist's limit on node metadata (serf-wire.md 11.4). */
 export const META_BYTES_MAX = 512;
-/** Memberlist versions: 1 to 5 understood, 2 spoken; Serf versions 2 to 5 understood. The spoken Serf version is added (serf-wire.md 3.1). */
+/**
+ * This node understands memberlist versions 1 to 5 and speaks version 2. It understands Serf versions 2 to 5, and the
+ * Serf version that it speaks is appended to this list (serf-wire.md 3.1).
+ */
 export const OUR_VERSIONS: readonly number[] = [1, 5, 2, 2, 5];
 export const DEFAULT_GOSSIP_PORT = 7946;
 
 export interface SwimTiming {
-  /** A stream must make its next step within this. */
+  /** The timeout for each step of a stream. */
   readonly tcpTimeoutMs: number;
-  /** How many members are asked for an indirect probe. */
+  /** The number of members that are asked to probe indirectly. */
   readonly indirectChecks: number;
-  /** A broadcast is sent this many times ceil(log10(n + 1)). */
+  /** A broadcast is sent `retransmitMult` * ceil(log10(n + 1)) times. */
   readonly retransmitMult: number;
   readonly suspicionMult: number;
-  /** A suspicion without confirmations lasts this many times the minimum. */
+  /** A suspicion without confirmations lasts for this multiple of the minimum timeout. */
   readonly suspicionMaxTimeoutMult: number;
-  /** 0 disables the periodic exchange. */
+  /** The interval between push/pulls. A value of 0 disables periodic push/pulls. */
   readonly pushPullIntervalMs: number;
   readonly probeIntervalMs: number;
   readonly probeTimeoutMs: number;
-  /** Local health is 0 to this minus one. */
+  /** The local health score ranges from 0 to this value minus one. */
   readonly awarenessMaxMultiplier: number;
   readonly gossipIntervalMs: number;
   readonly gossipNodes: number;
-  /** How long dead members are still gossiped to, and kept in the table. */
+  /** How long dead members still receive gossip and stay in the table. */
   readonly gossipToTheDeadMs: number;
   /**
-   * A member has failed when its host refuses UDP and TCP to its port for this long, as two others see it. A process that starts again sooner is not
-   * reported. 0: only silence counts, as in memberlist.
+   * A member has failed if its host refuses both UDP and TCP on its port for this long, as confirmed by two other
+   * members. A process that restarts sooner is not reported. With 0, only silence counts, as in memberlist.
    */
   readonly refusalMs: number;
 }
 
 export interface SwimConfig extends SwimTiming {
   readonly name: string;
-  /** The address for peers, UDP and TCP: an IP address, and the port that is really bound. */
+  /**
+   * The UDP and TCP address that is advertised to peers. It must be an IP address and the port that is actually bound.
+   */
   readonly advertise: Endpoint;
-  /** The meaning of port 0 in a peer's record. */
+  /** The port to use if a peer's record has port 0. */
   readonly defaultPort: number;
-  /** Dial a member that did not answer by UDP. */
+  /** Whether to ping a member over TCP if it does not respond over UDP. */
   readonly tcpPing: boolean;
-  /** Compress messages that become shorter by it. Compressed messages are always understood. */
+  /** Whether to compress messages when that makes them shorter. Compressed messages are always accepted. */
   readonly compression: boolean;
-  /** Largest datagram that we build. One member's name, metadata and addresses must fit. */
+  /** The maximum size of an outgoing datagram. It must fit one member's name, metadata and addresses. */
   readonly packetBytesMax: number;
-  /** After this time another address may take a dead member's name without the delegate's consent. 0 means never. */
+  /**
+   * After this time, another address may take over a dead member's name without the delegate's consent. A value of 0
+   * means never.
+   */
   readonly deadNodeReclaimMs: number;
   /**
-   * How long a dead member is remembered after its row was removed, so that outdated gossip does not bring it back. As long as Serf's reconnect and
-   * tombstone timeouts. 0: not at all, as in memberlist.
+   * How long a dead member is remembered after its row has been removed, so that stale gossip does not bring it back.
+   * It matches Serf's reconnect and tombstone timeouts. With 0, members are not remembered, as in memberlist.
    */
   readonly tombstoneMs: number;
-  /** How long a leave may take to spread. Serf's broadcast timeout. */
+  /** The time allowed for a leave to spread, which corresponds to Serf's broadcast timeout. */
   readonly leaveTimeoutMs: number;
-  /** A deadline that is late by more than this means that this process was paused; that time does not count against others. */
+  /**
+   * A deadline that is overdue by more than this means that this process was paused. That time is not held against
+   * other members.
+   */
   readonly stallMs: number;
-  /** Rows of the member table. Far more than gossip can serve; bounds the memory that made-up names can take. */
+  /**
+   * The maximum number of rows in the member table. It is far more than gossip can support, and limits the memory that
+   * forged names can use.
+   */
   readonly membersMax: number;
-  /** Streams that peers may have open at once (memberlist: 127 push/pulls and ours). */
+  /** The maximum number of concurrent incoming streams. memberlist allows 127 push/pulls in addition to its own. */
   readonly streamsAcceptedMax: number;
-  /** Memory for all partly received streams together. */
+  /** The maximum total memory for all partially received streams. */
   readonly streamBufferedBytesMax: number;
-  /** 16, 24 or 32 bytes each; the first one encrypts. None: gossip is not encrypted, which cannot change while this node runs. */
+  /**
+   * The encryption keys, each 16, 24 or 32 bytes long. The first is used to encrypt. Without keys, gossip is not
+   * encrypted, and that cannot change while the node is running.
+   */
   readonly keys: readonly Uint8Array[];
-  /** Refuse what is not encrypted. Without effect as long as there are no keys. memberlist: GossipVerifyIncoming. */
+  /** Whether to reject unencrypted messages (memberlist's GossipVerifyIncoming). It has no effect without keys. */
   readonly verifyIncoming: boolean;
-  /** Encrypt what is sent. memberlist: GossipVerifyOutgoing. */
+  /** Whether to encrypt outgoing messages (memberlist's GossipVerifyOutgoing). */
   readonly verifyOutgoing: boolean;
-  /** Separates clusters that share a network: packets with another label, or none, are dropped. Empty for none. memberlist: Label. */
+  /**
+   * Separates clusters that share a network (memberlist's Label). Packets with a different label or no label are
+   * dropped. An empty string means no label.
+   */
   readonly label: string;
-  /** For a transport that removes labels itself. memberlist: SkipInboundLabelCheck. */
+  /** Skips the label check, for a transport that removes labels itself (memberlist's SkipInboundLabelCheck). */
   readonly skipInboundLabelCheck: boolean;
-  /** Gossip with addresses in these networks only; empty for any. memberlist: CIDRsAllowed. */
+  /**
+   * Restricts gossip to addresses in these networks (memberlist's CIDRsAllowed). An empty list allows all addresses.
+   */
   readonly networksAllowed: readonly IpNetwork[];
-  /** The Serf protocol version that this node speaks: 4 or 5. serf: ProtocolVersion. */
+  /** The Serf protocol version that this node speaks, either 4 or 5 (Serf's ProtocolVersion). */
   readonly serfProtocol: number;
 }
 
@@ -135,7 +160,7 @@ export const SWIM_TIMING: Readonly<Record<SwimProfile, SwimTiming>> = {
   },
 };
 
-/** A full configuration: the profile's timing, our defaults, and whatever `settings` overrides. */
+/** Builds a complete configuration from the profile's timing, the defaults, and the overrides in `settings`. */
 export function swimConfig(
   settings: Partial<SwimConfig> & Pick<SwimConfig, 'name' | 'advertise'>,
   profile: SwimProfile = 'lan',
@@ -164,7 +189,7 @@ export function swimConfig(
   };
 }
 
-/** Lower and upper bound of each number, both allowed. */
+/** The inclusive lower and upper bounds of each numeric setting. */
 const BOUNDS: Readonly<Record<string, readonly [low: number, high: number]>> = {
   tcpTimeoutMs: [10, 600_000],
   indirectChecks: [0, 64],
@@ -191,12 +216,12 @@ const BOUNDS: Readonly<Record<string, readonly [low: number, high: number]>> = {
   serfProtocol: [4, 5],
 };
 
-/** Memberlist's limit for names. Longer names of members in old clusters are accepted. */
+/** Memberlist's limit for names. Longer names are still accepted from members of old clusters. */
 const NAME_BYTES_MAX = 128;
 const IPV4 = /^\d{1,3}(\.\d{1,3}){3}$/;
 const IPV6 = /^[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*$/;
 
-/** Every problem at once; empty when there is none. */
+/** Returns all problems with the configuration, or an empty list if it is valid. */
 export function validateSwimConfig(config: SwimConfig): string[] {
   const problems: string[] = [];
   const values = config as unknown as Readonly<Record<string, unknown>>;

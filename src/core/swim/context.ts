@@ -1,4 +1,7 @@
-/** What all parts of the SWIM core share: settings, table, queue, health, and the time and effects of the current turn. */
+/**
+ * The state that all components of the SWIM core share: the settings, member table, broadcast queue and local health,
+ * and the time and effects of the current turn.
+ */
 import { utf8 } from '../../base/bytes.ts';
 import { Histogram } from '../../base/histogram.ts';
 import type { Random } from '../../base/random.ts';
@@ -14,18 +17,18 @@ import { Keyring } from './keyring.ts';
 import { MemberTable } from './member-table.ts';
 import type { SwimDelegate, SwimEffect, SwimEvent } from './messages.ts';
 
-/** From the same machine to another continent. */
+/** The histogram's buckets cover round trips from within one machine to between continents. */
 const ROUND_TRIP_BOUNDS_MS: readonly number[] = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500];
 
 export interface SwimOptions {
   readonly config: SwimConfig;
-  /** Also used for nonces: it must be cryptographically secure outside of tests. */
+  /** The source of randomness. It is also used for nonces, so it must be cryptographically secure outside of tests. */
   readonly random: Random;
   readonly delegate: SwimDelegate;
 }
 
 export class SwimContext {
-  /** Only `advertise` changes, when the address of the node changes. */
+  /** Only `advertise` ever changes, when the node's address does. */
   config: SwimConfig;
   readonly random: Random;
   readonly delegate: SwimDelegate;
@@ -33,12 +36,12 @@ export class SwimContext {
   readonly queue: BroadcastQueue;
   readonly awareness: Awareness;
   readonly keyring: Keyring;
-  /** Labels and encrypts every packet and stream, with the present keys of the keyring. */
+  /** Labels and encrypts every packet and stream, using the keyring's current keys. */
   readonly guard: GossipGuard;
-  /** Round trips of direct probes, in milliseconds. */
+  /** The round-trip times of direct probes, in milliseconds. */
   readonly roundTrips: Histogram = new Histogram(ROUND_TRIP_BOUNDS_MS);
   readonly stats: SwimStats = emptyStats();
-  /** The time of the current turn; like `effects`, set by `Swim` at its start. */
+  /** The time of the current turn. `Swim` sets it, along with `effects`, at the start of the turn. */
   now: MonotonicMs = 0;
   effects: SwimEffect[] = [];
   isLeaving = false;
@@ -49,7 +52,8 @@ export class SwimContext {
     this.random = options.random;
     this.delegate = options.delegate;
     this.table = new MemberTable(options.random);
-    // At most one entry per member, since all are named; entries about removed members may remain for a while.
+    // All entries are named, so there is at most one per member, but entries for removed members may remain for a
+    // while.
     const { retransmitMult, membersMax } = options.config;
     this.queue = new BroadcastQueue({ retransmitMult, entriesMax: 2 * membersMax });
     this.awareness = new Awareness(options.config.awarenessMaxMultiplier);
@@ -76,8 +80,9 @@ export class SwimContext {
   }
 
   /**
-   * Sequence numbers of pings, direct and on behalf of others: 32 bits, never 0. They begin with the time of the clock, so that a late ack to a former
-   * process of this node is not mistaken for one to this process (memberlist always begins at 1).
+   * Returns the next sequence number for a direct or indirect ping. It has 32 bits and is never 0. The first number is
+   * derived from the clock, so that a late ack for a previous process of this node is not mistaken for one for this
+   * process. memberlist always starts at 1.
    */
   nextSequence(): number {
     if (this.#sequence === 0) this.#sequence = Math.floor(Math.abs(this.now) * 1_000) % 2 ** 31;
@@ -89,13 +94,13 @@ export class SwimContext {
     this.delegate.onEvent(event, this.now, this.effects);
   }
 
-  /** Whether gossip with that address is allowed. */
+  /** Returns true if gossip with that address is allowed. */
   allows(host: string): boolean {
     const { networksAllowed } = this.config;
     return networksAllowed.length === 0 || isHostIn(host, networksAllowed);
   }
 
-  /** `reason` must be one of a fixed set: it is a label of a metric. */
+  /** `reason` must come from a fixed set, because it is used as a metric label. */
   drop(reason: string, from: Endpoint | undefined): void {
     this.stats.dropped[reason] = (this.stats.dropped[reason] ?? 0) + 1;
     this.emit({ kind: 'dropped', reason, from });

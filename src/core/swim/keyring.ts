@@ -1,44 +1,47 @@
 /**
- * The gossip keys of this node: the first, primary one encrypts, and all of them are tried to decrypt. Rules and messages are those of memberlist
- * (serf-wire.md section 6).
+ * This node's gossip keys. The first (primary) key encrypts, and all keys are tried for decryption. The rules and error
+ * messages match memberlist's (serf-wire.md section 6).
  */
 import { keyProblem, sameKey } from '../../wire/memberlist/sealing.ts';
 
 /**
- * A hostile packet costs one decryption per key, so there is a limit, unlike in memberlist. A rotation needs two keys. With this many keys, 64 KiB
- * under a foreign key cost some milliseconds.
+ * Unlike in memberlist, the number of keys is limited, because a hostile packet costs one decryption per key. A
+ * rotation needs two keys. With this many keys, 64 KiB encrypted with an unknown key costs a few milliseconds.
  */
 export const KEYS_MAX = 64;
 
 export interface GossipChecks {
-  /** Messages that are not encrypted are refused. */
+  /** Whether unencrypted messages are rejected. */
   readonly verifyIncoming: boolean;
-  /** What is sent is encrypted. */
+  /** Whether outgoing messages are encrypted. */
   readonly verifyOutgoing: boolean;
 }
 
 export class Keyring {
-  /** Changes while a running cluster is secured. */
+  /** These settings change while a running cluster is being secured. */
   checks: GossipChecks;
   #keys: readonly Uint8Array[] = [];
 
-  /** The first key is the primary one; duplicates are ignored. The caller has checked the keys. */
+  /** The first key is the primary key, and duplicates are ignored. The caller must have validated the keys. */
   constructor(keys: readonly Uint8Array[], checks: GossipChecks = { verifyIncoming: true, verifyOutgoing: true }) {
     this.checks = checks;
     for (const key of keys) this.install(key);
   }
 
-  /** Primary first. A new array after every change. */
+  /** The keys, with the primary key first. Every change creates a new array. */
   get keys(): readonly Uint8Array[] {
     return this.#keys;
   }
 
-  /** Gossip is not encrypted. That cannot change at run time: no first key can be added. */
+  /** Whether gossip is unencrypted. This cannot change at run time, because a first key cannot be added. */
   get isEmpty(): boolean {
     return this.#keys.length === 0;
   }
 
-  /** Like `use` and `remove`, returns why it was refused, or undefined. Installing a key again is allowed. */
+  /**
+   * Adds a key, which may already be installed. Like `use` and `remove`, it returns an error message on failure and
+   * undefined on success.
+   */
   install(key: Uint8Array): string | undefined {
     const problem = keyProblem(key);
     if (problem !== undefined || this.#has(key)) return problem;
@@ -62,7 +65,7 @@ export class Keyring {
     return undefined;
   }
 
-  /** Takes these keys in place of all. Returns why it was refused, or undefined. */
+  /** Replaces all keys. Returns an error message on failure and undefined on success. */
   replace(keys: readonly Uint8Array[]): string | undefined {
     if (this.isEmpty) return 'gossip is not encrypted yet, and adding the first key requires a restart';
     const next = new Keyring([]);

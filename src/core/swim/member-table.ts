@@ -1,4 +1,7 @@
-/** The member table: every known node in any state, and the order in which they are probed. serf-wire.md 8, 9.1, 10.4. */
+/**
+ * The member table, which holds every known node in any state and the order in which they are probed (serf-wire.md 8,
+ * 9.1, 10.4).
+ */
 import { assert, present } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { randomBelow, shuffle } from '../../base/random.ts';
@@ -10,12 +13,12 @@ import { isPresent } from './claim.ts';
 import type { SwimClaim, SwimMember, SwimMemberState } from './messages.ts';
 import type { Suspicion } from './suspicion.ts';
 
-/** A row; changed only through the table. */
+/** A row of the table. It must be changed only through the table. */
 export interface Row {
   readonly name: string;
   addressBytes: Uint8Array;
   port: number;
-  /** The address as text, cached since every packet needs it. */
+  /** The address in text form, which is cached because every packet needs it. */
   endpoint: Endpoint;
   meta: Uint8Array;
   versions: Uint8Array;
@@ -23,7 +26,7 @@ export interface Row {
   state: SwimMemberState;
   changedAt: MonotonicMs;
   suspicion: Suspicion | undefined;
-  /** When it was last sent the suspicion or death that is known of it. */
+  /** The time at which the member was last notified that it is considered suspect or dead. */
   notifiedAt: MonotonicMs;
 }
 
@@ -33,17 +36,17 @@ export class MemberTable {
   /** All rows in probing order. */
   #order: Row[] = [];
   #cursor = 0;
-  /** Rows per endpoint: two names may have been seen at one address. */
+  /** The rows for each endpoint. There can be several, because two names may have been seen at one address. */
   readonly #byEndpoint: Map<string, Set<Row>> = new Map();
   readonly #counts: Record<SwimMemberState, number> = { alive: 0, suspect: 0, dead: 0, left: 0 };
-  /** How often a member has come or gone. */
+  /** The number of times that a member has become present or gone. */
   changes = 0;
 
   constructor(random: Random) {
     this.#random = random;
   }
 
-  /** The n of the formulas: rows in any state, this node included. */
+  /** The number of rows in any state, including this node. This is the n in the protocol's formulas. */
   get size(): number {
     return this.#rows.size;
   }
@@ -60,7 +63,7 @@ export class MemberTable {
     return this.#rows.get(name);
   }
 
-  /** The member at `endpoint`; a present one if there are several. */
+  /** Returns the member at `endpoint`, preferring a present one if there are several. */
   at(endpoint: Endpoint): Row | undefined {
     const rows = this.#byEndpoint.get(formatEndpoint(endpoint));
     if (rows === undefined) return undefined;
@@ -76,7 +79,10 @@ export class MemberTable {
     return this.#rows.values();
   }
 
-  /** A new row, dead with incarnation 0 so that any alive claim supersedes it, at a random place of the probing order (8.1). */
+  /**
+   * Inserts a row at a random position in the probing order. It starts as dead with incarnation 0, so that any alive
+   * claim supersedes it (serf-wire.md 8.1).
+   */
   insert(claim: SwimClaim, now: MonotonicMs): Row {
     assert(!this.#rows.has(claim.name), 'a member name must be unique in the table');
     const { name, addressBytes, port, meta, versions } = claim;
@@ -121,7 +127,10 @@ export class MemberTable {
     this.#index(row);
   }
 
-  /** The next row in probing order that `isWanted`; undefined if there is none. Calls `onTurn` at the end of the order. */
+  /**
+   * Returns the next row in probing order that satisfies `isWanted`, or undefined if there is none. Calls `onTurn` when
+   * the order wraps around.
+   */
   nextInOrder(isWanted: (row: Row) => boolean, onTurn: () => void): Row | undefined {
     for (let checked = 0; checked < this.#order.length; checked++) {
       if (this.#cursor >= this.#order.length) {
@@ -135,7 +144,7 @@ export class MemberTable {
     return undefined;
   }
 
-  /** Removes and returns the rows that `isGone`, and shuffles the probing order (8.7). */
+  /** Removes and returns the rows that satisfy `isGone`, and shuffles the probing order (serf-wire.md 8.7). */
   sweep(isGone: (row: Row) => boolean): Row[] {
     const gone = this.#order.filter(isGone);
     for (const row of gone) {
@@ -148,7 +157,7 @@ export class MemberTable {
     return gone;
   }
 
-  /** Up to `count` different random rows that are `isWanted` (10.4, the newer rule). */
+  /** Returns up to `count` distinct random rows that satisfy `isWanted` (the newer rule in serf-wire.md 10.4). */
   pick(count: number, isWanted: (row: Row) => boolean): Row[] {
     const size = this.#order.length;
     if (size < 3 * count) return shuffle(this.#random, this.#order.filter(isWanted)).slice(0, count);
@@ -204,7 +213,7 @@ export function memberOf(row: Row): SwimMember {
   };
 }
 
-/** Claims are checked before they reach the table, so the bytes are an address. */
+/** Claims are validated before they reach the table, so the bytes are always a valid address. */
 export function endpointOf(addressBytes: Uint8Array, port: number): Endpoint {
   return { host: present(hostOfAddress(addressBytes), 'an address must have 4 or 16 bytes'), port };
 }

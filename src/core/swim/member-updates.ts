@@ -1,12 +1,18 @@
 /**
- * How updates about members change the table: alive, suspect, dead, and the whole list of a peer. serf-wire.md section 8, rule by rule.
+ * Applies membership updates to the table: alive, suspect and dead messages, and a peer's whole member list. It follows
+ * serf-wire.md section 8 rule by rule.
  *
- *     (unknown) --alive--> alive --suspect--> suspect --timeout, dead--> dead --alive, higher incarnation--> alive
- *                            |                   |--alive, higher incarnation--> alive
- *                            '-------dead--------'--> dead, or left if the message is from the member itself
+ * ```
+ * (unknown) --alive--> alive --suspect--> suspect --timeout, dead--> dead --alive, higher incarnation--> alive
+ *                        |                   |--alive, higher incarnation--> alive
+ *                        '-------dead--------'--> dead, or left if the message is from the member itself
+ * ```
  *
- * Invariants: a suspect row, and no other, has a suspicion with a deadline; a row's incarnation never falls, except when
- * another address takes over the name; this node is always alive in its own table until it leaves.
+ * Invariants:
+ *
+ * - A row has a suspicion with a deadline if and only if it is suspect.
+ * - A row's incarnation never decreases, unless another address takes over the name.
+ * - This node is always alive in its own table until it leaves.
  */
 import { assert, present } from '../../base/assert.ts';
 import { equalBytes } from '../../base/bytes.ts';
@@ -27,14 +33,17 @@ import type { AddressConflicts } from './address-conflicts.ts';
 import { Suspicion, suspicionSpan } from './suspicion.ts';
 import type { Tombstones } from './tombstones.ts';
 
-/** Shortest time between direct refutations: outdated suspicions circulate, and must not cause as many answers. */
+/**
+ * The minimum interval between direct refutations, so that circulating stale suspicions do not each trigger a response.
+ */
 const REFUTE_INTERVAL_MS = 20;
 
 /**
- * Before a suspected member is declared dead, it is sent the suspicion directly this many times, a gossip interval apart. Its refutation may not have
- * reached this node: under packet loss gossip misses a few nodes, which then only learn of it by the next push/pull. Lifeguard's buddy system (§IV-C)
- * informs the suspect with the next ping, which is too late in a large cluster. With six datagrams, one is answered with a probability of 98 % at 30 %
- * loss.
+ * The number of times that a suspect is sent the suspicion directly, one gossip interval apart, before it is declared
+ * dead. Its refutation may not have reached this node, because under packet loss gossip misses a few nodes, which then
+ * learn of it only at the next push/pull. Lifeguard's buddy system (§IV-C) notifies the suspect with the next ping,
+ * which is too late in a large cluster. At 30% loss, at least one of six datagrams gets a response with a probability
+ * of 98%.
  */
 const SUSPECT_NOTICES = 6;
 
@@ -60,12 +69,12 @@ export class MemberUpdates {
   readonly #checks: AddressConflicts;
   readonly #tombstones: Tombstones;
   readonly #suspicions: DeadlineHeap<string> = new DeadlineHeap();
-  /** When a suspect is sent its suspicion next. */
+  /** The time at which each suspect is next sent its suspicion. */
   readonly #notices: DeadlineHeap<string> = new DeadlineHeap();
   #incarnation = 0;
-  /** When this node last refuted directly to another one. */
+  /** The time at which this node last sent a refutation directly to another node. */
   #refutedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** The incarnations at the last `check`: they must never fall. */
+  /** The incarnations at the last `check`, which verifies that they never decrease. */
   readonly #checkedIncarnations: WeakMap<Row, number> = new WeakMap();
 
   constructor(context: SwimContext, { outbox, checks, tombstones }: MembershipParts) {
@@ -75,7 +84,7 @@ export class MemberUpdates {
     this.#tombstones = tombstones;
   }
 
-  /** The incarnation of this node. It begins at 1, since 0 is never accepted. */
+  /** This node's incarnation. It starts at 1, because 0 is never accepted. */
   get incarnation(): number {
     return this.#incarnation;
   }
@@ -87,7 +96,7 @@ export class MemberUpdates {
     );
   }
 
-  /** Enters this node into the table, or changes its metadata or address, under the next incarnation. */
+  /** Adds this node to the table, or updates its metadata or address, using the next incarnation. */
   announceSelf(meta: Uint8Array): void {
     assert(meta.length <= META_BYTES_MAX, "this node's metadata must fit within memberlist's limit");
     if (this.#context.isLeaving) return;
@@ -120,7 +129,7 @@ export class MemberUpdates {
     for (const row of others) this.#outbox.send(row.endpoint, aliveMessage(this.self));
   }
 
-  /** 8.1. A port of 0 means the default one. */
+  /** Handles an alive claim (serf-wire.md 8.1). Port 0 means the default port. */
   onAlive(given: SwimClaim, from: Endpoint | undefined): void {
     const { config, delegate, table } = this.#context;
     const isSelf = this.#context.isSelf(given.name);
@@ -137,7 +146,7 @@ export class MemberUpdates {
       return;
     }
     const known = table.get(claim.name);
-    // Most updates are old. They are recognised before the delegate is called, which may have to decode the metadata.
+    // Most updates are stale. Filter them out before calling the delegate, which may have to decode the metadata.
     if (known !== undefined && sameAddress(known, claim) && isStale(claim, known, isSelf)) return;
     if (delegate.refuseAlive(claim) !== undefined) {
       this.#context.drop('refusedAlive', from);
@@ -165,7 +174,7 @@ export class MemberUpdates {
     if (claim.incarnation !== known.incarnation || !isOurs) this.#refute(claim.incarnation);
   }
 
-  /** 8.2 */
+  /** Handles a suspect message (serf-wire.md 8.2). */
   onSuspect(accusation: Accusation, from: Endpoint | undefined): void {
     const row = this.#accused(accusation, from);
     if (row === undefined) return;
@@ -190,7 +199,10 @@ export class MemberUpdates {
     this.#context.emit({ kind: 'memberSuspected', member: memberOf(row), by: accusation.from });
   }
 
-  /** 8.3. `onSpread` is called when our own leave has been sent its full number of times. */
+  /**
+   * Handles a dead message (serf-wire.md 8.3). `onSpread` is called when this node's own leave has been fully
+   * retransmitted.
+   */
   onDead(accusation: Accusation, from: Endpoint | undefined, onSpread?: () => void): void {
     const row = this.#accused(accusation, from);
     if (row === undefined) return;
@@ -210,7 +222,10 @@ export class MemberUpdates {
     this.#context.queue.add(encodeDead({ kind: 'dead', ...accusation }), options);
   }
 
-  /** 8.5: a member that is dead for the peer becomes only suspected here, by this node. */
+  /**
+   * Merges a peer's member list (serf-wire.md 8.5). If the peer considers a member dead, this node only starts its own
+   * suspicion.
+   */
   merge(claims: readonly SwimClaim[], from: Endpoint): void {
     const { config, table } = this.#context;
     let overflow = 0;
@@ -221,13 +236,14 @@ export class MemberUpdates {
       else if (table.size >= config.membersMax && table.get(node) === undefined) overflow += 1;
       else this.onAlive(claim, from);
     }
-    // One event for the whole list: a million made-up names must not cause a million events.
+    // Emit one event for the whole list, so that a million forged names do not cause a million events.
     if (overflow > 0) this.#context.drop('tableFull', from);
   }
 
   /**
-   * A datagram came from `from`. If that member is suspect, dead or left here, it is evidently alive, but only itself can refute: it is sent what we
-   * know, and refutes at once unless it is leaving. (memberlist relies on gossip, which may miss this node, and on the next push/pull.)
+   * Handles a datagram from `from`. If this node considers that member suspect, dead or left, the member is evidently
+   * alive, but only it can refute. It is therefore sent the accusation, and refutes immediately unless it is leaving.
+   * memberlist relies instead on gossip, which may miss this node, and on the next push/pull.
    */
   onContact(from: Endpoint): void {
     const { config, isLeaving, now, table } = this.#context;
@@ -243,19 +259,25 @@ export class MemberUpdates {
     this.#outbox.send(from, message);
   }
 
-  /** An alive claim to our own name has no live process: raises our incarnation above it, so that members who have it accept ours. */
+  /**
+   * Raises this node's incarnation above that of an alive claim to its name that no live process is making, so that
+   * members that hold that claim accept this node's.
+   */
   refuteAbove(incarnation: number): void {
     if (!this.#context.isLeaving) this.#refute(incarnation);
   }
 
-  /** Starts a suspicion, for the prober or another layer. */
+  /** Starts a suspicion on behalf of the prober or another layer. */
   suspect(node: string): void {
     const row = this.#context.table.get(node);
     if (row === undefined || this.#context.isSelf(node)) return;
     this.onSuspect({ node, incarnation: row.incarnation, from: this.#context.config.name }, undefined);
   }
 
-  /** 8.7, after each round of the probing order; left rows by the same rule as dead ones, as in newer versions of memberlist. */
+  /**
+   * Removes old dead rows after each pass through the probing order (serf-wire.md 8.7). As in newer versions of
+   * memberlist, the same rule applies to members that have left.
+   */
   sweep(): void {
     const { config, now, table } = this.#context;
     const gone = table.sweep((row) => {
@@ -282,7 +304,7 @@ export class MemberUpdates {
     return Math.min(this.#suspicions.next(), this.#notices.next());
   }
 
-  /** This process was paused for `byMs` and could not receive refutations. */
+  /** Extends the suspicions because this process was paused for `byMs` and could not receive refutations. */
   postpone(byMs: number): void {
     for (const row of this.#context.table.rows()) {
       if (row.suspicion === undefined) continue;
@@ -317,7 +339,7 @@ export class MemberUpdates {
     assert(suspicions === this.#suspicions.size, 'a deadline must not outlive its suspicion');
   }
 
-  /** The row that an accusation is about; undefined if there is none, or the accusation is outdated. */
+  /** Returns the accused member's row, or undefined if there is none or the accusation is stale. */
   #accused(accusation: Accusation, from: Endpoint | undefined): Row | undefined {
     if (from !== undefined && (accusation.incarnation >= INCARNATION_LIMIT || !isNameSound(accusation.from))) {
       this.#context.drop(accusation.incarnation >= INCARNATION_LIMIT ? 'badIncarnation' : 'badName', from);
@@ -330,7 +352,10 @@ export class MemberUpdates {
     return undefined;
   }
 
-  /** A node repeats an accusation that we have refuted: the refutation has not reached it, and may not before the next push/pull. */
+  /**
+   * Sends a refutation directly to a node that repeats a refuted accusation. The original refutation has not reached
+   * it, and might not until the next push/pull.
+   */
   #refuteTo(accuser: Endpoint): void {
     const { isLeaving, now, table } = this.#context;
     if (isLeaving || now - this.#refutedAt < REFUTE_INTERVAL_MS || table.at(accuser) === undefined) return;
@@ -338,7 +363,10 @@ export class MemberUpdates {
     this.#outbox.send(accuser, aliveMessage(this.self));
   }
 
-  /** 8.1, step 4: another address may take the name if its member is gone, or if it is the same node at a new address. */
+  /**
+   * Lets another address take over the name if its member is gone, or if it is the same node at a new address
+   * (serf-wire.md 8.1, step 4).
+   */
   #onOtherAddress(row: Row, claim: SwimClaim): void {
     const { config, delegate, now } = this.#context;
     const isGone = !isPresent(row.state);
@@ -350,14 +378,19 @@ export class MemberUpdates {
       this.#checkHolder(row, claim, theirs);
       return;
     }
-    // A claim of our own former process: raise our incarnation above it, so that members who have it accept ours.
+    // The claim comes from a previous process of this node. Raise the incarnation above it, so that members that hold
+    // it accept this node's.
     if (this.#context.isSelf(row.name)) this.#refute(claim.incarnation);
     else if (isGone) this.#takeOver(row, claim);
-    // Of two addresses of one node, the one with the higher incarnation is the newer: the node raises it above that of its former address.
+    // If one node has two addresses, the one with the higher incarnation is newer, because the node raises its
+    // incarnation above that of its previous address.
     else if (claim.incarnation > row.incarnation) this.#takeOver(row, claim);
   }
 
-  /** Two processes claim one name: checks whether the known one still answers; if the name is ours, whether the other one does. */
+  /**
+   * When two processes claim one name, checks whether the known process still responds. If the name is this node's, it
+   * checks the other process instead.
+   */
   #checkHolder(row: Row, claim: SwimClaim, theirs: Endpoint): void {
     const { name, endpoint: holder } = row;
     if (this.#context.isSelf(name)) {
@@ -368,7 +401,7 @@ export class MemberUpdates {
     const onAnswer = (): void => this.#context.emit({ kind: 'nameShared', held: memberOf(row), theirs });
     const onSilence = (): void => {
       const held = this.#context.table.get(name);
-      // The row may have changed meanwhile.
+      // The row may have changed in the meantime.
       const hasMoved = formatEndpoint(row.endpoint) !== formatEndpoint(holder);
       if (held !== row || !isPresent(row.state) || hasMoved) return;
       if (this.#context.delegate.mayReplaceSilent(memberOf(row), claim)) this.#takeOver(row, claim);
@@ -377,7 +410,7 @@ export class MemberUpdates {
   }
 
   #takeOver(row: Row, claim: SwimClaim): void {
-    // It may be another process, with independent incarnations.
+    // This may be a different process, whose incarnations are independent.
     this.#checkedIncarnations.delete(row);
     const isQuiet = isPresent(row.state) && equalBytes(row.meta, claim.meta);
     this.#context.table.setAddress(row, claim.addressBytes, claim.port);
@@ -385,7 +418,7 @@ export class MemberUpdates {
     if (isQuiet) this.#context.emit({ kind: 'memberUpdated', member: memberOf(row) });
   }
 
-  /** Accepts an alive claim, spreads it, and reports what has changed. */
+  /** Accepts an alive claim, rebroadcasts it, and reports what has changed. */
   #adopt(row: Row, claim: SwimClaim): void {
     const { now, queue, stats, table } = this.#context;
     const before = row.state;
@@ -402,7 +435,10 @@ export class MemberUpdates {
     else if (isMetaNew) this.#context.emit({ kind: 'memberUpdated', member: memberOf(row) });
   }
 
-  /** 8.4: this node was accused. It spreads an incarnation above the accusation, and its local health gets worse. */
+  /**
+   * Refutes an accusation against this node by broadcasting a higher incarnation, and worsens the local health score
+   * (serf-wire.md 8.4).
+   */
   #refute(accusedIncarnation: number): void {
     const { awareness, queue, stats } = this.#context;
     const self = this.self;
@@ -423,8 +459,9 @@ export class MemberUpdates {
   }
 
   /**
-   * A late confirmation may put the end of a suspicion into the past. The verdict still waits for the last notices to the suspect. (memberlist does not
-   * wait, and so declares a member dead if two nodes accuse it that have missed its refutation.)
+   * Sets the deadline of a suspicion. A late confirmation may move its timeout into the past, but the verdict still
+   * waits for the last notices to the suspect. memberlist does not wait, and so declares a member dead if two nodes
+   * that missed its refutation accuse it.
    */
   #setDeadline(row: Row, { deadline }: Suspicion): void {
     const { config, now } = this.#context;
@@ -435,19 +472,22 @@ export class MemberUpdates {
     this.#notices.set(row.name, at - noticesMs);
   }
 
-  /** Sends a suspect its suspicion. If it has refuted already, it does so again, directly to this node. */
+  /** Sends a suspect its suspicion. If it has already refuted, it repeats the refutation directly to this node. */
   #notifySuspect(row: Row): void {
     const { config, now } = this.#context;
     const { incarnation, name: node } = row;
     this.#outbox.send(row.endpoint, encodeSuspect({ kind: 'suspect', incarnation, node, from: config.name }));
     const nextAt = now + config.gossipIntervalMs;
-    // No notice shortly before the verdict: its answer would come too late.
+    // Skip a notice shortly before the verdict, because its response would arrive too late.
     const verdictAt = present(this.#suspicions.deadlineOf(node), 'a suspicion must have a deadline');
     if (nextAt < verdictAt - config.gossipIntervalMs / 2) this.#notices.set(node, nextAt);
   }
 }
 
-/** 8.1, step 5. For this node itself, an equal incarnation is not stale: it may have other metadata, which must be refuted. */
+/**
+ * Returns true if the claim is stale (serf-wire.md 8.1, step 5). A claim about this node with an equal incarnation is
+ * not stale, because it may have different metadata, which must be refuted.
+ */
 function isStale(claim: SwimClaim, row: Row, isSelf: boolean): boolean {
   return isSelf ? claim.incarnation < row.incarnation : !supersedes(claim, row);
 }

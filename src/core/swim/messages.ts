@@ -1,96 +1,120 @@
 /**
- * Inputs, effects and events of the SWIM core, and the hooks of the layer above.
+ * The inputs, effects and events of the SWIM core, and the hooks that the layer above provides.
  *
- * Everything in {@link SwimDelegate} is called synchronously inside `step` or `tick`, in protocol order: a member's
- * arrival is reported before the user message that came behind it in the same packet. The effects list is handed along, so
- * that a hook may send at once with `Swim.sendUserMessage`; a hook must not call `step` or `tick`.
+ * All {@link SwimDelegate} hooks are called synchronously inside `step` or `tick`, in protocol order. For example, a
+ * member's arrival is reported before a user message that follows it in the same packet. Hooks receive the list of
+ * effects, so that they can send immediately with `Swim.sendUserMessage`. A hook must not call `step` or `tick`.
  */
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { RequestId, StreamId } from '../../model/ids.ts';
 
 export type SwimInput =
-  /** Sockets are bound: this node enters its own table and begins to probe and gossip. Comes once, before all other inputs. */
+  /**
+   * Adds this node to its own table, and starts probing and gossip. It is sent once, after the sockets are bound and
+   * before all other inputs.
+   */
   | { readonly kind: 'start'; readonly meta: Uint8Array }
   | { readonly kind: 'datagram'; readonly from: Endpoint; readonly bytes: Uint8Array }
-  /** A peer opened a TCP stream to us. */
+  /** A peer has opened a TCP stream to this node. */
   | { readonly kind: 'streamAccepted'; readonly stream: StreamId; readonly from: Endpoint }
-  /** The stream of an `openStream` is open. */
+  /** The stream requested by `openStream` is open. */
   | { readonly kind: 'streamOpened'; readonly stream: StreamId }
   | { readonly kind: 'streamBytes'; readonly stream: StreamId; readonly bytes: Uint8Array }
-  /** The peer closed its side, or the stream or its dial failed. The last input of this stream. */
+  /**
+   * The peer has closed its side, or the stream or the connection attempt has failed. This is the last input for the
+   * stream.
+   */
   | { readonly kind: 'streamClosed'; readonly stream: StreamId; readonly error: string | undefined }
-  /** Push/pull with each address; names are resolved already. Replied to with `joined`. */
+  /** Performs a push/pull with each address. Names must already be resolved. The reply is `joined`. */
   | { readonly kind: 'join'; readonly requestId: RequestId; readonly addresses: readonly Endpoint[] }
   /**
-   * Replaces our metadata (Serf's tags) under the next incarnation, and our address if it has changed. The caller has checked that the metadata has
-   * at most {@link META_BYTES_MAX}.
+   * Replaces this node's metadata (Serf's tags) using the next incarnation, and its address if that has changed. The
+   * caller must have checked that the metadata is at most {@link META_BYTES_MAX} bytes long.
    */
   | { readonly kind: 'setMeta'; readonly meta: Uint8Array; readonly advertise?: Endpoint; readonly isDirect?: boolean }
-  /** Spreads `dead` about this node, from this node. The reply `left` comes when that is spread, without other members at once, or at the time limit. */
-  /** `isDirect`: send the leave to every present member, and reply without waiting for gossip. */
+  /**
+   * Broadcasts this node's own `dead` message. The reply `left` is sent when the broadcast completes or times out, or
+   * immediately if there are no other members. With `isDirect`, the message is also sent to every present member, and
+   * the reply does not wait for gossip.
+   */
   | { readonly kind: 'leave'; readonly requestId: RequestId; readonly isDirect?: boolean }
-  /** The answer to `askPort`. `isRefused`: the host has refused both; false when it was silent, too. */
+  /**
+   * The result of `askPort`. `isRefused` is true if the host refused both the datagram and the connection, and false
+   * otherwise, including if it did not respond.
+   */
   | { readonly kind: 'portAsked'; readonly ask: number; readonly isRefused: boolean }
-  /** Another layer suspects a member: start a suspicion now, by the ordinary rules. */
+  /** Another layer suspects a member, so a normal suspicion should start immediately. */
   | { readonly kind: 'hint'; readonly node: string; readonly hint: 'suspect' };
 
 export type SwimEffect =
   | { readonly kind: 'sendDatagram'; readonly to: Endpoint; readonly bytes: Uint8Array }
-  /** Streams that we open have even ids. */
+  /** Streams that this node opens have even IDs. */
   | { readonly kind: 'openStream'; readonly stream: StreamId; readonly to: Endpoint }
   | { readonly kind: 'sendStream'; readonly stream: StreamId; readonly bytes: Uint8Array }
-  /** Closes after everything before it was sent. Later inputs of this stream are ignored. */
+  /** Closes the stream after all earlier data has been sent. Later inputs for the stream are ignored. */
   | { readonly kind: 'closeStream'; readonly stream: StreamId }
-  /** It stays open, and nothing is to be sent on it: silence is no failure. */
+  /** Keeps the stream open while nothing is sent on it, so that being idle does not count as a failure. */
   | { readonly kind: 'holdStream'; readonly stream: StreamId }
-  /** Does a process hold the port? Sends the datagram, and opens a TCP connection if that was refused. Answered by `portAsked`. */
+  /**
+   * Checks whether a process is listening on the port. It sends the datagram, and opens a TCP connection if the
+   * datagram is refused. The result is reported with `portAsked`.
+   */
   | { readonly kind: 'askPort'; readonly ask: number; readonly to: Endpoint; readonly bytes: Uint8Array }
   | { readonly kind: 'reply'; readonly requestId: RequestId; readonly outcome: SwimOutcome };
 
 export type SwimOutcome =
-  /** How many addresses answered, and what the others failed with ("host:port: reason"). */
+  /** Reports the number of addresses that responded, and an error for each of the others ("host:port: reason"). */
   | {
       readonly kind: 'joined';
       readonly count: number;
       readonly errors: readonly string[];
-      /** At least one address gossips and refused us: it has another key, or is of another cluster. */
+      /**
+       * Whether at least one address responded but rejected this node, because it uses a different key or belongs to
+       * another cluster.
+       */
       readonly isRefused?: boolean;
     }
-  /** `complete` is false if the leave timeout ended the spreading. */
+  /** `complete` is false if the leave timed out before the broadcast had finished. */
   | { readonly kind: 'left'; readonly complete: boolean }
   | { readonly kind: 'refused'; readonly reason: string };
 
-/** The state of a member, as gossip knows it (serf-wire.md 8). */
+/** The state of a member according to gossip (serf-wire.md 8). */
 export type SwimMemberState = 'alive' | 'suspect' | 'dead' | 'left';
 
-/** A row of the member table. A snapshot: a later change makes a new one. */
+/** A snapshot of a row in the member table. Later changes do not affect it. */
 export interface SwimMember {
   readonly name: string;
-  /** Four or sixteen bytes exactly as they came: peers compare them bytewise (serf-wire.md 3.2). */
+  /**
+   * The 4 or 16 address bytes exactly as they were received, because peers compare them byte by byte (serf-wire.md
+   * 3.2).
+   */
   readonly addressBytes: Uint8Array;
-  /** The same, readable and normalised, for sockets and display. */
+  /** The address in normalized text form, for sockets and display. */
   readonly address: Endpoint;
   readonly meta: Uint8Array;
-  /** Six bytes: minimum, maximum, spoken, of memberlist and of the delegate protocol. */
+  /**
+   * Six bytes that hold the minimum, maximum and current versions of the memberlist protocol, followed by those of the
+   * delegate protocol.
+   */
   readonly versions: Uint8Array;
   readonly incarnation: number;
   readonly state: SwimMemberState;
-  /** When `state` last changed. */
+  /** The time at which `state` last changed. */
   readonly changedAt: MonotonicMs;
 }
 
 export type SwimEvent =
-  /** New, or back from dead or left. Our own arrival at start included. */
+  /** A member is new, or has returned after it was dead or had left. This includes this node at startup. */
   | { readonly kind: 'memberJoined'; readonly member: SwimMember }
-  /** Its metadata changed. */
+  /** A member's metadata has changed. */
   | { readonly kind: 'memberUpdated'; readonly member: SwimMember }
-  /** Dead or left: `member.state` says which. Ourselves when we leave, too. */
+  /** A member has died or left, as shown by `member.state`. This includes this node when it leaves. */
   | { readonly kind: 'memberLeft'; readonly member: SwimMember }
   | { readonly kind: 'memberSuspected'; readonly member: SwimMember; readonly by: string }
-  /** A suspected member has refuted. */
+  /** A suspected member has refuted the suspicion. */
   | { readonly kind: 'memberRefuted'; readonly member: SwimMember }
-  /** Removed from the table, some time after it died or left. */
+  /** A member has been removed from the table, some time after it died or left. */
   | { readonly kind: 'memberRemoved'; readonly member: SwimMember }
   /** Another process at `theirs` claims the name `held.name`. Its claim was ignored. */
   | {
@@ -100,87 +124,115 @@ export type SwimEvent =
       readonly meta: Uint8Array;
       readonly incarnation: number;
     }
-  /** Two live processes have the name `held.name`: the known one has answered a ping. */
+  /** Two live processes have the name `held.name`, because the known one has responded to a ping. */
   | { readonly kind: 'nameShared'; readonly held: SwimMember; readonly theirs: Endpoint }
-  /** Whether the process at `theirs`, which claims our own name, answers pings under it. */
+  /** Reports whether the process at `theirs`, which claims this node's name, responds to pings under that name. */
   | { readonly kind: 'nameTaken' | 'nameFree'; readonly theirs: Endpoint }
-  /** A push/pull was not merged: versions do not fit, or the delegate refused it. */
+  /** A push/pull was not merged, because the versions are incompatible or the delegate rejected it. */
   | { readonly kind: 'mergeRefused'; readonly reason: string; readonly peer: Endpoint }
-  /** This node was suspected or declared dead, and refuted with a higher incarnation. */
+  /** This node was suspected or declared dead, and has refuted that with a higher incarnation. */
   | { readonly kind: 'refuted'; readonly incarnation: number }
   | { readonly kind: 'pushPullFailed'; readonly peer: Endpoint; readonly reason: string }
-  /** Only the TCP ping was answered: UDP to this member is probably filtered. */
+  /** Only the TCP ping got a response, so UDP to this member is probably filtered. */
   | { readonly kind: 'datagramsBlocked'; readonly member: SwimMember }
-  /** A message of a peer was ignored. `reason` is one of a fixed set. */
+  /** A message from a peer was ignored. `reason` comes from a fixed set. */
   | { readonly kind: 'dropped'; readonly reason: string; readonly from: Endpoint | undefined };
 
-/** One record of a push/pull or an alive message, before it is accepted. */
+/** A record from a push/pull or an alive message that has not been accepted yet. */
 export interface SwimClaim {
   readonly name: string;
   readonly addressBytes: Uint8Array;
   readonly port: number;
   readonly meta: Uint8Array;
-  /** Empty when the peer sent none. */
+  /** Empty if the peer sent no versions. */
   readonly versions: Uint8Array;
   readonly incarnation: number;
   readonly state: SwimMemberState;
 }
 
-/** The failure of a request when the peer accepted the stream and closed it without an answer: it does not know this kind of request. */
+/**
+ * The error for a request whose stream the peer accepted but closed without responding, which means that it does not
+ * support this kind of request.
+ */
 export const CLOSED_UNANSWERED = 'connection closed without a response';
 
-/** A request to one member on a stream of its own: a user message, answered by another one. */
+/** A request to one member on a dedicated stream. Both the request and its response are user messages. */
 export interface SwimRequest {
   readonly bytes: Uint8Array;
-  /** The complete answer must have come by then. */
+  /** The time by which the complete response must have arrived. */
   readonly deadline: MonotonicMs;
-  /** The deadline only applies to the connection; after that the peer has the TCP timeout for its answer. */
+  /** If true, the deadline applies only to connecting, after which the peer has the TCP timeout to respond. */
   readonly isPatient?: boolean;
-  /** Size on the wire, encrypted and compressed. */
+  /** The maximum size of the response on the wire, after compression and encryption. */
   readonly answerBytesMax: number;
-  /** Exactly one of the two is called. `bytes` may share memory with the stream: copy to keep. */
+  /**
+   * Exactly one of the two callbacks is called. `bytes` may share memory with the stream, so it must be copied if it is
+   * retained.
+   */
   readonly client: {
     onAnswer(bytes: Uint8Array, now: MonotonicMs): void;
     onFailed(reason: string, now: MonotonicMs): void;
   };
 }
 
-/** The layer above. See the top of this file for when and how hooks are called. */
+/** The hooks of the layer above. The comment at the top of this file describes when and how they are called. */
 export interface SwimDelegate {
   onEvent(event: SwimEvent, now: MonotonicMs, effects: SwimEffect[]): void;
-  /** A user message without its type byte, by UDP or TCP. `bytes` may share memory with the packet: copy to keep. */
+  /**
+   * Handles a user message that arrived over UDP or TCP, without its type byte. `bytes` may share memory with the
+   * packet, so it must be copied if it is retained.
+   */
   onUserMessage(bytes: Uint8Array, from: Endpoint, now: MonotonicMs, effects: SwimEffect[]): void;
   /**
-   * The answer, without type byte, to a user message that came on a stream. Undefined if the message is not a request: then `onUserMessage` is called.
+   * Returns the response, without a type byte, to a user message that arrived on a stream. Returns undefined if the
+   * message is not a request, in which case `onUserMessage` is called.
    */
   answerRequest(bytes: Uint8Array, from: Endpoint, now: MonotonicMs): Uint8Array | undefined;
-  /** Opaque state for a push/pull; empty for none. `join`: the exchange was begun by a join call. */
+  /** Returns the opaque state for a push/pull, which may be empty. `join` is true if a join started the exchange. */
   localState(join: boolean): Uint8Array;
-  /** The peer's opaque state; called after its member list was merged, and only when it is not empty. */
+  /**
+   * Merges the peer's opaque state. It is called after the peer's member list has been merged, and only if the state is
+   * not empty.
+   */
   mergeRemoteState(bytes: Uint8Array, join: boolean, now: MonotonicMs, effects: SwimEffect[]): void;
-  /** Whether `takeBroadcasts` would return any: otherwise the node does not wake up to gossip. */
+  /**
+   * Returns true if `takeBroadcasts` would return any messages. The node wakes up to gossip only if there is something
+   * to send.
+   */
   hasBroadcasts(): boolean;
   /**
-   * User messages to fill a packet with, without type byte; each costs `overheadBytes` more than its length, together at
-   * most `bytesMax`. The transmit is counted when it is taken.
+   * Returns user messages, without type bytes, to fill a packet. Each costs its length plus `overheadBytes`, and the
+   * total must not exceed `bytesMax`. Taking a message counts as a transmission.
    */
   takeBroadcasts(overheadBytes: number, bytesMax: number): readonly Uint8Array[];
-  /** The payload of our UDP acks (Serf: the network coordinate); empty for none. */
+  /** Returns the payload of this node's UDP acks, which may be empty. In Serf, it is the network coordinate. */
   ackPayload(): Uint8Array;
-  /** `node` answered a direct probe after `roundTripMs`; undefined if this process was paused meanwhile. */
+  /**
+   * Called when `node` has responded to a direct probe. `roundTripMs` is undefined if this process was paused in the
+   * meantime.
+   */
   onAckPayload(node: string, payload: Uint8Array, roundTripMs: number | undefined): void;
-  /** A reason to refuse the whole exchange, or undefined. Asked for join exchanges only, about the peer's list. */
+  /**
+   * Returns a reason to reject the whole exchange because of the peer's member list, or undefined to accept it. It is
+   * called only for joins.
+   */
   refuseMerge(members: readonly SwimClaim[]): string | undefined;
-  /** A reason to ignore an alive message (gossiped or merged) altogether, or undefined. */
+  /** Returns a reason to ignore a gossiped or merged alive message entirely, or undefined to accept it. */
   refuseAlive(claim: SwimClaim): string | undefined;
   /**
-   * Whether `claim`, from another address, may take over the name of `held`. If `held` is dead: at once, before the reclaim time. If it is present:
-   * because it is the same node after a restart; then the higher incarnation counts, and no conflict is reported. If it is this node: because the
-   * claim is of our former process, which we refute.
+   * Returns true if `claim`, which comes from another address, may take over the name of `held`:
+   *
+   * - If `held` is dead, the claim takes over immediately, without waiting for the reclaim time.
+   * - If `held` is present, the claim is from the same node after a restart. The higher incarnation wins, and no
+   *   conflict is reported.
+   * - If `held` is this node, the claim is from its previous process, and is refuted.
    */
   mayReclaim(held: SwimMember, claim: SwimClaim): boolean;
-  /** Whether that member is a funknode: it knows what Serf agents do not. */
+  /** Returns true if the member is a funknode, which supports extensions that Serf agents do not. */
   isFunknode(name: string): boolean;
-  /** `held` has not answered several direct pings: whether `claim`, from another address, may take over its name. */
+  /**
+   * Returns true if `claim`, which comes from another address, may take over the name of `held` after `held` has failed
+   * to respond to several direct pings.
+   */
   mayReplaceSilent(held: SwimMember, claim: SwimClaim): boolean;
 }

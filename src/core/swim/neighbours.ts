@@ -1,8 +1,10 @@
 /**
- * Each funknode keeps one silent TCP stream open to its neighbour, the next funknode by name, the first one after the last. When a process ends, its
- * kernel closes its streams at once, so both of its neighbours know that something has happened, and look (`refusals.ts`). No packet is sent meanwhile.
+ * Each funknode keeps one idle TCP stream open to its neighbor, which is the next funknode in name order, wrapping
+ * around at the end. When a process exits, the kernel closes its streams immediately, so both of its neighbors notice
+ * and check on it (`refusals.ts`). No packets are sent in the meantime.
  *
- * A broken stream is no proof of anything. Who cannot be reached by TCP, or closes the stream because it is of an older version, is left in peace.
+ * A broken stream proves nothing by itself. A member that is unreachable over TCP, or that closes the stream because it
+ * runs an older version, is left alone.
  */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -14,7 +16,10 @@ import { sourceFields } from './prober.ts';
 import type { Refusals } from './refusals.ts';
 import type { HeldStream, Streams } from './streams.ts';
 
-/** One member has one neighbour before it; more come when members join in between, and when streams break without notice. */
+/**
+ * The maximum number of incoming held streams. A member has one predecessor, but more streams accumulate when members
+ * join in between or streams break unnoticed.
+ */
 const ACCEPTED_MAX = 32;
 
 interface Neighbour {
@@ -28,11 +33,13 @@ export class Neighbours {
   readonly #streams: Streams;
   readonly #refusals: Refusals;
   #next: Neighbour | undefined;
-  /** Its stream has ended soon after it began, or could not be opened: it is not tried again until its state changes. */
+  /**
+   * A member whose stream could not be opened or closed soon after opening. It is not retried until its state changes.
+   */
   #avoided: { readonly name: string; readonly changedAt: MonotonicMs } | undefined;
-  /** The members whose neighbour is this node, by name. */
+  /** The streams from members whose neighbor is this node, keyed by name. */
   readonly #before: Map<string, StreamId> = new Map();
-  /** The number of changes in the table of members that `#next` was chosen by. */
+  /** The member table's change count at the time when `#next` was chosen. */
   #chosenAt = 0;
 
   constructor(context: SwimContext, streams: Streams, refusals: Refusals) {
@@ -44,7 +51,7 @@ export class Neighbours {
     };
   }
 
-  /** To be called at the end of each turn. */
+  /** Must be called at the end of each turn. */
   settle(): void {
     const { changes } = this.#context.table;
     if (changes === this.#chosenAt) return;
@@ -55,7 +62,10 @@ export class Neighbours {
     this.#next = name === undefined ? undefined : this.#open(name);
   }
 
-  /** The member `name`, which this one may not know yet, asks to hold the stream. Undefined: there are too many. */
+  /**
+   * Accepts a request from the member `name`, which this node may not know yet, to hold the stream open. Returns
+   * undefined if there are too many.
+   */
   accept(name: string, stream: StreamId): HeldStream | undefined {
     const older = this.#before.get(name);
     if (older !== undefined) {
@@ -81,7 +91,7 @@ export class Neighbours {
     assert(this.#next === undefined || !this.#context.isSelf(this.#next.name), 'a node must not be its own neighbor');
   }
 
-  /** The next present funknode by name. */
+  /** Returns the next present funknode in name order. */
   #choose(): string | undefined {
     const { config, delegate, isLeaving, table } = this.#context;
     if (isLeaving || !config.tcpPing || config.refusalMs === 0) return undefined;
@@ -109,7 +119,7 @@ export class Neighbours {
       this.#next = undefined;
       this.#refusals.doubt(name);
     };
-    // Older versions answer as they answer any ping, and close the stream.
+    // Older versions respond as they would to any ping, and close the stream.
     const ping: Ping = { kind: 'ping', node: name, sequence: this.#context.nextSequence(), ...sourceFields(config) };
     const stream = this.#streams.hold(row.endpoint, encodePing({ ...ping, isHeld: true }), { onClosed });
     return { name, stream, since: now };

@@ -1,4 +1,4 @@
-/** Sends datagrams: piggybacks updates, encodes packets, and does the gossip tick. serf-wire.md 4.4, 10.2, 10.3. */
+/** Sends datagrams. It piggybacks updates, encodes packets and runs the gossip tick (serf-wire.md 4.4, 10.2, 10.3). */
 import { assert, present } from '../../base/assert.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import { guardOverheadBytes, guardPacket } from '../../wire/memberlist/guard.ts';
@@ -13,7 +13,7 @@ import {
 import type { SwimContext } from './context.ts';
 import type { Row } from './member-table.ts';
 
-/** Overhead of a user message in a compound packet: its entry and its type byte. */
+/** The overhead of a user message in a compound packet, which consists of its entry and its type byte. */
 const USER_PART_BYTES: number = COMPOUND_PART_BYTES + 1;
 /** Peers understand checksums if their maximum memberlist version is at least this (serf-wire.md 3.1). */
 const CRC_VERSION = 5;
@@ -25,18 +25,18 @@ export class Outbox {
     this.#context = context;
   }
 
-  /** Sends `message`, followed by as many updates as fit into the packet. */
+  /** Sends `message`, followed by as many updates as fit in the packet. */
   sendWithUpdates(to: Endpoint, message: Uint8Array): void {
     const used = message.length + COMPOUND_PART_BYTES;
     this.#sendAll(to, [message, ...this.#takeUpdates(this.#space - used)]);
   }
 
-  /** Sends `messages` as one packet, alone. */
+  /** Sends `messages` in one packet, without piggybacked updates. */
   send(to: Endpoint, ...messages: readonly Uint8Array[]): void {
     this.#sendAll(to, messages);
   }
 
-  /** `message` as one packet, which another socket sends. */
+  /** Encodes `message` as one packet, for sending through another socket. */
   packet(to: Endpoint, message: Uint8Array): Uint8Array {
     const [packet] = packMessages([message]);
     return this.#encode(to, present(packet, 'one message must produce exactly one packet'));
@@ -46,7 +46,7 @@ export class Outbox {
     return this.#context.queue.size > 0 || this.#context.delegate.hasBroadcasts();
   }
 
-  /** 10.3: sends updates to a few random members. Each target counts as one transmission. */
+  /** Sends updates to a few random members (serf-wire.md 10.3). Each target counts as one transmission. */
   gossip(): void {
     const { config, now, table } = this.#context;
     const isTarget = (row: Row): boolean => {
@@ -60,13 +60,13 @@ export class Outbox {
     }
   }
 
-  /** Space in a packet for messages and their entries in the compound. */
+  /** The space in a packet that is available for messages and their compound entries. */
   get #space(): number {
     const { config, guard } = this.#context;
     return config.packetBytesMax - guardOverheadBytes(guard) - CRC_BYTES - COMPOUND_HEADER_BYTES;
   }
 
-  /** Updates about members first, then the delegate's messages. */
+  /** Takes membership updates first, and then the delegate's messages. */
   #takeUpdates(space: number): Uint8Array[] {
     const { delegate, queue, table } = this.#context;
     const updates = queue.take(COMPOUND_PART_BYTES, space, table.size);

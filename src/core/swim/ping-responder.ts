@@ -1,4 +1,4 @@
-/** Answers other members' probes: pings, and pings on behalf of others. serf-wire.md 9.3. */
+/** Responds to other members' pings and indirect ping requests (serf-wire.md 9.3). */
 import { assert } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -11,11 +11,14 @@ import type { SwimContext } from './context.ts';
 import type { Outbox } from './outbox.ts';
 import { sourceFields } from './prober.ts';
 
-/** Open probes on behalf of others. Each member requests at most one per probe interval; this bounds a flood. */
+/**
+ * The maximum number of pending indirect pings. Each member requests at most one per probe interval, so this only
+ * limits floods.
+ */
 const RELAYS_MAX = 1_024;
 
 interface Relay {
-  /** The requester's number and address. */
+  /** The requester's sequence number and address. */
   readonly sequence: number;
   readonly to: Endpoint;
   readonly wantsNack: boolean;
@@ -24,7 +27,7 @@ interface Relay {
 export class PingResponder {
   readonly #context: SwimContext;
   readonly #outbox: Outbox;
-  /** By the sequence number of our own ping to the target. */
+  /** The pending relays, keyed by the sequence number of this node's ping to the target. */
   readonly #relays: Map<number, Relay> = new Map();
   readonly #deadlines: DeadlineHeap<number> = new DeadlineHeap();
 
@@ -41,11 +44,11 @@ export class PingResponder {
     this.#ack(replyAddress(ping, from), ping.sequence, this.#context.delegate.ackPayload());
   }
 
-  /** Whether it was passed on. */
+  /** Returns true if the ping was forwarded. */
   onIndirectPing(request: IndirectPing, from: Endpoint): boolean {
     const to = replyAddress(request, from);
     const target = this.#targetOf(request);
-    // Only known members are pinged: otherwise this node could be used to flood a third party.
+    // Ping only known members. Otherwise, this node could be used to flood a third party.
     if (target === undefined || this.#relays.size >= RELAYS_MAX) {
       this.#context.drop(target === undefined ? 'indirectPingForStranger' : 'tooManyIndirectPings', from);
       if (request.nack) this.#outbox.send(to, encodeNack({ kind: 'nack', sequence: request.sequence }));
@@ -59,7 +62,7 @@ export class PingResponder {
     return true;
   }
 
-  /** Whether the ack was for a ping on behalf of another member. A late ack is not passed on. */
+  /** Returns true if the ack belongs to an indirect ping. A late ack is not forwarded. */
   onAck(sequence: number): boolean {
     const relay = this.#relays.get(sequence);
     if (relay === undefined) return false;
@@ -98,7 +101,10 @@ export class PingResponder {
     assert(this.#relays.size === this.#deadlines.size, 'every indirect probe for another member must have a deadline');
   }
 
-  /** To a member with updates and payload; to an unknown address as short as possible, so that this node cannot be used to flood it. */
+  /**
+   * Sends an ack. A member also gets updates and the payload. An unknown address gets the shortest possible ack, so
+   * that this node cannot be used to flood it.
+   */
   #ack(to: Endpoint, sequence: number, payload: Uint8Array | undefined): void {
     if (this.#context.table.at(to) === undefined) {
       this.#outbox.send(to, encodeAck({ kind: 'ack', sequence, payload: undefined }));
@@ -121,7 +127,7 @@ export class PingResponder {
   }
 }
 
-/** The address for the answer: the one in the ping, else that of the sender. */
+/** Returns the address to respond to, which is the one in the ping if there is one, and otherwise the sender's. */
 function replyAddress(source: SourceFields, from: Endpoint): Endpoint {
   const host = source.sourceAddress === undefined ? undefined : hostOfAddress(source.sourceAddress);
   return host === undefined || source.sourcePort === 0 ? from : { host, port: source.sourcePort };

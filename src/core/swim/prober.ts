@@ -1,8 +1,10 @@
 /**
- * The failure detector: pings one member per interval. Without an ack it sends indirect pings through other members and a ping by TCP; without any
- * ack the member is suspected. SWIM §3.1, Lifeguard §3, serf-wire.md 9.1 to 9.3.
+ * The failure detector, which pings one member per interval. If there is no ack, it sends indirect pings through other
+ * members and a ping over TCP. If there is still no ack, it suspects the member (SWIM §3.1; Lifeguard §3;
+ * serf-wire.md 9.1 to 9.3).
  *
- * A probe is `direct` for the probe timeout, then `indirect` until its interval (scaled by local health) is over.
+ * A probe is `direct` until the probe timeout, and then `indirect` until the end of its interval, which is scaled by
+ * the local health.
  */
 import { assert, present } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -20,13 +22,14 @@ import type { Outbox } from './outbox.ts';
 import type { Refusals } from './refusals.ts';
 import type { StreamClient, Streams } from './streams.ts';
 
-/** Peers support this if their maximum memberlist version is at least so high (serf-wire.md 3.1). */
+/** Peers support these features if their maximum memberlist version is at least this high (serf-wire.md 3.1). */
 const TCP_PING_VERSION = 3;
 const NACK_VERSION = 4;
 
 /**
- * While a ping is open, the prober wakes up now and then to notice pauses of this process: first after `WATCH_MS`, which is also the tolerated delay,
- * then each time after an eighth of the time since the ping. A measured round trip is so wrong by an eighth at most.
+ * While a ping is outstanding, the prober wakes up periodically to detect pauses of this process. It first wakes after
+ * `WATCH_MS`, which is also the tolerated delay, and then each time after an eighth of the time since the ping. A
+ * measured round-trip time is therefore off by at most an eighth.
  */
 const WATCH_MS = 5;
 const WATCH_PARTS = 8;
@@ -36,16 +39,19 @@ interface Probe {
   readonly ping: Ping;
   readonly sentAt: MonotonicMs;
   phase: 'direct' | 'indirect';
-  /** End of the direct phase. */
+  /** The end of the direct phase. */
   directUntil: MonotonicMs;
-  /** End of the probe. */
+  /** The end of the probe. */
   until: MonotonicMs;
   nacksExpected: number;
   nacksReceived: number;
   answeredByTcp: boolean;
-  /** When the prober next checks for a pause of this process. */
+  /** The time at which the prober next checks for a pause of this process. */
   watchAt: MonotonicMs;
-  /** This process was paused meanwhile: the time until the ack is not a round trip. */
+  /**
+   * Whether this process was paused during the probe, in which case the time until the ack is not a valid round-trip
+   * time.
+   */
   wasPaused: boolean;
 }
 
@@ -56,7 +62,7 @@ export interface ProberParts {
   readonly refusals: Refusals;
 }
 
-/** The sender fields of our pings. */
+/** Returns the sender fields for this node's pings. */
 export function sourceFields(config: SwimConfig): SourceFields {
   const { advertise, name } = config;
   return { sourceAddress: addressOfHost(advertise.host), sourcePort: advertise.port, sourceNode: name };
@@ -78,7 +84,7 @@ export class Prober {
     this.#nextAt = now + randomBetween(random, 0, config.probeIntervalMs);
   }
 
-  /** Whether the ack was for the open probe. Any ack before the end of the probe counts. */
+  /** Returns true if the ack belongs to the current probe. Any ack before the end of the probe counts. */
   onAck(ack: Ack): boolean {
     const probe = this.#probe;
     if (probe === undefined || ack.sequence !== probe.ping.sequence) return false;
@@ -86,7 +92,7 @@ export class Prober {
     const isTimed = probe.phase === 'direct' && !probe.wasPaused;
     const roundTripMs = isTimed ? this.#context.now - probe.sentAt : undefined;
     if (roundTripMs !== undefined) this.#context.roundTrips.observe(roundTripMs);
-    // Other members do not forward payloads (serf-wire.md 9.3), so this one is from the member itself.
+    // Other members do not forward payloads (serf-wire.md 9.3), so this one comes from the member itself.
     if (ack.payload !== undefined && ack.payload.length > 0)
       this.#context.delegate.onAckPayload(probe.row.name, ack.payload, roundTripMs);
     this.#succeed();
@@ -136,7 +142,7 @@ export class Prober {
     assert(probe.nacksReceived <= probe.nacksExpected, 'the number of nacks must not exceed the number requested');
   }
 
-  /** 9.2 */
+  /** Starts a probe (serf-wire.md 9.2). */
   #begin(): void {
     const { awareness, config, now, stats, table } = this.#context;
     const isProbed = (row: Row): boolean => isPresent(row.state) && !this.#context.isSelf(row.name);
@@ -163,13 +169,13 @@ export class Prober {
       this.#parts.outbox.sendWithUpdates(row.endpoint, encodePing(ping));
       return;
     }
-    // A suspect is sent its suspicion with the ping, and can refute at once.
+    // Send a suspect its suspicion along with the ping, so that it can refute immediately.
     const { incarnation, name: node } = row;
     const suspect = encodeSuspect({ kind: 'suspect', incarnation, node, from: config.name });
     this.#parts.outbox.send(row.endpoint, encodePing(ping), suspect);
   }
 
-  /** 9.3 */
+  /** Starts the indirect phase (serf-wire.md 9.3). */
   #askOthers(probe: Probe): void {
     const { config, stats, table } = this.#context;
     const { row, ping } = probe;
@@ -195,7 +201,8 @@ export class Prober {
       onMessage: (message) => {
         if (message.kind === 'ack' && message.sequence === ping.sequence) probe.answeredByTcp = true;
       },
-      // Too early for a timeout: its host has answered, and perhaps refused. The probe ends at its own deadline.
+      // A failure before the timeout means that the host responded, possibly by refusing the connection. The probe
+      // still ends at its own deadline.
       onFailed: () => {
         if (this.#context.now < probe.until) this.#parts.refusals.doubt(row.name);
       },
@@ -203,7 +210,10 @@ export class Prober {
     this.#parts.streams.open(row.endpoint, encodePing(ping), { client, deadline: probe.until });
   }
 
-  /** Detects pauses of this process, in which an ack may wait in the socket: its round trip is then not measured. */
+  /**
+   * Detects pauses of this process. An ack may be queued in the socket during a pause, so its round-trip time is not
+   * measured.
+   */
   #watch(probe: Probe): void {
     const { now } = this.#context;
     if (now < probe.watchAt) return;
@@ -221,7 +231,7 @@ export class Prober {
     this.#probe = undefined;
     stats.probesFailed += 1;
     awareness.apply(probe.nacksExpected > 0 ? probe.nacksExpected - probe.nacksReceived : 1);
-    // Meanwhile the member may have left, or been removed and added again as another row.
+    // In the meantime, the member may have left, or been removed and added again as a different row.
     if (this.#context.table.get(probe.row.name) === probe.row) this.#parts.memberUpdates.suspect(probe.row.name);
   }
 

@@ -1,6 +1,6 @@
 /**
- * Anti-entropy: two nodes exchange their whole state, at a join and periodically with one random member.
- * serf-wire.md 7.3, 8.6, 11.1, 11.3.
+ * Anti-entropy, in which two nodes exchange their full state. It runs on a join, and periodically with one random
+ * member (serf-wire.md 7.3, 8.6, 11.1, 11.3).
  */
 import { assert } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
@@ -21,11 +21,14 @@ import type { Neighbours } from './neighbours.ts';
 import type { Outbox } from './outbox.ts';
 import type { HeldStream, StreamAnswer, Streams } from './streams.ts';
 
-/** Parallel exchanges of one join; further addresses wait. */
+/** The maximum number of concurrent exchanges per join. Further addresses are queued. */
 const JOIN_PARALLEL_MAX = 8;
-/** Members that a node introduces itself to after a join; gossip tells all others. */
+/**
+ * The maximum number of members that a node announces itself to directly after a join. All others learn of it through
+ * gossip.
+ */
 const INTRODUCTIONS_MAX = 64;
-/** Cluster size up to which the interval is as configured. */
+/** The cluster size up to which the configured interval applies. */
 const SCALING_FROM = 32;
 
 interface Join {
@@ -37,7 +40,7 @@ interface Join {
   readonly errors: string[];
 }
 
-/** 11.3: the larger the cluster, the rarer each node's exchanges. */
+/** Returns the push/pull interval, which grows with the size of the cluster (serf-wire.md 11.3). */
 export function pushPullIntervalMs(intervalMs: number, memberCount: number): number {
   if (memberCount <= SCALING_FROM) return intervalMs;
   return intervalMs * (Math.ceil(Math.log2(memberCount) - Math.log2(SCALING_FROM)) + 1);
@@ -70,8 +73,8 @@ export class PushPulls {
   start(): void {
     const { config, now, random } = this.#context;
     if (config.pushPullIntervalMs === 0) return;
-    // memberlist waits a whole interval longer. In a small cluster an update is sent only a few times and may miss a node; the first exchange repairs
-    // that.
+    // memberlist waits one full interval longer. In a small cluster, an update is sent only a few times and may miss a
+    // node, which the first exchange repairs.
     this.#nextAt = now + randomBetween(random, 0, config.pushPullIntervalMs);
   }
 
@@ -81,11 +84,11 @@ export class PushPulls {
     this.#advance(join);
   }
 
-  /** The server's side of a stream. */
+  /** Handles the server side of a stream. */
   onRequest(message: StreamMessage, from: Endpoint, id: StreamId): StreamAnswer | HeldStream | undefined {
     switch (message.kind) {
       case 'pushPull':
-        // Encoded before the merge: the peer knows its own state already.
+        // Encode the local state before merging, because the peer already knows its own state.
         return { bytes: this.#localState(message.join), after: () => this.#onRemoteState(message, from) };
       case 'ping': {
         if (message.node !== '' && !this.#context.isSelf(message.node)) {
@@ -156,7 +159,9 @@ export class PushPulls {
     this.#context.effects.push({ kind: 'reply', requestId, outcome });
   }
 
-  /** The client's side. `onDone` gets the error, or undefined, and whether a gossiping process has answered. */
+  /**
+   * Runs the client side of an exchange. `onDone` receives the error, if any, and whether a gossip process responded.
+   */
   #exchange(peer: Endpoint, join: boolean, onDone: (error: string | undefined, hasAnswered: boolean) => void): void {
     const { stats } = this.#context;
     const fail = (reason: string, hasAnswered = false): void => {
@@ -181,7 +186,10 @@ export class PushPulls {
     this.#streams.open(peer, this.#localState(join), { client: { onMessage, onFailed: fail } });
   }
 
-  /** Those that this node has just learned of do not know it yet either: it tells them directly, sooner than gossip would. */
+  /**
+   * Announces this node directly to the members that it has just learned of. They do not know it yet either, and gossip
+   * would take longer.
+   */
   #introduceSelf(peer: Endpoint): void {
     const { isLeaving, now, table } = this.#context;
     if (isLeaving) return;
@@ -200,7 +208,7 @@ export class PushPulls {
     return encodePushPull({ join, nodes, userState: this.#context.delegate.localState(join) });
   }
 
-  /** Merges a peer's state, or returns why it was refused. Each side decides for itself. */
+  /** Merges a peer's state, or returns the reason for rejecting it. Each side decides independently. */
   #onRemoteState(state: PushPull, peer: Endpoint): string | undefined {
     const { delegate, effects, now, stats, table } = this.#context;
     const claims = state.nodes.map(claimOf);

@@ -1,16 +1,20 @@
 /**
- * Finds out that a member's process has ended, without the long suspicion that silence needs: the kernel of its host refuses what is sent to a port that
- * no process holds, both UDP (ICMP port unreachable) and TCP (reset).
+ * Detects that a member's process has exited, without the long suspicion that silence requires. If no process is
+ * listening on a port, the host's kernel refuses both UDP (ICMP port unreachable) and TCP (reset).
  *
- * A refusal alone proves little: the process may be starting again, or a firewall refuses this node only. So two members must see it:
+ * A single refusal proves little, because the process may be restarting or a firewall may be rejecting only this node.
+ * Two members must therefore observe it:
  *
- *     doubted --refused--> refused --still refused after `refusalMs`--> others are asked to look, too --one is refused as well--> dead
+ * ```
+ * doubted --refused--> refused --still refused after `refusalMs`--> others check --one is also refused--> dead
+ * ```
  *
- *  - A case begins when a connection with the member breaks, or when it does not answer a probe and refuses TCP.
- *  - The others are asked by an indirect ping with an additional field. Serf agents and members that do reach it simply pass on its ack.
- *  - Any answer of the member ends the case. Silence proves nothing: then the ordinary suspicion decides.
+ * - A check starts when a connection to the member breaks, or when the member misses a probe and refuses TCP.
+ * - Other members are asked to check with an indirect ping that has an extra field. Serf agents, and members that can
+ *   reach the target, simply forward its ack.
+ * - Any response from the member ends the check. Silence proves nothing, and is left to the normal suspicion mechanism.
  *
- * While nobody is doubted this costs nothing: no timer, no packet.
+ * While no member is in doubt, this needs no timers or packets.
  */
 import { assert } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
@@ -25,28 +29,31 @@ import type { Row } from './member-table.ts';
 import type { Outbox } from './outbox.ts';
 import { sourceFields } from './prober.ts';
 
-/** Members under examination; bounds what made-up requests can cause. */
+/** The maximum number of concurrent checks, which limits the work that forged requests can cause. */
 const CASES_MAX = 64;
-/** A question or its refusal may get lost: how often a port is asked in a row. At 10 % loss each way, all three get lost once in 150 times. */
+/**
+ * The number of consecutive attempts to probe a port, because a probe or its refusal may be lost. With 10% loss in each
+ * direction, all three are lost once in 150 times.
+ */
 const TRIES = 3;
-/** How often others are asked to look, this long apart. */
+/** The number of times that other members are asked to check, and the interval between those rounds. */
 const ROUNDS = 4;
 const ROUND_MS = 250;
-/** Members that are told of a death at once; gossip tells all others. */
+/** The maximum number of members that are notified of a death directly. All others learn of it through gossip. */
 const TOLD_MAX = 64;
 
 interface Case {
   readonly row: Row;
-  /** What the row said when the case began: a member that has moved is not asked there. */
+  /** The member's address when the check started. A member that has moved is not probed at its old address. */
   readonly endpoint: Endpoint;
-  /** Another member has seen refusals for `refusalMs` already: one that this node sees is enough. */
+  /** Whether another member has already seen refusals for `refusalMs`, in which case a single refusal is enough. */
   readonly isSecond: boolean;
-  /** When the question was sent that was refused first. */
+  /** The time at which the first refused probe was sent. */
   refusedSince: MonotonicMs | undefined;
   tries: number;
   rounds: number;
   askedAt: MonotonicMs;
-  /** Of the last ping: an ack to it ends the case. */
+  /** The sequence number of the last ping. An ack for it ends the check. */
   sequence: number;
 }
 
@@ -60,12 +67,12 @@ export class Refusals {
   readonly #context: SwimContext;
   readonly #parts: RefusalsParts;
   readonly #cases: Map<string, Case> = new Map();
-  /** By the sequence number of its ping. */
+  /** The checks, keyed by the sequence number of their pings. */
   readonly #bySequence: Map<number, Case> = new Map();
-  /** When a case without an open question goes on. */
+  /** The time at which each check that has no outstanding probe continues. */
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
 
-  /** Called when a doubted member has answered. */
+  /** Called when a doubted member has responded. */
   onAnswered: () => void = () => undefined;
 
   constructor(context: SwimContext, parts: RefusalsParts) {
@@ -73,7 +80,7 @@ export class Refusals {
     this.#parts = parts;
   }
 
-  /** Something suggests that the process of that member has ended. */
+  /** Starts a check because there are signs that the member's process has exited. */
   doubt(name: string): void {
     this.#begin(name, false);
   }
@@ -82,14 +89,17 @@ export class Refusals {
     return this.#cases.has(name);
   }
 
-  /** Another member has seen that one refuse for some time, and asks this one to look. */
+  /** Starts a check at the request of another member, which has seen the target refuse for some time. */
   confirm(name: string): void {
     const known = this.#cases.get(name);
     if (known !== undefined && !known.isSecond) this.#end(known);
     this.#begin(name, true);
   }
 
-  /** Whether the ack was for a ping of this class. The member lives, and is reached by this node or another one. */
+  /**
+   * Returns true if the ack belongs to a ping from this class. The member is then alive, and reachable from this node
+   * or another one.
+   */
   onAck(sequence: number): boolean {
     const found = this.#bySequence.get(sequence);
     if (found === undefined) return false;
@@ -98,7 +108,7 @@ export class Refusals {
     return true;
   }
 
-  /** The runtime has asked the port: whether both UDP and TCP were refused. */
+  /** Handles the result of a port probe. `isRefused` is true if both UDP and TCP were refused. */
   onPortAsked(sequence: number, isRefused: boolean): void {
     const open = this.#bySequence.get(sequence);
     if (open === undefined) return;
@@ -158,11 +168,14 @@ export class Refusals {
     this.#ask(fresh);
   }
 
-  /** News of the member that were still on their way when it ended change nothing. */
+  /**
+   * Returns true if the check is still relevant. Messages about the member that were in flight when it exited do not
+   * affect this.
+   */
   #isOpen({ row, endpoint }: Case): boolean {
     const { isLeaving, table } = this.#context;
     const isSame = table.get(row.name) === row && row.endpoint === endpoint;
-    // Another address claims the name: the member has probably moved there.
+    // If another address claims the name, the member has probably moved there.
     return isSame && isPresent(row.state) && !isLeaving && !this.#parts.checks.isUnderWay(row.name);
   }
 

@@ -1,5 +1,6 @@
 /**
- * The TCP streams: their state, buffered bytes and deadlines. One request and at most one answer per stream. serf-wire.md 7.1.
+ * Manages the state, buffers and deadlines of TCP streams. Each stream carries one request and at most one response
+ * (serf-wire.md 7.1).
  */
 import { assert, present } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
@@ -15,22 +16,25 @@ import type { StreamMessage, StreamProgress } from '../../wire/memberlist/stream
 import type { SwimContext } from './context.ts';
 import { CLOSED_UNANSWERED } from './messages.ts';
 
-/** The result of a stream that this node opened: exactly one call. */
+/** Receives the result of a stream that this node opened. Exactly one of the methods is called. */
 export interface StreamClient {
   onMessage(message: StreamMessage): void;
-  /** `hasAnswered`: a process gossips there, but with other settings. */
+  /** `hasAnswered` is true if a gossip process responded, but uses different settings. */
   onFailed(reason: string, hasAnswered?: boolean): void;
 }
 
 /** Handles requests on streams that peers opened. */
 export interface StreamServer {
-  /** The answer, or undefined for none; `after` runs once the answer was sent. A stream that is held stays open without one. */
+  /**
+   * Returns the response, or undefined if there is none. `after` runs once the response has been sent. A held stream
+   * stays open without a response.
+   */
   onRequest(message: StreamMessage, from: Endpoint, id: StreamId): StreamAnswer | HeldStream | undefined;
 }
 
-/** A stream that stays open, silent, until one side ends or closes it. */
+/** A stream that stays open and idle until one side closes it. */
 export interface HeldStream {
-  /** Not called after {@link Streams.end}. */
+  /** This is not called after {@link Streams.end}. */
   onClosed(): void;
 }
 
@@ -41,18 +45,18 @@ export interface StreamAnswer {
 
 interface OpenOptions {
   readonly client: StreamClient;
-  /** By default each step has the TCP timeout. */
+  /** By default, the TCP timeout applies to each step. */
   readonly deadline?: MonotonicMs;
-  /** The deadline only applies to the connection. */
+  /** If true, the deadline applies only to connecting. */
   readonly isPatient?: boolean;
-  /** Longest answer on the wire. By default only the limit for all streams applies. */
+  /** The maximum size of the response on the wire. By default, only the limit for all streams applies. */
   readonly bytesMax?: number;
 }
 
-/** After these errors the stream is closed without an error message (serf-wire.md 7.2). */
+/** After these errors, the stream is closed without sending an error message (serf-wire.md 7.2). */
 const UNANSWERED: ReadonlySet<DecodeReason> = new Set(['unknownType', 'labelled', 'unlabelled', 'badLabel']);
 
-/** Texts for errors that operators can correct; for all others the detail that is sent to the peer. */
+/** The messages for errors that operators can fix. All other errors use the detail that is sent to the peer. */
 const REASONS: Readonly<Partial<Record<DecodeReason, string>>> = {
   noKeyFits: 'the gossip keys differ',
   encrypted: 'it encrypts gossip, but this node has no key: use --token to join a secured cluster',
@@ -70,7 +74,7 @@ interface Stream {
   readonly bytesMax: number;
   received: number;
   isOpen: boolean;
-  /** Without deadline, and without a message to come. */
+  /** Set for a held stream, which has no deadline and expects no message. */
   held: HeldStream | undefined;
 }
 
@@ -106,7 +110,7 @@ export class Streams {
     return id;
   }
 
-  /** Opens a stream that stays open once `message` was sent. */
+  /** Opens a stream that stays open after `message` has been sent. */
   hold(to: Endpoint, message: Uint8Array, held: HeldStream): StreamId {
     const onClosed = (): void => held.onClosed();
     const id = this.open(to, message, { client: { onMessage: onClosed, onFailed: onClosed } });
@@ -141,7 +145,7 @@ export class Streams {
       isOpen: true,
       held: undefined,
     });
-    // A fixed deadline for the whole request: a slow sender cannot keep the stream open.
+    // Use a fixed deadline for the whole request, so that a slow sender cannot keep the stream open.
     this.#deadlines.set(id, now + config.tcpTimeoutMs);
   }
 
@@ -195,7 +199,10 @@ export class Streams {
     return this.#deadlines.next();
   }
 
-  /** The process at `peer` has accepted a stream of ours and not answered yet: it is alive, but busy. */
+  /**
+   * Returns true if the process at `peer` has accepted a stream from this node but has not responded yet, which means
+   * that it is alive but busy.
+   */
   awaitsAnswerOf(peer: Endpoint): boolean {
     for (const stream of this.#streams.values())
       if (stream.request !== undefined && stream.isOpen && !stream.held && sameEndpoint(stream.peer, peer)) return true;
@@ -260,7 +267,10 @@ export class Streams {
     stream.request?.client.onFailed(REASONS[failure.reason] ?? failure.detail, true);
   }
 
-  /** Compressed when that is shorter (memberlist compresses every stream; peers accept both), then sealed and labelled. */
+  /**
+   * Compresses the message if that makes it shorter, and then encrypts and labels it. memberlist compresses every
+   * stream, but peers accept both forms.
+   */
   #wrap(message: Uint8Array, side: 'dialled' | 'accepted'): Uint8Array {
     const { config, guard, random } = this.#context;
     return guardStream(config.compression ? compressIfShorter(message) : message, guard, side, random);

@@ -1,6 +1,7 @@
 /**
- * Lifeguard's suspicion timer: long at first, shorter with every independent accuser. serf-wire.md 9.4; Lifeguard §3
- * (Dadgar, Phillips, Currey: "Lifeguard: Local Health Awareness for More Accurate Failure Detection").
+ * Lifeguard's suspicion timer, which starts long and gets shorter with each independent confirmation. See
+ * serf-wire.md 9.4 and Lifeguard §3 (Dadgar, Phillips, Currey: "Lifeguard: Local Health Awareness for More Accurate
+ * Failure Detection").
  */
 import { assert } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
@@ -12,17 +13,17 @@ export interface SuspicionTiming {
 }
 
 export interface SuspicionSpan {
-  /** Confirmations after which the timeout is at its minimum. */
+  /** The number of confirmations at which the timeout reaches its minimum. */
   readonly confirmationsWanted: number;
   readonly minMs: number;
   readonly maxMs: number;
 }
 
-/** How long a member of a cluster of `memberCount` has to refute. */
+/** Returns how long a member has to refute a suspicion in a cluster of `memberCount` members. */
 export function suspicionSpan(timing: SuspicionTiming, memberCount: number): SuspicionSpan {
   const wanted = timing.suspicionMult - 2;
   const minMs = suspicionMinMs(timing, memberCount);
-  // In a small cluster too few members can confirm: the minimum applies from the start.
+  // A small cluster has too few members to confirm, so the minimum applies from the start.
   const confirmationsWanted = memberCount - 2 < wanted ? 0 : wanted;
   return { confirmationsWanted, minMs, maxMs: minMs * timing.suspicionMaxTimeoutMult };
 }
@@ -32,7 +33,7 @@ export function suspicionMinMs(timing: SuspicionTiming, memberCount: number): nu
   return (timing.suspicionMult * scale * timing.probeIntervalMs) / 1_000;
 }
 
-/** The timeout, counted from the start, after `confirmations` of the wanted ones. */
+/** Returns the timeout, measured from the start of the suspicion, after the given number of `confirmations`. */
 export function suspicionTimeoutMs(span: SuspicionSpan, confirmations: number): number {
   const { confirmationsWanted, minMs, maxMs } = span;
   if (confirmationsWanted < 1) return minMs;
@@ -42,7 +43,7 @@ export function suspicionTimeoutMs(span: SuspicionSpan, confirmations: number): 
   return Math.max(minMs, totalMs);
 }
 
-/** One member's suspicion. The owner keeps its deadline. */
+/** The suspicion of one member. The caller is responsible for scheduling its deadline. */
 export class Suspicion {
   readonly #span: SuspicionSpan;
   readonly #accusers: Set<string>;
@@ -59,7 +60,7 @@ export class Suspicion {
     return this.#startedAt + suspicionTimeoutMs(this.#span, this.#confirmations);
   }
 
-  /** Counts a confirmation; false if it does not shorten the timeout. The first accuser never counts. */
+  /** Counts a confirmation. Returns false if it does not shorten the timeout. The first accuser never counts. */
   confirm(accuser: string): boolean {
     if (this.#confirmations >= this.#span.confirmationsWanted || this.#accusers.has(accuser)) return false;
     this.#accusers.add(accuser);
@@ -67,7 +68,7 @@ export class Suspicion {
     return true;
   }
 
-  /** Extends the suspicion by a time in which this process was paused. */
+  /** Extends the suspicion by the time for which this process was paused. */
   postpone(byMs: number): void {
     assert(byMs >= 0, 'a suspicion must not be postponed by a negative time');
     this.#startedAt += byMs;

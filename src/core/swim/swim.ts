@@ -1,17 +1,23 @@
 /**
- * Failure detection and membership by gossip: SWIM with Lifeguard, compatible with memberlist, as a pure state machine.
+ * Gossip-based failure detection and membership, implemented as a pure state machine. It implements SWIM with
+ * Lifeguard, and is compatible with memberlist.
  *
- * In: packets and streams, joins and leaves (`SwimInput`). Out: packets and streams (`SwimEffect`); events go to the layer above (`SwimDelegate`).
+ * Its inputs are packets, streams, joins and leaves (`SwimInput`). Its outputs are packets and streams (`SwimEffect`),
+ * and events for the layer above (`SwimDelegate`).
  *
- * Every probe interval one member is pinged; without an ack it is pinged through other members and by TCP, then suspected, and declared dead
- * unless it refutes in time (prober, suspicion). Updates about members are piggybacked on all of these packets and sent on a gossip tick (outbox,
- * broadcast-queue); from time to time two nodes exchange their whole state (push-pull). Begin with `member-updates.ts`, the states of a member.
+ * One member is pinged in every probe interval. If there is no ack, the member is pinged through other members and over
+ * TCP, then suspected, and finally declared dead unless it refutes in time (prober, suspicion). Membership updates are
+ * piggybacked on all of these packets, and are also sent on each gossip tick (outbox, broadcast-queue). Periodically,
+ * two nodes exchange their full state (push-pull). Start reading at `member-updates.ts`, which defines the member
+ * states.
  *
- * SWIM: Das, Gupta, Motivala, DSN 2002. Lifeguard: Dadgar, Phillips, Currey, 2017. The wire: serf-wire.md sections 1 to 12.
+ * For SWIM, see Das, Gupta and Motivala, DSN 2002. For Lifeguard, see Dadgar, Phillips and Currey, 2017. For the wire
+ * format, see serf-wire.md sections 1 to 12.
  *
- * A process that was paused (a paused container, a long garbage collection) must not suspect others because of packets that it has not read: when a
- * turn is late by more than `stallMs`, all probes and suspicions are extended by that time, and the local health gets worse instead. The runtime
- * passes in what waits in the sockets before it calls `tick`.
+ * A process that was paused, for example by its container or a long garbage collection, must not suspect other members
+ * because of packets that it has not read yet. If a turn is late by more than `stallMs`, all probes and suspicions are
+ * therefore extended by that time, and the local health worsens instead. The runtime delivers the data that is queued
+ * in the sockets before it calls `tick`.
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { assert, unreachable } from '../../base/assert.ts';
@@ -62,7 +68,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   readonly #neighbours: Neighbours;
   #isStarted = false;
   #gossipAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** Leave requests without a reply yet, and their time limit. */
+  /** The pending leave requests, and their deadline. */
   #leaves: RequestId[] = [];
   #leaveUntil: MonotonicMs = Number.POSITIVE_INFINITY;
 
@@ -118,12 +124,12 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     return stats;
   }
 
-  /** Rows of the table in any state, this node included: the n of the formulas. */
+  /** The number of rows in any state, including this node. This is the n in the protocol's formulas. */
   get memberCount(): number {
     return this.#context.table.size;
   }
 
-  /** Alive or suspect members, ourselves included. */
+  /** The number of alive or suspect members, including this node. */
   get presentCount(): number {
     return this.#context.table.presentCount;
   }
@@ -132,12 +138,12 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     return this.#context.isLeaving;
   }
 
-  /** The layer above may change it, with effect from the next packet on. */
+  /** The keyring. The layer above may change it, which takes effect with the next packet. */
   get keyring(): Keyring {
     return this.#context.keyring;
   }
 
-  /** Our own row; there from `start` on. */
+  /** This node's own row, which exists after `start`. */
   get self(): SwimMember {
     return memberOf(this.#memberUpdates.self);
   }
@@ -151,7 +157,10 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     return Array.from(this.#context.table.rows(), memberOf);
   }
 
-  /** Sends a user message directly, unreliably, without piggyback. For the layer above; allowed inside hooks. */
+  /**
+   * Sends a user message directly and unreliably, without piggybacked updates. The layer above may call this from
+   * inside hooks.
+   */
   sendUserMessage(to: Endpoint, bytes: Uint8Array, effects: SwimEffect[]): void {
     const { effects: outer } = this.#context;
     this.#context.effects = effects;
@@ -160,8 +169,8 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   }
 
   /**
-   * Sends a request to a member on a stream of its own; the peer's `answerRequest` answers it. For the layer above; allowed inside hooks. `client`
-   * gets exactly one call, in a later turn.
+   * Sends a request to a member on a dedicated stream, which the peer handles in `answerRequest`. The layer above may
+   * call this from inside hooks. `client` is called exactly once, in a later turn.
    */
   request(
     to: Endpoint,
@@ -183,7 +192,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     this.#context.effects = outer;
   }
 
-  /** Whether the process at `peer` has accepted a stream of ours and not answered yet. */
+  /** Returns true if the process at `peer` has accepted a stream from this node but has not responded yet. */
   awaitsAnswerOf(peer: Endpoint): boolean {
     return this.#streams.awaitsAnswerOf(peer);
   }
@@ -261,13 +270,16 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
       this.#gossipAt = now + this.#context.config.gossipIntervalMs;
       this.#outbox.gossip();
     }
-    // No other member is left: nodes that stop together do not wait for each other.
+    // Finish the leave if no other member remains, so that nodes that stop together do not wait for each other.
     if (this.#leaves.length > 0 && this.#context.table.presentCount === 0) this.#endLeave(true);
     if (this.#leaveUntil <= now) this.#endLeave(false);
     this.#neighbours.settle();
   }
 
-  /** Without updates to send, there is no wake-up for gossip ticks; later ones keep their old rhythm. */
+  /**
+   * If there are no updates to send, the node does not wake up for gossip ticks. Later ticks keep their original
+   * schedule.
+   */
   nextDeadline(): MonotonicMs {
     return this.#outbox.hasUpdates ? Math.min(this.#gossipAt, this.#earliestDeadline()) : this.#earliestDeadline();
   }
@@ -287,7 +299,10 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     assert(this.#leaves.length === 0 || this.#context.isLeaving, 'only a leaving node may have leave requests');
   }
 
-  /** The deadline by which a late turn is recognised. Gossip ticks do not count: they may be late without harm. */
+  /**
+   * Returns the deadline that is used to detect a late turn. Gossip ticks are excluded, because it is harmless if they
+   * are late.
+   */
   #earliestDeadline(): MonotonicMs {
     return Math.min(
       this.#streams.nextDeadline(),
@@ -303,7 +318,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   }
 
   #enter(now: MonotonicMs, effects: SwimEffect[]): void {
-    // Compared with the last turn too: several inputs after one pause count that pause once.
+    // Also compare with the last turn, so that several inputs after one pause count that pause only once.
     const lateMs = now - Math.max(this.#earliestDeadline(), this.#context.now);
     const { gossipIntervalMs } = this.#context.config;
     if (this.#gossipAt < now && !this.#outbox.hasUpdates)
@@ -330,7 +345,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     this.#gossipAt = now + randomBetween(random, 0, config.gossipIntervalMs);
   }
 
-  /** Ignores packets and streams before `start`; peers will repeat them. */
+  /** Ignores packets and streams that arrive before `start`. Peers will retry them. */
   #refuseEarly(input: Exclude<SwimInput, { readonly kind: 'start' }>): void {
     const { effects } = this.#context;
     if (input.kind === 'streamAccepted') effects.push({ kind: 'closeStream', stream: input.stream });
@@ -363,7 +378,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
           this.#refusals.confirm(message.node);
         break;
       case 'ack':
-        // Late acks are normal, also those to pings for others who got a nack meanwhile.
+        // Late acks are normal, including acks for indirect pings whose requester has already been sent a nack.
         if (this.#prober.onAck(message) || this.#addressConflicts.onAck(message.sequence)) return;
         if (this.#tombstones.onAck(message.sequence) || this.#refusals.onAck(message.sequence)) return;
         this.#pingResponder.onAck(message.sequence);
@@ -385,7 +400,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     }
   }
 
-  /** 11.2 */
+  /** Starts leaving the cluster (serf-wire.md 11.2). */
   #leave(requestId: RequestId): void {
     const { config, now, table } = this.#context;
     this.#leaves.push(requestId);
@@ -396,7 +411,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
     this.#context.isLeaving = true;
     this.#leaveUntil = now + config.leaveTimeoutMs;
     const accusation = { node: config.name, incarnation: this.#memberUpdates.incarnation, from: config.name };
-    // The broadcast also counts as done when a newer update about this node has replaced it.
+    // The broadcast also counts as complete if a newer update about this node has replaced it.
     this.#memberUpdates.onDead(accusation, undefined, () => this.#endLeave(true));
     if (table.presentCount === 0) this.#endLeave(true);
   }
@@ -423,7 +438,7 @@ function accusationOf(message: Suspect | Dead): Accusation {
   return { node: message.node, incarnation: message.incarnation, from: message.from };
 }
 
-/** Copied out of the packet, since rows outlive it. */
+/** Copies a claim out of the packet, because rows outlive it. */
 function aliveClaim(message: Alive): SwimClaim {
   return {
     name: message.node,

@@ -1,14 +1,18 @@
 /**
- * Remembers dead members after their rows were removed (serf-wire.md 8.7). A node that was suspended during that time still lists the dead member as
- * alive, and would bring it back everywhere by its next push/pull. A tombstone is the name and incarnation of one dead member.
+ * Remembers dead members after their rows have been removed (serf-wire.md 8.7). A node that was suspended during that
+ * time still lists the dead member as alive, and its next push/pull would bring that member back everywhere. A
+ * tombstone holds the name and incarnation of one dead member.
  *
- * An alive claim with a higher incarnation is the member's own refutation, and is accepted. Any other claim is either outdated, or of a new process of
- * that name, which begins at incarnation 1. To find out, the claimed address is pinged, together with a suspicion at the incarnation of the tombstone.
+ * An alive claim with a higher incarnation is the member's own refutation, and is accepted. Any other claim is either
+ * stale or comes from a new process with that name, which starts at incarnation 1. To tell which, this node pings the
+ * claimed address and includes a suspicion with the tombstone's incarnation.
  *
- *  - A live process refutes, and is accepted with its next gossip. If the member had failed, its ack alone is enough, after one round trip. If it had
- *    left, an ack is not enough: the leaving process may still answer pings. Only a new process refutes.
- *  - Without an answer to any ping, the last one by TCP, the claim is refused and a suspicion is spread, as memberlist does for a dead record in a
- *    push/pull (8.5): nodes that still list the member as alive then check it too.
+ * - A live process refutes the suspicion, and is accepted with its next gossip. If the member had failed, its ack alone
+ *   is enough, which takes one round trip. If it had left, an ack is not enough, because the leaving process may still
+ *   respond to pings. Only a new process refutes.
+ * - If no ping gets a response, including a final one over TCP, the claim is rejected and a suspicion is broadcast, so
+ *   that nodes that still list the member as alive also check it. memberlist does the same for a dead record in a
+ *   push/pull (8.5).
  */
 import { assert, present } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
@@ -23,15 +27,18 @@ import type { Outbox } from './outbox.ts';
 import { sourceFields } from './prober.ts';
 import type { Streams } from './streams.ts';
 
-/** Pings by UDP, a probe timeout apart, before one by TCP. At 10 % loss each way, one live process in 150 misses all three. */
+/**
+ * The number of UDP pings, one probe timeout apart, before a TCP ping. With 10% loss in each direction, one live
+ * process in 150 misses all three.
+ */
 const PINGS = 3;
-/** Time between two checks of a name: gossip may repeat an outdated claim with every packet. */
+/** The minimum interval between checks of one name, because gossip may repeat a stale claim in every packet. */
 const SILENT_MS = 1_000;
 
 interface Tombstone {
   readonly name: string;
   readonly incarnation: number;
-  /** It left, rather than failed. */
+  /** Whether the member left, as opposed to failed. */
   readonly hasLeft: boolean;
   readonly since: MonotonicMs;
   silentAt: MonotonicMs;
@@ -51,14 +58,14 @@ interface AddressCheck {
 export interface TombstonesParts {
   readonly outbox: Outbox;
   readonly streams: Streams;
-  /** Accepts the claim: a process of that name answers at its address. */
+  /** Accepts the claim, because a process with that name responds at its address. */
   admit(claim: SwimClaim, from: Endpoint | undefined): void;
 }
 
 export class Tombstones {
   readonly #context: SwimContext;
   readonly #parts: TombstonesParts;
-  /** By name, the oldest first. */
+  /** The tombstones, keyed by name, oldest first. */
   readonly #stones: Map<string, Tombstone> = new Map();
   readonly #checks: Map<string, AddressCheck> = new Map();
   readonly #bySequence: Map<number, AddressCheck> = new Map();
@@ -73,7 +80,10 @@ export class Tombstones {
     return this.#stones.size;
   }
 
-  /** The row of a dead member was removed. Keeps at most `membersMax` tombstones, each for `tombstoneMs`. */
+  /**
+   * Adds a tombstone for a dead member whose row was removed. At most `membersMax` tombstones are kept, each for
+   * `tombstoneMs`.
+   */
   add(row: Row): void {
     const { config, now } = this.#context;
     if (config.tombstoneMs === 0) return;
@@ -87,13 +97,13 @@ export class Tombstones {
     }
   }
 
-  /** The name is in use again. */
+  /** Removes a tombstone, for example because its name is in use again. */
   forget(name: string): void {
     this.#stones.delete(name);
     this.#end(name);
   }
 
-  /** Whether an alive claim must not be accepted, at least for now, because its member is known to be dead. */
+  /** Returns true if an alive claim must not be accepted, at least for now, because its member is known to be dead. */
   holdsBack(claim: SwimClaim, from: Endpoint | undefined): boolean {
     const { config, isLeaving, now } = this.#context;
     const stone = this.#stones.get(claim.name);
@@ -105,7 +115,7 @@ export class Tombstones {
     return true;
   }
 
-  /** Whether the ack was for a ping of this class. */
+  /** Returns true if the ack belongs to a ping from this class. */
   onAck(sequence: number): boolean {
     const check = this.#bySequence.get(sequence);
     if (check === undefined) return false;
@@ -132,7 +142,7 @@ export class Tombstones {
     return this.#deadlines.next();
   }
 
-  /** This process was paused: answers may wait in the socket. */
+  /** Extends the deadlines after this process was paused, because responses may be queued in the socket. */
   postpone(byMs: number): void {
     for (const name of this.#checks.keys()) {
       const deadline = this.#deadlines.deadlineOf(name);
@@ -161,7 +171,7 @@ export class Tombstones {
     this.#ping(check);
   }
 
-  /** Sends the suspicion before the ping: the refutation may then come with the ack. */
+  /** Sends the suspicion before the ping, so that the refutation can be piggybacked on the ack. */
   #ping(check: AddressCheck): void {
     const { config, now } = this.#context;
     const { name } = check.claim;

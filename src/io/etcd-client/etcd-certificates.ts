@@ -1,4 +1,7 @@
-/** Certificates for connections to a standalone etcd. Changed files are read again and used for new connections. */
+/**
+ * Loads the certificates for connections to a standalone etcd. When the files change, they are reloaded and used for
+ * new connections.
+ */
 import { X509Certificate } from 'node:crypto';
 import { unwatchFile, watchFile } from 'node:fs';
 import * as grpc from '@grpc/grpc-js';
@@ -9,7 +12,7 @@ import { trustAnchors } from '../tls/trust-anchors.ts';
 import { systemAuthorities } from './system-authorities.ts';
 
 const LOOK_EVERY_MS = 5_000;
-/** Wait after a change: certificate and key are written one after the other. */
+/** The debounce delay after a change, because the certificate and the key are not written at the same time. */
 const CALM_MS = 300;
 
 export interface EtcdCertificateFiles {
@@ -24,7 +27,7 @@ export interface EtcdCertificateFiles {
 }
 
 interface Loaded {
-  /** The content of all files, to tell whether it has changed. */
+  /** The combined content of all files, which is used to detect changes. */
   readonly content: string;
   readonly credentials: grpc.ChannelCredentials;
   readonly user: string | undefined;
@@ -41,7 +44,7 @@ export class EtcdCertificates {
     this.#calm = setTimeout(() => void this.#readAgain(), CALM_MS).unref();
   };
 
-  /** Rejects when a file is unreadable or does not match the others. */
+  /** Rejects if a file is unreadable or does not match the others. */
   static async open(files: EtcdCertificateFiles, logger: Logger): Promise<EtcdCertificates> {
     return new EtcdCertificates(files, await load(files, { isReload: false }), logger);
   }
@@ -51,7 +54,7 @@ export class EtcdCertificates {
     this.#loaded = loaded;
     this.#logger = logger;
     for (const path of this.#paths) watchFile(path, { interval: LOOK_EVERY_MS, persistent: false }, this.#onTouched);
-    // A watch does not see what has changed between the reading of the files and its first look.
+    // The watcher misses changes that occur between reading the files and its first poll.
     this.#onTouched();
   }
 
@@ -59,7 +62,7 @@ export class EtcdCertificates {
     return this.#loaded.credentials;
   }
 
-  /** The user name for etcd with client certificates: the common name. */
+  /** The client certificate's common name, which etcd uses as the user name. */
   get user(): string | undefined {
     return this.#loaded.user;
   }
@@ -86,7 +89,7 @@ export class EtcdCertificates {
       this.#onChange(loaded.credentials);
       this.#logger.log('info', 'etcd', { text: 'reloaded the certificates for new connections' });
     } catch (error) {
-      // The key may be newer than its certificate, which will follow: keep the old pair until then.
+      // The key may have been updated before its certificate. Keep the old pair until the certificate follows.
       this.#logger.log('warn', 'etcd', { text: `failed to reload the certificates: ${String(error)}` });
       this.#files.onReloadFailed?.();
     }

@@ -1,7 +1,9 @@
 /** Classifies the errors of calls to etcd. Whether a call is retried is left to the caller. */
 import { type ServiceError, status } from '@grpc/grpc-js';
 
-/** Status codes of a member that cannot answer; refusals by etcd have others. */
+/**
+ * The status codes which indicate that a member is unable to respond. etcd uses other codes when it rejects a request.
+ */
 const NO_RESPONSE: readonly status[] = [
   status.UNAVAILABLE,
   status.DEADLINE_EXCEEDED,
@@ -9,7 +11,7 @@ const NO_RESPONSE: readonly status[] = [
   status.INTERNAL,
   status.CANCELLED,
 ];
-/** Messages of errors that concern one member only: a learner, an old version, one that lags behind. */
+/** Matches errors that are specific to one member, because it is a learner, runs an old version, or is lagging. */
 const MEMBER_REFUSES = /not supported for learner|not capable|too many requests/;
 const NEVER_SENT = /^No connection established/;
 
@@ -25,7 +27,7 @@ export interface EtcdFailure {
   readonly reason: string;
   /** etcd rejected the request, and any other member would do the same. */
   readonly isRefused: boolean;
-  /** The request may have taken effect all the same. */
+  /** Whether the request may have taken effect anyway. */
   readonly isDoubtful?: boolean;
   /** The endpoint does not implement the method, for example because it is not an etcd. */
   readonly isUnsupported?: boolean;
@@ -43,7 +45,7 @@ export function classifyError(error: Pick<ServiceError, 'code' | 'details'> | nu
   return { kind: 'failed', reason, isRefused: !MEMBER_REFUSES.test(reason) };
 }
 
-/** For failed connections, the error of the system; the rest is about the library. */
+/** For a failed connection, extract the system error. The rest of the message describes gRPC internals. */
 function plainReason(details: string): string {
   return (/Last error: (?:Error: )?(.+?)(?:\. Resolution note:.*)?$/s.exec(details)?.[1] ?? details).trim();
 }

@@ -1,6 +1,7 @@
 /**
- * The members of a standalone etcd, as one node uses them. Requests and watches go to one member; when it fails, or another one that was asked
- * later is faster, that one replaces it. The order differs between nodes, which spreads the load.
+ * Chooses among the members of a standalone etcd. Requests and watches go to one member. Another member replaces it if
+ * it fails, or if that member responds first despite being tried later. Each node orders the members differently, which
+ * spreads the load.
  */
 import { randomInt } from 'node:crypto';
 import * as grpc from '@grpc/grpc-js';
@@ -8,9 +9,9 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { withoutIpServerName } from '../tls/grpc-server-name.ts';
 import type { EtcdFailure } from './etcd-failures.ts';
 
-/** After this time the preferred member is tried first again, and stays if it answers in time. */
+/** After this time, the preferred member is tried first again. It remains in use if it responds in time. */
 const RETURN_MS = 15_000;
-/** Limits the back-off, so that a member is used again soon after an outage. */
+/** The channel options limit the back-off, so that a member is used again soon after an outage. */
 const CHANNEL: grpc.ChannelOptions = {
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1_000,
@@ -19,21 +20,21 @@ const CHANNEL: grpc.ChannelOptions = {
   'grpc.keepalive_timeout_ms': 3_000,
   'grpc.max_receive_message_length': -1,
   'grpc.enable_http_proxy': 0,
-  // Separate connections, so that large messages do not delay lease renewals.
+  // Use separate connections, so that large messages do not delay lease renewals.
   'grpc.use_local_subchannel_pool': 1,
 };
 
 export class EtcdMember {
   readonly url: string;
-  /** For lease renewals and other short messages. */
+  /** The client for lease renewals and other short messages. */
   brief: grpc.Client;
-  /** For log entries, snapshots and watches. */
+  /** The client for log entries, snapshots and watches. */
   bulk: grpc.Client;
-  /** Whether it belongs to the same etcd cluster as the others. */
+  /** Whether the member is known to belong to the same etcd cluster as the others. */
   isAdmitted = false;
-  /** Why it is not used; undefined while it answers. */
+  /** The reason why the member is not being used, or undefined while it is responding. */
   failure: string | undefined;
-  /** Time of the first unanswered request; Infinity when there is none. */
+  /** The time of the oldest unanswered request, or Infinity if there is none. */
   unansweredSince: number = Number.POSITIVE_INFINITY;
 
   constructor(url: string, credentials: grpc.ChannelCredentials) {
@@ -42,7 +43,7 @@ export class EtcdMember {
     this.bulk = this.#connect(credentials);
   }
 
-  /** Used for new requests; those under way continue. */
+  /** Uses the given credentials for new requests. Requests in flight continue. */
   reconnect(credentials: grpc.ChannelCredentials): void {
     this.close();
     this.brief = this.#connect(credentials);
@@ -54,19 +55,22 @@ export class EtcdMember {
     this.bulk.close();
   }
 
-  /** Connects on the first request. */
+  /** Creates a client that connects on its first request. */
   #connect(credentials: grpc.ChannelCredentials): grpc.Client {
     return new grpc.Client(this.url.replace(/^https?:\/\//, ''), withoutIpServerName(credentials), CHANNEL);
   }
 }
 
-/** Another member is tried after `hedgeMs` without an answer; `limitMs` applies to all. */
+/**
+ * The timeouts of a request. If a member has not responded after `hedgeMs`, another one is tried. `limitMs` limits all
+ * attempts together.
+ */
 export interface Patience {
   readonly hedgeMs: number;
   readonly limitMs: number;
 }
 
-/** Sends the request to one member; must settle by the deadline. */
+/** Sends the request to one member. It must complete by the deadline. */
 export type AskMember<Answer extends { readonly kind: string }> = (
   member: EtcdMember,
   deadline: number,
@@ -81,7 +85,7 @@ export class EtcdMembers {
   #returnAt = Number.POSITIVE_INFINITY;
   #isClosed = false;
 
-  /** `onMoved`: called when {@link current} has changed. */
+  /** `onMoved` is called when {@link current} changes. */
   constructor(
     urls: readonly string[],
     credentials: grpc.ChannelCredentials,
@@ -98,8 +102,8 @@ export class EtcdMembers {
   }
 
   /**
-   * Tries one member after the other until one has answered: the next one when it fails or is silent. So a request may be executed twice, and must
-   * be safe to repeat.
+   * Tries the members in turn until one responds, moving on when a member fails or is slow. A request may therefore be
+   * executed twice, and must be idempotent.
    */
   ask<Answer extends { readonly kind: string }>(
     { hedgeMs, limitMs }: Patience,
@@ -127,7 +131,7 @@ export class EtcdMembers {
         finish(answer);
         return;
       }
-      // If no member answers, none is marked as failed: etcd may be electing a leader.
+      // If no member responds, none is marked as failed, because etcd may be electing a leader.
       if (isOver) return this.#onFailed(member, answer.reason);
       failures.set(member, answer.reason);
       if (failures.size < order.length) return askNext();
@@ -136,7 +140,7 @@ export class EtcdMembers {
     };
     const askNext = (): void => {
       clearTimeout(hedge);
-      // What was sent before is still waited for; gRPC throws when a closed client is used.
+      // Keep waiting for attempts in flight, but start no new ones, because gRPC throws when a closed client is used.
       if (this.#isClosed && asked === failures.size)
         return finish({ kind: 'failed', reason: 'the client is closed', isRefused: false });
       if (this.#isClosed) return;
@@ -152,7 +156,7 @@ export class EtcdMembers {
     askNext();
   }
 
-  /** When one member has been verified, unverified ones are not used. */
+  /** Marks a member as verified. Once any member has been verified, unverified members are not used. */
   admit(member: EtcdMember): void {
     member.isAdmitted = true;
     if (!this.#current.isAdmitted) this.#current = member;

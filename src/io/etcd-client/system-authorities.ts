@@ -1,9 +1,9 @@
-/** The certificate authorities of this machine. Node.js has a list of its own by default. */
+/** Loads this machine's CA certificates. By default, Node.js uses only its own bundled list. */
 import * as tls from 'node:tls';
 import { readPem } from '../tls/pem-files.ts';
 import { PEM_BYTES_MAX, readUserFile } from '../user-file.ts';
 
-/** Bundles of Debian and Alpine, Red Hat, SUSE, BSD and macOS. */
+/** The CA bundles of Debian and Alpine, Red Hat, SUSE, and BSD and macOS, in that order. */
 const BUNDLES: readonly string[] = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/tls/certs/ca-bundle.crt',
@@ -11,12 +11,15 @@ const BUNDLES: readonly string[] = [
   '/etc/ssl/cert.pem',
 ];
 
-/** Since Node.js 22.15; also reads those of macOS and Windows. */
+/** An API that is available from Node.js 22.15. It also reads the certificate stores of macOS and Windows. */
 interface WithSystemStore {
   readonly getCACertificates?: (type: 'system') => readonly string[];
 }
 
-/** In PEM: those of the system or of `SSL_CERT_FILE`, those of Node.js, and those of `NODE_EXTRA_CA_CERTS`. */
+/**
+ * Returns the CA certificates in PEM. They include the system's (or those in `SSL_CERT_FILE`), those bundled with
+ * Node.js, and those in `NODE_EXTRA_CA_CERTS`.
+ */
 export async function systemAuthorities(env: Readonly<NodeJS.ProcessEnv> = process.env): Promise<Buffer> {
   const named = env['SSL_CERT_FILE'];
   const bundle = named === undefined ? firstOf(BUNDLES) : readPem(named, { isReload: false });

@@ -1,4 +1,4 @@
-/** One call on a connection: HTTP/2's stream with its two directions, and gRPC's rules for them. */
+/** One call on a connection, which consists of a bidirectional HTTP/2 stream and the gRPC rules that apply to it. */
 import type { Peer } from '../../model/access.ts';
 import { ERROR } from './http2/protocol.ts';
 import type { GrpcCall, GrpcMethod } from './grpc-call.ts';
@@ -12,23 +12,26 @@ import { type GrpcStatus, INTERNAL_ERROR, OK, STATUS } from './status.ts';
 import type { Unsent } from './unsent.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 
-/** Replies up to this size are sent even to a client that is behind. The limit of calls bounds their sum. */
+/**
+ * Replies up to this size are sent even to a client that has fallen behind. The limit on concurrent calls bounds their
+ * total size.
+ */
 const SMALL_REPLY_BYTES = 4_096;
 const REPLY_DROPPED: GrpcStatus = {
   code: STATUS.resourceExhausted,
   message: 'the client is not reading its responses: the request was executed, but its response was dropped',
 };
 
-/** What a call needs of its connection. */
+/** The interface that a call requires from its connection. */
 export interface CallHost {
   readonly limits: GrpcLimits;
   readonly peer: Peer;
   readonly sender: Sender;
   readonly windows: ReceiveWindows;
   readonly reportFailure: ReportFailure;
-  /** Both directions are done, or the client must stop sending: the call is forgotten. */
+  /** Removes a call when both directions are finished, or when the client must stop sending. */
   closeCall(call: Call): void;
-  /** Ends the stream with an error of HTTP/2. */
+  /** Resets the stream with an HTTP/2 error code. */
   resetCall(call: Call, errorCode: number): void;
 }
 
@@ -37,7 +40,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   readonly openedAt: number;
   readonly deadline: number;
   isOver = false;
-  /** The client has sent all. */
+  /** Whether the client has finished sending. */
   isInputOver = false;
 
   onMessage: ((message: Uint8Array) => void) | undefined = undefined;
@@ -55,7 +58,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   readonly #head: RequestHead;
   readonly #method: GrpcMethod;
   #reader: MessageReader | undefined = undefined;
-  /** The request of a unary method, until the client's stream ends. */
+  /** The request of a unary method, which is held until the client ends its stream. */
   #request: Uint8Array | undefined = undefined;
   #isStarted = false;
   #isPaused = false;
@@ -87,7 +90,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     return this.#host.peer;
   }
 
-  /** After the headers; `isEnd` when nothing follows them. */
+  /** Starts the call once its headers have arrived. `isEnd` is true if nothing follows them. */
   start(isEnd: boolean): void {
     const method = this.#method;
     if (method.kind === 'stream') {
@@ -97,7 +100,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     if (isEnd) this.receiveEnd();
   }
 
-  /** A DATA frame of `size` bytes, of which those from `from` to `to` are not padding. */
+  /** Handles a DATA frame of `size` bytes, whose payload without padding extends from `from` to `to`. */
   receive(bytes: Buffer, from: number, to: number, size: number, isEnd: boolean): void {
     this.receiveWindow -= size;
     if (this.isInputOver) return this.#host.resetCall(this, ERROR.streamClosed);
@@ -114,7 +117,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     this.#deliver();
   }
 
-  /** The client sends nothing more: its last frame was a header frame. */
+  /** Handles the end of the client's stream when its last frame is a HEADERS frame. */
   receiveEnd(): void {
     if (this.isInputOver) return this.#host.resetCall(this, ERROR.streamClosed);
     this.isInputOver = true;
@@ -165,7 +168,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     this.#run(() => this.cancel(INTERNAL_ERROR));
   }
 
-  /** Ends the call from outside its method; without a status, the client is not told. */
+  /** Cancels the call from outside its method. If no status is given, the client is not notified. */
   cancel(status?: GrpcStatus): void {
     if (this.isOver) return;
     if (status === undefined) this.isOver = true;
@@ -173,16 +176,16 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     if (this.#isStarted) this.#run(() => this.onCancel?.());
   }
 
-  /** Acts on what is late. */
+  /** Enforces the deadline and the timeouts. */
   tick(now: number): void {
     const { limits, windows } = this.#host;
-    // The client may not send, so it is not late.
+    // Flow control prevents the client from sending, so it must not time out.
     if (windows.isWaiting(this)) this.#receivedAt = now;
     if (this.isOver) {
       if (this.unsent !== undefined && now - this.unsent.movedAt >= limits.unreadMs)
         this.#host.resetCall(this, ERROR.cancel);
     } else if (now >= this.deadline) {
-      // A client that has not read its messages gets no status behind the half of one.
+      // Reset the stream if the client has unread messages, because a status cannot follow a partial message.
       if (this.unsent !== undefined) this.#host.resetCall(this, ERROR.cancel);
       else this.cancel({ code: STATUS.deadlineExceeded, message: 'context deadline exceeded' });
     } else if (this.#isAwaitingInput && now - this.#receivedAt >= limits.bodyMs) {
@@ -200,7 +203,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     this.#run(() => this.onWritable?.());
   }
 
-  /** Runs code of the method. An error in it must not reach the connection, which other calls share. */
+  /** Runs one of the method's handlers. An exception must not reach the connection, which other calls share. */
   #run(handler: () => void): void {
     try {
       handler();
@@ -209,13 +212,15 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     }
   }
 
-  /** A message has begun, or a unary request has not come. */
+  /** Whether a message is partially received, or a unary request has not arrived yet. */
   get #isAwaitingInput(): boolean {
     if (this.isInputOver || this.#isPaused) return false;
     return this.#method.kind === 'unary' || (this.#reader?.unread ?? 0) > 0;
   }
 
-  /** The frame is the only message of a unary call, as nearly all are. */
+  /**
+   * Returns whether the frame contains exactly the one message of a unary call, which is by far the most common case.
+   */
   #isWhole(bytes: Buffer, from: number, to: number): boolean {
     const length = to - from - PREFIX_BYTES;
     if (this.#method.kind !== 'unary' || length < 0 || length > this.#host.limits.requestBytes) return false;

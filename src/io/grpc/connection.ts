@@ -1,6 +1,7 @@
 /**
- * One connection of HTTP/2 with gRPC calls on it, without its socket: bytes go in by `receive`, frames come out in `sender.output`, and methods are called.
- * A client that breaks the protocol or a limit gets GOAWAY with the reason.
+ * An HTTP/2 connection that carries gRPC calls, independent of its socket. It consumes bytes through `receive`, writes
+ * frames to `sender.output`, and invokes the methods. A client that violates the protocol or exceeds a limit receives
+ * GOAWAY with the reason.
  */
 import { InFlightMap } from '../../base/in-flight-map.ts';
 import type { Peer } from '../../model/access.ts';
@@ -34,15 +35,15 @@ export interface ConnectionOptions {
   readonly methods: GrpcMethods;
   readonly limits: GrpcLimits;
   readonly peer: Peer;
-  /** The output was empty, and is not any more. */
+  /** Called when the output buffer becomes non-empty. */
   readonly onOutput: () => void;
-  /** The client broke the protocol or a limit. */
+  /** Called when the client violates the protocol or exceeds a limit. */
   readonly onFault?: (() => void) | undefined;
   readonly reportFailure: ReportFailure;
   readonly now: number;
 }
 
-/** A header block that has begun. Only CONTINUATION may follow. */
+/** An incomplete header block. Only CONTINUATION frames may follow. */
 interface OpenBlock {
   readonly id: number;
   readonly isEnd: boolean;
@@ -50,12 +51,18 @@ interface OpenBlock {
   block: Buffer;
 }
 
-/** Limits of time, other than deadlines of calls, are looked at that often. */
+/** The interval at which timeouts other than call deadlines are checked. */
 const TICK_MS = 1_000;
-/** From the first GOAWAY to the final one, if the client does not answer the ping between them. */
+/**
+ * The time between the first and the final GOAWAY if the client does not acknowledge the ping that is sent between
+ * them.
+ */
 const FINAL_GOAWAY_MS = 1_000;
 const PING_BYTES = 8;
-/** Cancelled sooner, a call counts as a rapid reset. Calls that ran into the time limit of their client are no flood. */
+/**
+ * A call that is canceled within this time counts as a rapid reset. Calls that reach their client's timeout are not a
+ * flood.
+ */
 const RAPID_RESET_MS = 500;
 
 export class Connection implements CallHost, FrameSink {
@@ -64,9 +71,11 @@ export class Connection implements CallHost, FrameSink {
   readonly sender: Sender;
   readonly windows: ReceiveWindows;
   readonly reportFailure: ReportFailure;
-  /** Nothing more is read or done: the socket ends when the output is written. */
+  /**
+   * Whether the connection has stopped reading and processing. The socket is closed once the output has been written.
+   */
   isClosed = false;
-  /** When {@link tick} is wanted next, or earlier. */
+  /** The latest time at which {@link tick} should be called next. */
   nextTick: number;
 
   readonly #methods: GrpcMethods;
@@ -80,10 +89,10 @@ export class Connection implements CallHost, FrameSink {
   #prefaceLeft: number = PREFACE.length;
   #hasSettings = false;
   #block: OpenBlock | undefined = undefined;
-  /** The highest id that the client has used. */
+  /** The highest stream ID that the client has used. */
   #lastId = 0;
   #idleSince: number;
-  /** When the first of two GOAWAY frames was sent; Infinity after the second. */
+  /** The time at which the first of the two GOAWAY frames was sent, or Infinity after the second. */
   #leavingSince: number | undefined = undefined;
 
   constructor({ methods, limits, peer, onOutput, onFault, reportFailure, now }: ConnectionOptions) {
@@ -122,7 +131,7 @@ export class Connection implements CallHost, FrameSink {
     });
   }
 
-  /** Ends what is late. */
+  /** Enforces deadlines and timeouts. */
   tick(now: number): void {
     this.sender.now = now;
     this.nextTick = now + TICK_MS;
@@ -141,13 +150,16 @@ export class Connection implements CallHost, FrameSink {
     });
   }
 
-  /** More room in the socket. */
+  /** Resumes sending when the socket's buffer has more space. */
   onWritten(socketBytes: number): void {
     this.sender.socketBytes = socketBytes;
     this.sender.pump();
   }
 
-  /** Accepts what the client has sent before it knows, finishes all calls, then closes. */
+  /**
+   * Starts a graceful shutdown. The connection accepts the calls that the client sent before it received GOAWAY,
+   * finishes all calls, and then closes.
+   */
   leave(now: number): void {
     if (this.isClosed || this.#leavingSince !== undefined) return;
     this.#leavingSince = now;
@@ -155,7 +167,7 @@ export class Connection implements CallHost, FrameSink {
     this.#writePing(0, Buffer.alloc(PING_BYTES));
   }
 
-  /** Ends all calls. Without a status nothing is sent: the connection is gone. */
+  /** Cancels all calls. Omit the status if the connection is gone, in which case nothing is sent. */
   cancelCalls(status?: GrpcStatus): void {
     for (const call of this.#calls.values()) {
       if (status === undefined) this.sender.forget(call);
@@ -291,7 +303,7 @@ export class Connection implements CallHost, FrameSink {
     call.start(isEnd);
   }
 
-  /** The texts of etcd's gRPC library. */
+  /** Returns the status for an unknown method, with the same messages as etcd's gRPC library. */
   #unknownMethod(path: string): GrpcStatus {
     const [, service, name] = /^\/(.+)\/([^/]*)$/.exec(path) ?? [];
     const isKnown = [...this.#methods.keys()].some((known) => known.startsWith(`/${service}/`));
@@ -371,7 +383,10 @@ export class Connection implements CallHost, FrameSink {
     } else if (this.#leavingSince !== undefined) this.#finishLeaving();
   }
 
-  /** The client knows that the connection ends. What it opens from here on it may send elsewhere. */
+  /**
+   * Sends the final GOAWAY, once the client knows that the connection is closing. The client can retry any later calls
+   * elsewhere.
+   */
   #finishLeaving(): void {
     if (this.#leavingSince !== Number.POSITIVE_INFINITY) this.#writeGoaway(this.#lastId, ERROR.none, 'leaving');
     this.#leavingSince = Number.POSITIVE_INFINITY;
@@ -407,7 +422,7 @@ export class Connection implements CallHost, FrameSink {
     this.#write(FRAME.ping, flags, 0, payload);
   }
 
-  /** A frame whose payload is one number: WINDOW_UPDATE or RST_STREAM. */
+  /** Writes a frame whose payload is a single number, which is either WINDOW_UPDATE or RST_STREAM. */
   #writeNumbers(type: number, id: number, value: number): void {
     const payload = Buffer.allocUnsafe(4);
     payload.writeUInt32BE(value, 0);
@@ -422,7 +437,7 @@ export class Connection implements CallHost, FrameSink {
   }
 }
 
-/** Where the payload begins and ends without its padding. */
+/** Returns the start and end of the payload without its padding. */
 function unpadded(flags: number, bytes: Buffer, from: number, to: number): [from: number, to: number] {
   if ((flags & FLAG.padded) === 0) return [from, to];
   const padding = bytes[from] as number;

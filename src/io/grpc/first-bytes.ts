@@ -1,22 +1,26 @@
-/** Tells HTTP/2 from HTTP/1.1 on a port that speaks both. */
+/** Distinguishes HTTP/2 from HTTP/1.1 on a port that serves both. */
 import type { Duplex } from 'node:stream';
 import { matchesPreface } from './http2/protocol.ts';
 
-/** No method of HTTP/1.1 begins like the preface of HTTP/2, `PRI * HTTP/2.0`. */
+/** No HTTP/1.1 method starts like the HTTP/2 preface, `PRI * HTTP/2.0`. */
 const DECIDING_BYTES = 'PRI'.length;
 
 export interface FirstBytes {
-  /** What has come so far is handed over: at least three bytes. */
+  /** Called for HTTP/2 with the data received so far, which is at least three bytes. */
   readonly onHttp2: (bytes: Buffer) => void;
-  /** The connection is as if nothing had been read of it. */
+  /** Called for any other protocol, after the data has been pushed back into the socket. */
   readonly onOther: () => void;
 }
 
-/** A connection that says nothing for `limitMs` is closed. Answers a function that closes it earlier. */
+/**
+ * Detects the protocol, and closes a connection that sends nothing for `limitMs`. Returns a function that closes it
+ * earlier.
+ */
 export function readFirstBytes(socket: Duplex, limitMs: number, { onHttp2, onOther }: FirstBytes): () => void {
   let first: Buffer = Buffer.alloc(0);
   let late: NodeJS.Immediate | undefined;
-  // The immediate comes after sockets were read: after a pause of the process, no client is late whose bytes had arrived.
+  // The immediate runs after sockets have been read, so that after a process stall, a client whose data has already
+  // arrived does not time out.
   const timer = setTimeout(() => {
     late = setImmediate(() => socket.destroy());
   }, limitMs);

@@ -1,56 +1,66 @@
-/** What a service sees of gRPC: its methods by path, and a call. */
+/** The gRPC interfaces that services use, which describe a call and the methods by path. */
 import type { Peer } from '../../model/access.ts';
 import type { Metadata } from './metadata.ts';
 import type { GrpcStatus } from './status.ts';
 
 /**
- * One call. Messages are bytes without their prefix. One that comes from a client may be a part of a larger piece of memory:
- * copy what you keep. One that is sent must not be changed afterwards.
+ * A single gRPC call. Messages are byte arrays without the length prefix. A message from the client may be a view into
+ * a larger buffer, so copy any data that you keep. Do not modify a message after sending it.
  */
 export interface GrpcCall {
-  /** `/etcdserverpb.KV/Put` */
+  /** The method's path, such as `/etcdserverpb.KV/Put`. */
   readonly path: string;
   readonly metadata: Metadata;
   readonly peer: Peer;
-  /** On the clock of `performance.now()`; Infinity when the client has set none. */
+  /** The deadline on the `performance.now()` clock, or Infinity if the client has not set one. */
   readonly deadline: number;
-  /** It was ended, cancelled, or its connection is gone. All that is sent afterwards is dropped, so nobody needs to ask first. */
+  /**
+   * Whether the call has ended, been canceled, or lost its connection. Anything sent afterward is dropped, so there is
+   * no need to check before sending.
+   */
   readonly isOver: boolean;
 
-  /** The next message of the client. Not used for unary methods. */
+  /** Called with each message from the client. It is not used for unary methods. */
   onMessage: ((message: Uint8Array) => void) | undefined;
-  /** The client sends nothing more. Not used for unary methods. */
+  /** Called when the client has finished sending. It is not used for unary methods. */
   onEnd: (() => void) | undefined;
-  /** The call is over before `end` or `reply`: cancelled by the client, past its deadline, or its connection is gone. */
+  /**
+   * Called if the call terminates before `end` or `reply`, because the client canceled it, its deadline passed, or its
+   * connection was lost.
+   */
   onCancel: (() => void) | undefined;
-  /** After `send` has answered false: all messages have left. */
+  /** Called after `send` has returned false, once all queued messages have been sent. */
   onWritable: (() => void) | undefined;
 
-  /** Holds back `onMessage` and `onEnd`, and after 64 KiB the client. */
+  /** Suspends `onMessage` and `onEnd`. After 64 KiB, flow control also blocks the client. */
   pause(): void;
   resume(): void;
 
   /**
-   * False when the client reads more slowly than this: wait for `onWritable`, or the messages pile up here. `front`: the first few bytes of the message,
-   * where the rest is the same for many.
+   * Sends a message. Returns false if the client is not keeping up, in which case wait for `onWritable` or messages
+   * will accumulate in memory. `front` holds the first few bytes of the message when the rest is shared by many calls.
    */
   send(message: Uint8Array, front?: Uint8Array): boolean;
-  /** Sends the only message and ends the call well. */
+  /** Sends the only message and ends the call successfully. */
   reply(message: Uint8Array): void;
-  /** Ends the call after all that was sent; without a status, well. */
+  /** Ends the call after all queued messages. The default status is OK. */
   end(status?: GrpcStatus): void;
   /** Reports an unexpected error, ends the call with INTERNAL, and calls `onCancel`. Never throws. */
   fail(error: unknown): void;
 }
 
 /**
- * A unary method is called when its request is complete: exactly one message, and the end of the client's stream. It may send several messages.
- * A stream method is called with the first headers, and sets the handlers of the call before it returns.
- * An error that a method or a handler of its call throws fails that call only. The method passes errors of its own callbacks and promises to `fail`.
+ * A unary method is called once its request is complete, which means exactly one message followed by the end of the
+ * client's stream. It may send several messages.
+ *
+ * A streaming method is called when the headers arrive, and sets the call's handlers before it returns.
+ *
+ * If a method or one of its call's handlers throws, only that call fails. A method must pass errors from its own
+ * callbacks and promises to `fail`.
  */
 export type GrpcMethod =
   | { readonly kind: 'unary'; readonly handle: (call: GrpcCall, request: Uint8Array) => void }
   | { readonly kind: 'stream'; readonly open: (call: GrpcCall) => void };
 
-/** By path: `/package.Service/Method`. */
+/** The methods, keyed by paths of the form `/package.Service/Method`. */
 export type GrpcMethods = ReadonlyMap<string, GrpcMethod>;

@@ -1,12 +1,16 @@
 /**
- * A gRPC server for connections that the caller accepts, on HTTP/2 of its own: `node:http2` resets requests of stock `etcdctl`, and takes several times
- * the processor time for a call.
- * Connections that begin with HTTP/1.1 go to a server of `node:http`.
+ * A gRPC server for connections that the caller accepts. It has its own HTTP/2 implementation, because `node:http2`
+ * resets requests from stock `etcdctl` and uses several times as much CPU time per call. Connections that start with
+ * HTTP/1.1 are handed to a `node:http` server.
  *
- *     const grpc = new GrpcServer({ methods: new Map([['/pkg.Echo/Say', { kind: 'unary', handle: (call, text) => call.reply(text) }]]), reportFailure });
- *     createServer({ noDelay: true, keepAlive: true }, (socket) => grpc.accept(socket)).listen(2379);
+ * ```ts
+ * const methods = new Map([['/pkg.Echo/Say', { kind: 'unary', handle: (call, text) => call.reply(text) }]]);
+ * const grpc = new GrpcServer({ methods, reportFailure });
+ * createServer({ noDelay: true, keepAlive: true }, (socket) => grpc.accept(socket)).listen(2379);
+ * ```
  *
- * `tls.createServer` works alike. It needs `ALPNProtocols: ['http/1.1', 'h2']`: clients of gRPC offer `h2` only, and others get HTTP/1.1.
+ * `tls.createServer` works the same way. It needs `ALPNProtocols: ['http/1.1', 'h2']`, so that gRPC clients, which
+ * offer only `h2`, get HTTP/2 and other clients get HTTP/1.1.
  */
 import type { Peer } from '../../model/access.ts';
 import type { Server } from 'node:http';
@@ -20,17 +24,19 @@ import { contained, type ReportFailure } from '../../model/contained-failures.ts
 
 export interface GrpcServerOptions {
   readonly methods: GrpcMethods;
-  /** It need not listen. Without one, connections with HTTP/1.1 are closed. */
+  /**
+   * The server for HTTP/1.1 connections, which does not need to be listening. Without one, such connections are closed.
+   */
   readonly http?: Server;
   readonly limits?: Partial<GrpcLimits>;
-  /** A connection ends because its client broke the protocol or a limit. */
+  /** Called when a connection is closed because its client violated the protocol or exceeded a limit. */
   readonly onFault?: () => void;
-  /** Receives unexpected errors, each of which has ended one call or connection. */
+  /** Receives unexpected errors, each of which has terminated one call or connection. */
   readonly reportFailure: ReportFailure;
 }
 
 const UNKNOWN_PEER: Peer = { address: '', identity: undefined };
-/** After the grace time: clients read how their calls ended, and close. */
+/** The time that clients get after the grace period to read the status of their calls and disconnect. */
 const LAST_REPLIES_MS = 1_000;
 
 export class GrpcServer implements TransportHost {
@@ -40,7 +46,7 @@ export class GrpcServer implements TransportHost {
   readonly reportFailure: ReportFailure;
   readonly #http: Server | undefined;
   readonly #transports: Set<Transport> = new Set();
-  /** One for each connection that has not shown its protocol: closes it. */
+  /** A close function for each connection whose protocol is not known yet. */
   readonly #undecided: Set<() => void> = new Set();
   #withOutput: Transport[] = [];
   #flushing: NodeJS.Immediate | undefined;
@@ -55,16 +61,16 @@ export class GrpcServer implements TransportHost {
     this.methods = methods;
     this.limits = { ...DEFAULT_LIMITS, ...limits };
     this.#http = http;
-    // A server of `node:http` checks `headersTimeout` and `requestTimeout` only after this event.
+    // A `node:http` server enforces `headersTimeout` and `requestTimeout` only after this event.
     if (http?.listening === false) http.emit('listening');
   }
 
-  /** Connections with HTTP/2. */
+  /** The number of HTTP/2 connections. */
   get connectionCount(): number {
     return this.#transports.size;
   }
 
-  /** `peer`: for methods that ask who calls. */
+  /** Takes over a connection. `peer` identifies the caller to methods that need it. */
   accept(socket: Duplex, peer: Peer = UNKNOWN_PEER): void {
     if (this.#isClosing || this.#transports.size + this.#undecided.size >= this.limits.connections) {
       socket.destroy();
@@ -89,7 +95,10 @@ export class GrpcServer implements TransportHost {
     socket.once('close', () => this.#undecided.delete(close));
   }
 
-  /** Writes all replies so far. The server does it once in each turn of the event loop; call it after a batch of replies to send them sooner. */
+  /**
+   * Writes all pending replies. The server does this once per turn of the event loop. Call it after a batch of replies
+   * to send them sooner.
+   */
   flush(): void {
     clearImmediate(this.#flushing);
     this.#flushing = undefined;
@@ -99,8 +108,8 @@ export class GrpcServer implements TransportHost {
   }
 
   /**
-   * Takes no more connections, lets clients finish their calls for `graceMs`, and ends those that are left with UNAVAILABLE.
-   * Resolves when all connections with HTTP/2 are closed.
+   * Stops accepting connections, gives clients `graceMs` to finish their calls, and fails the remaining calls with
+   * UNAVAILABLE. Resolves when all HTTP/2 connections are closed.
    */
   async close(graceMs: number): Promise<void> {
     this.#isClosing = true;
@@ -128,7 +137,8 @@ export class GrpcServer implements TransportHost {
     if (at >= this.#wakeAt) return;
     this.#wakeAt = at;
     clearTimeout(this.#timer);
-    // The immediate comes after sockets were read: after a pause of the process, no client is late whose bytes had arrived.
+    // The immediate runs after sockets have been read, so that after a process stall, a client whose data has already
+    // arrived does not time out.
     const tick = (): void => void setImmediate(() => this.#tick());
     this.#timer = setTimeout(tick, Math.max(1, Math.ceil(at - performance.now()))).unref();
   }

@@ -1,35 +1,35 @@
-/** Limits for clients: each queue and each wait has one. */
+/** The limits that apply to clients. Every queue is bounded and every wait has a timeout. */
 
 export interface Rate {
-  /** At once, after a while without any. */
+  /** The number allowed in a burst after an idle period. */
   readonly burst: number;
   readonly perSecond: number;
 }
 
 export interface GrpcLimits {
-  /** With HTTP/2, or silent so far. */
+  /** The maximum number of connections that use HTTP/2 or have not sent anything yet. */
   readonly connections: number;
-  /** At the same time on one connection. */
+  /** The maximum number of concurrent calls per connection. */
   readonly calls: number;
-  /** One message of a client. */
+  /** The maximum size of a client message. */
   readonly requestBytes: number;
-  /** Large messages of one connection that are on their way at the same time; further ones wait for room. */
+  /** The maximum total size of the large messages in transit on one connection. Further large messages have to wait. */
   readonly largeRequestBytes: number;
-  /** A header block, and the list of fields in it as RFC 9113 6.5.2 counts it. */
+  /** The maximum size of a header block, and of its field list as measured by RFC 9113 6.5.2. */
   readonly headerBytes: number;
-  /** Replies that a connection has not read. With more, a call that sends ends with RESOURCE_EXHAUSTED. */
+  /** The maximum size of a connection's unread replies. Above it, a call that sends fails with RESOURCE_EXHAUSTED. */
   readonly unreadBytes: number;
-  /** Calls that the client opens and cancels at once, or that were refused. */
+  /** The allowed rate of calls that are refused, or that the client cancels right after opening them. */
   readonly resets: Rate;
-  /** Frames that carry nothing of a call. */
+  /** The allowed rate of frames that carry no call data. */
   readonly emptyFrames: Rate;
-  /** The preface and the first settings of a connection, and each header block once it has begun. */
+  /** The timeout for a connection's preface and first SETTINGS frame, and for completing each header block. */
   readonly headersMs: number;
-  /** Between two pieces of a message. */
+  /** The timeout between two parts of a message. */
   readonly bodyMs: number;
-  /** Without any progress of a reply that is complete. */
+  /** The timeout for a complete reply that makes no progress because the client is not reading. */
   readonly unreadMs: number;
-  /** A connection without calls. */
+  /** The timeout for a connection that has no calls. */
   readonly idleMs: number;
 }
 
@@ -51,7 +51,7 @@ export const DEFAULT_LIMITS: GrpcLimits = {
   idleMs: 30 * 60_000,
 };
 
-/** A bucket of permits that fills again with time. */
+/** A token bucket that refills over time. */
 export class RateLimit {
   readonly #rate: Rate;
   #permits: number;
@@ -62,7 +62,7 @@ export class RateLimit {
     this.#permits = rate.burst;
   }
 
-  /** False when there are not as many permits. */
+  /** Takes `count` permits, and returns false if there were not enough. */
   take(count: number, now: number): boolean {
     const { burst, perSecond } = this.#rate;
     this.#permits = Math.min(burst, this.#permits + ((now - this.#filledAt) / 1_000) * perSecond) - count;

@@ -1,32 +1,38 @@
-/** Puts the messages of a call together: each has a flag and its length in front, and comes in any number of frames. */
+/**
+ * Reassembles the messages of a call. Each message is prefixed with a flag and its length, and can span any number of
+ * frames.
+ */
 import { type GrpcStatus, STATUS } from './status.ts';
 
 export const PREFIX_BYTES = 5;
-/** etcd accepts that much more from the network than it stores, and refuses the rest with another text. */
+/**
+ * etcd accepts messages that exceed its request limit by this much, and rejects larger ones with a different error
+ * message.
+ */
 const OVERHEAD_BYTES: number = 512 * 1_024;
 const NOTHING: Buffer = Buffer.alloc(0);
 
 export class MessageReader {
-  /** Why the call must end; nothing more is read afterwards. */
+  /** The reason why the call must fail. Once it is set, nothing more is read. */
   problem: GrpcStatus | undefined;
   readonly #bytesMax: number;
-  /** Unread bytes are those between `#at` and `#end`. */
+  /** The unread bytes are between `#at` and `#end`. */
   #bytes: Buffer = NOTHING;
   #at = 0;
   #end = 0;
-  /** `#bytes` is memory of this reader, with room behind `#end`; else it belongs to a frame. */
+  /** Whether `#bytes` is this reader's own buffer, with free space after `#end`. Otherwise it belongs to a frame. */
   #isOwn = false;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** Bytes that have come and are in no message yet. */
+  /** The number of received bytes that have not been returned as a message yet. */
   get unread(): number {
     return this.#end - this.#at;
   }
 
-  /** Bytes that the message which has begun still needs; 0 when none has. */
+  /** The number of bytes needed to complete the partial message, or 0 if there is none. */
   get missing(): number {
     if (this.unread === 0) return 0;
     const wanted = this.unread < PREFIX_BYTES ? PREFIX_BYTES : PREFIX_BYTES + this.#length();
@@ -46,7 +52,10 @@ export class MessageReader {
     this.#end += to - from;
   }
 
-  /** The next message that is complete, in memory that nobody changes. Undefined when there is none, or {@link problem} is set. */
+  /**
+   * Returns the next complete message, in memory that is never modified afterward. Returns undefined if there is none
+   * or {@link problem} is set.
+   */
   next(): Uint8Array | undefined {
     if (this.unread < PREFIX_BYTES || this.problem !== undefined) return undefined;
     const length = this.#length();
@@ -57,7 +66,7 @@ export class MessageReader {
     return this.#bytes.subarray(from, this.#at);
   }
 
-  /** Copies what is left of a frame: a few bytes would keep all of its memory. */
+  /** Copies the unread part of a frame, because a few bytes would otherwise retain its whole buffer. */
   keep(): void {
     if (this.unread === 0) this.#bytes = NOTHING;
     if (this.unread === 0) this.#at = this.#end = 0;
@@ -68,7 +77,10 @@ export class MessageReader {
     return this.#bytes.readUInt32BE(this.#at + 1);
   }
 
-  /** Room for `count` bytes more. It grows fourfold, up to the end of the message, so that memory follows what has come, not what was announced. */
+  /**
+   * Ensures space for `count` more bytes. The buffer grows fourfold, up to the message size, so that memory use depends
+   * on the data received and not on the announced length.
+   */
   #own(count: number): void {
     if (this.#isOwn && this.#end + count <= this.#bytes.length) return;
     const needed = this.unread + count;
@@ -81,7 +93,7 @@ export class MessageReader {
   }
 }
 
-/** The texts are those of etcd and of its gRPC library. */
+/** Validates a message prefix, using the same error messages as etcd and its gRPC library. */
 function problemOf(flag: number, length: number, bytesMax: number): GrpcStatus | undefined {
   if (flag === 1)
     return { code: STATUS.internal, message: 'grpc: compressed flag set with identity or empty encoding' };

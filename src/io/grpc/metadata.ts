@@ -8,18 +8,21 @@ export class Metadata {
     this.#fields = fields;
   }
 
-  /** The first value of a name in lower case. */
+  /** Returns the first value of a header. `name` must be lowercase. */
   get(name: string): string | undefined {
     for (const field of this.#fields) if (field.name === name) return field.value;
     return undefined;
   }
 
-  /** All values, in order. */
+  /** Returns all values of a header, in order. */
   all(name: string): string[] {
     return this.#fields.filter((field) => field.name === name).map(({ value }) => value);
   }
 
-  /** All values of a name that ends in `-bin`: base64 with or without padding, several of them in one field with commas between. */
+  /**
+   * Returns all values of a header whose name ends in `-bin`. The values are base64 with or without padding, and one
+   * field can hold several, separated by commas.
+   */
   allBytes(name: string): Uint8Array[] {
     const texts = this.all(name).flatMap((value) => value.split(','));
     return texts.map((text) => Uint8Array.from(Buffer.from(text.trim(), 'base64')));

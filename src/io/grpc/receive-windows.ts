@@ -1,27 +1,30 @@
-/** How much a client may send: the windows of a connection and its calls, and the room for large messages that its calls share. */
+/**
+ * Controls how much a client may send, through the flow-control windows of a connection and its calls, and a shared
+ * budget for large messages.
+ */
 import { DEFAULT_WINDOW, ERROR, Http2Fault } from './http2/protocol.ts';
 
 /** The receiving side of a call. */
 export interface Incoming {
   readonly id: number;
-  /** Bytes that the client may still send for this call. */
+  /** The number of bytes that the client may still send on this call. */
   receiveWindow: number;
-  /** Granted for one large message, out of what all calls share. */
+  /** The number of bytes granted from the shared budget for one large message. */
   largeGrant: number;
 }
 
-/** It opens again at once: what holds a client back is the window of each call. */
+/** The connection window is replenished immediately, so only the per-call windows throttle a client. */
 const CONNECTION_WINDOW = 16 * 1_024 * 1_024;
 
 export class ReceiveWindows {
   readonly #open: (id: number, bytes: number) => void;
   #window = DEFAULT_WINDOW;
-  /** Left to be granted for large messages. */
+  /** The remaining budget for large messages. */
   #largeBytesLeft: number;
-  /** Calls with a large message for which too little is left, and the bytes that they need. */
+  /** The calls whose large message does not fit in the remaining budget, with the number of bytes that each needs. */
   readonly #waiting: Map<Incoming, number> = new Map();
 
-  /** `open` tells the client that it may send more, for a call or, as 0, for the connection. */
+  /** `open` notifies the client that it may send more on a call, or on the connection if the ID is 0. */
   constructor(largeBytesMax: number, open: (id: number, bytes: number) => void) {
     this.#largeBytesLeft = largeBytesMax;
     this.#open = open;
@@ -39,7 +42,10 @@ export class ReceiveWindows {
     this.#window = CONNECTION_WINDOW;
   }
 
-  /** Lets a call go on: `missing` bytes complete the message that it has begun, 0 for none. */
+  /**
+   * Replenishes a call's window. `missing` is the number of bytes needed to complete its partial message, or 0 if there
+   * is none.
+   */
   refill(call: Incoming, missing: number): void {
     if (missing === 0) this.release(call);
     if (missing <= DEFAULT_WINDOW) {
@@ -51,7 +57,7 @@ export class ReceiveWindows {
     }
   }
 
-  /** The message is complete, or its call over. */
+  /** Releases a call's grant when its message is complete or the call has ended. */
   release(call: Incoming): void {
     this.#waiting.delete(call);
     if (call.largeGrant === 0) return;
@@ -60,7 +66,7 @@ export class ReceiveWindows {
     this.#grantLarge();
   }
 
-  /** The client cannot send: others have all that may be granted. */
+  /** Returns whether the call is blocked because other calls are using up the budget. */
   isWaiting(call: Incoming): boolean {
     return this.#waiting.has(call);
   }

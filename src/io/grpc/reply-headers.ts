@@ -1,15 +1,21 @@
-/** Writes the header blocks of replies. Two fields of every reply go into the peer's table once; afterwards a block is one or two bytes. */
+/**
+ * Writes the header blocks of replies. Two fields that occur in every reply are added to the peer's dynamic table once,
+ * after which a block takes only one or two bytes.
+ */
 import { assert } from '../../base/assert.ts';
 import { FLAG, FRAME, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, writeFrameHeader } from './http2/protocol.ts';
 import type { OutputBuffer } from './http2/output-buffer.ts';
 import { encodeStatusMessage, type GrpcStatus, STATUS } from './status.ts';
 
-/** `:status 200` is field 8 of the static table, `content-type` 31. Of the dynamic table, the newest field is 62. */
+/**
+ * In the static table, `:status 200` has index 8 and `content-type` has index 31. The newest entry of the dynamic table
+ * has index 62.
+ */
 const STATUS_200 = 0x88;
 const CONTENT_TYPE: readonly [string, string] = ['content-type', 'application/grpc'];
 const GRPC_STATUS_OK: readonly [string, string] = ['grpc-status', '0'];
 const NEWEST = 0x80 | 62;
-/** Both fields as the table counts them: names, values and 32 bytes each. */
+/** The table size of both fields, which is their names and values plus 32 bytes each. */
 const TABLE_BYTES_NEEDED = 104;
 const TABLE_BYTES_DEFAULT = 4_096;
 
@@ -17,13 +23,13 @@ const LITERAL = 0x00;
 const LITERAL_KEPT = 0x40;
 const TABLE_SIZE = 0x20;
 
-/** Frame headers included: DATA adds its header and the prefix of the message. */
+/** These sizes include the frame headers. A DATA frame adds its own header and the message prefix. */
 const HEAD_BYTES = FRAME_HEADER_BYTES + 2;
 const TRAILERS_BYTES = FRAME_HEADER_BYTES + 1;
 
 export class ReplyHeaders {
   readonly #output: OutputBuffer;
-  /** How many of the two fields the peer's table has: `content-type` comes first. */
+  /** How many of the two fields are in the peer's table. `content-type` is added first. */
   #kept = 0;
   #tableBytes = TABLE_BYTES_DEFAULT;
   #isTableSizeDue = false;
@@ -32,12 +38,18 @@ export class ReplyHeaders {
     this.#output = output;
   }
 
-  /** Both fields are in the peer's table: {@link writeShortHead} and {@link writeShortTrailers} may be used. */
+  /**
+   * Whether both fields are in the peer's table, so that {@link writeShortHead} and {@link writeShortTrailers} can be
+   * used.
+   */
   get isShort(): boolean {
     return this.#kept === 2 && !this.#isTableSizeDue;
   }
 
-  /** The peer's limit for the table. A smaller one must be confirmed in the next block; a larger one is not used. */
+  /**
+   * Applies the peer's table size limit. A smaller limit must be confirmed in the next block, and a larger one is
+   * ignored.
+   */
   limitTable(bytes: number): void {
     if (bytes >= this.#tableBytes) return;
     this.#tableBytes = bytes;
@@ -53,19 +65,19 @@ export class ReplyHeaders {
     this.#write(id, FLAG.endHeaders | FLAG.endStream, [this.#tableSize(), ...this.#statusFields(status)]);
   }
 
-  /** A reply without a message. */
+  /** Writes a reply that has no message. */
   writeTrailersOnly(id: number, status: GrpcStatus): void {
     const head = [this.#tableSize(), Buffer.from([STATUS_200]), this.#contentType()];
     this.#write(id, FLAG.endHeaders | FLAG.endStream, [...head, ...this.#statusFields(status)]);
   }
 
-  /** The answer to a request that is no gRPC call. */
+  /** Writes the response to a request that is not a gRPC call. */
   writeHttpStatus(id: number, httpStatus: number): void {
     const fields = [this.#tableSize(), field(LITERAL, ':status', String(httpStatus))];
     this.#write(id, FLAG.endHeaders | FLAG.endStream, fields);
   }
 
-  /** Writes at `at`; answers where the next frame begins. */
+  /** Writes the headers at offset `at`, and returns the offset of the next frame. */
   writeShortHead(bytes: Buffer, at: number, id: number): number {
     writeFrameHeader(bytes, at, { type: FRAME.headers, flags: FLAG.endHeaders, id, length: 2 });
     bytes[at + FRAME_HEADER_BYTES] = STATUS_200;
@@ -123,7 +135,7 @@ function field(kind: number, name: string, value: string): Buffer {
   return Buffer.concat([Buffer.from([kind]), sizes[0], nameBytes, sizes[1], valueBytes]);
 }
 
-/** RFC 7541 5.1. */
+/** Encodes an integer (RFC 7541 5.1). */
 function integer(kind: number, prefixBits: number, value: number): Buffer {
   const most = (1 << prefixBits) - 1;
   if (value < most) return Buffer.from([kind | value]);

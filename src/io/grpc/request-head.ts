@@ -1,4 +1,4 @@
-/** What the headers of a request say, checked by the rules of HTTP/2 (RFC 9113 8.2, 8.3) and of gRPC. */
+/** Parses the headers of a request, and validates them against the rules of HTTP/2 (RFC 9113 8.2, 8.3) and gRPC. */
 import type { HeaderField } from './http2/hpack-decoder.ts';
 import { Metadata } from './metadata.ts';
 import { type GrpcStatus, STATUS } from './status.ts';
@@ -6,11 +6,11 @@ import { type GrpcStatus, STATUS } from './status.ts';
 export interface RequestHead {
   readonly path: string;
   readonly metadata: Metadata;
-  /** Of `grpc-timeout`; Infinity without one. */
+  /** The value of `grpc-timeout`, or Infinity if it is absent. */
   readonly timeoutMs: number;
-  /** Not 200 for a request that is no gRPC call. */
+  /** The HTTP status, which differs from 200 if the request is not a gRPC call. */
   readonly httpStatus: number;
-  /** A call that ends before it begins. */
+  /** The status with which the call is rejected before it starts, if any. */
   readonly refusal: GrpcStatus | undefined;
 }
 
@@ -19,8 +19,8 @@ const TIMEOUT = /^(\d{1,8})([HMSmun])$/;
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
 /**
- * Undefined for a malformed request. `:authority` may be any text: `etcdctl` 3.4 sends a URL there, and the Go client 3.5.0 sends
- * `#initially=[...]`, both of which `node:http2` resets.
+ * Returns undefined for a malformed request. `:authority` may have any value, because `etcdctl` 3.4 sends a URL there
+ * and the Go client 3.5.0 sends `#initially=[...]`. `node:http2` resets both of these requests.
  */
 export function readRequestHead(fields: readonly HeaderField[]): RequestHead | undefined {
   const pseudo = { method: '', scheme: '', path: '' };
@@ -44,7 +44,7 @@ export function readRequestHead(fields: readonly HeaderField[]): RequestHead | u
   };
 }
 
-/** False for one that is unknown or comes twice. */
+/** Returns false for an unknown or duplicate pseudo-header. */
 function addPseudoHeader(
   pseudo: { method: string; scheme: string; path: string },
   fields: readonly HeaderField[],
@@ -59,7 +59,7 @@ function addPseudoHeader(
   return isValid;
 }
 
-/** Not for headers that belong to one connection: HTTP/2 has none of them. */
+/** Returns false for connection-specific headers, which HTTP/2 forbids. */
 function isAllowed({ name, value, isValid }: HeaderField): boolean {
   switch (name) {
     case 'connection':
@@ -75,7 +75,7 @@ function isAllowed({ name, value, isValid }: HeaderField): boolean {
   }
 }
 
-/** Undefined when it is none. */
+/** Parses `grpc-timeout` into milliseconds. Returns undefined if it is malformed. */
 function timeoutOf(text: string | undefined): number | undefined {
   if (text === undefined) return Number.POSITIVE_INFINITY;
   const [, amount, unit = ''] = TIMEOUT.exec(text) ?? [];

@@ -1,15 +1,17 @@
-/** Decodes the header blocks of a connection. Clients send the same block for call after call: it is decoded once. */
+/**
+ * Decodes the header blocks of a connection. Clients send the same block for many calls, so decoded blocks are cached.
+ */
 import { HpackDecoder } from './http2/hpack-decoder.ts';
 import { readRequestHead, type RequestHead } from './request-head.ts';
 
 interface KnownBlock {
   readonly block: Buffer;
-  /** Of the decoder's table, which gives the block its meaning. */
+  /** The version of the decoder's table, on which the block's meaning depends. */
   readonly version: number;
   readonly head: RequestHead | undefined;
 }
 
-/** A client alternates between a few methods. */
+/** The cache is small because a client alternates between only a few methods. */
 const KNOWN_BLOCKS = 4;
 const KNOWN_BLOCK_BYTES_MAX = 256;
 
@@ -22,7 +24,7 @@ export class RequestHeads {
     this.#decoder = new HpackDecoder(headerBytesMax);
   }
 
-  /** Undefined for a malformed request. Throws what {@link HpackDecoder.decode} throws. */
+  /** Returns undefined for a malformed request. Throws the same errors as {@link HpackDecoder.decode}. */
   read(bytes: Buffer, from: number, to: number): RequestHead | undefined {
     for (const known of this.#known)
       if (known.version === this.#decoder.version && isSame(known.block, bytes, from, to)) return known.head;
@@ -35,13 +37,13 @@ export class RequestHeads {
     return head;
   }
 
-  /** Trailers, and headers of streams that are closed: they count for the table only. */
+  /** Decodes a block only to keep the table in sync. This is used for trailers, and for headers of closed streams. */
   skip(bytes: Buffer, from: number, to: number): void {
     this.#decoder.decode(bytes, from, to);
   }
 }
 
-/** Blocks are some ten bytes long: a call into the platform would cost more. */
+/** Compares in JavaScript, because blocks are only about ten bytes long and a native call would cost more. */
 function isSame(block: Buffer, bytes: Buffer, from: number, to: number): boolean {
   if (block.length !== to - from) return false;
   for (let i = 0; i < block.length; i++) if (block[i] !== bytes[from + i]) return false;

@@ -1,4 +1,4 @@
-/** Sends the replies of one connection, as far as the client's windows and its socket have room. */
+/** Sends the replies of one connection, as far as the client's flow-control windows and the socket's buffer allow. */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { ERROR, FRAME, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Http2Fault } from './http2/protocol.ts';
 import { DEFAULT_WINDOW, WINDOW_MAX, writeFrameHeader } from './http2/protocol.ts';
@@ -11,38 +11,50 @@ import { COPIED_BYTES_MAX, Unsent, writePrefix } from './unsent.ts';
 /** The sending side of a call. */
 export interface Outgoing {
   readonly id: number;
-  /** Bytes that the client still takes for this call; below zero after it has lowered its setting. */
+  /**
+   * The number of bytes that the client still accepts on this call. It can be negative after the client has lowered its
+   * setting.
+   */
   sendWindow: number;
   hasHead: boolean;
   unsent: Unsent | undefined;
-  /** The last frame is written. */
+  /** Called when the last frame has been written. */
   onSent(): void;
-  /** All messages so far are written. */
+  /** Called when all queued messages have been written. */
   onDrained(): void;
 }
 
-/** Messages go to the socket only while less than this waits there: small replies do not queue behind all of a large one. */
+/**
+ * Messages are written to the socket only while it buffers less than this, so that small replies do not queue behind
+ * the whole of a large one.
+ */
 const SOCKET_BYTES_MAX = 262_144;
-/** A frame that carries less, although more is there, shows a client that opens its window by a few bytes each time. */
+/**
+ * A frame smaller than this, sent while more data is pending, indicates a client that opens its window only a few bytes
+ * at a time.
+ */
 const TINY_BYTES = 256;
 
 export class Sender {
   readonly output: OutputBuffer;
   readonly headers: ReplyHeaders;
-  /** Written to the socket and not yet taken by the network. */
+  /** The number of bytes written to the socket but not yet sent to the network. */
   socketBytes = 0;
-  /** Bytes in all queues of calls. */
+  /** The total number of bytes in the queues of all calls. */
   unsentBytes = 0;
-  /** Tiny frames since the connection looked here last. */
+  /** The number of tiny frames since the connection last checked. */
   tinyFrames = 0;
-  /** Something of a call was sent since the client's last ping. Clients measure the network by a ping for each reply. */
+  /**
+   * Whether any call data has been sent since the client's last ping. Clients measure the network by sending a ping for
+   * each reply.
+   */
   hasSent = false;
-  /** On the server's clock, as of the last event. */
+  /** The time of the last event, on the server's clock. */
   now = 0;
   #window = DEFAULT_WINDOW;
-  /** Of new calls. */
+  /** The initial window for new calls. */
   #callWindow = DEFAULT_WINDOW;
-  /** Calls that have bytes, and room in their own window. */
+  /** The calls that have data to send and space in their own window. */
   readonly #ready: Set<Outgoing> = new Set();
 
   constructor(onFilled: () => void) {
@@ -54,7 +66,7 @@ export class Sender {
     return this.#callWindow;
   }
 
-  /** The only message and the status OK, in one piece if there is room. */
+  /** Sends the only message and the OK status, in a single piece if there is enough space. */
   reply(to: Outgoing, message: Uint8Array): void {
     const size = PREFIX_BYTES + message.length;
     if (to.hasHead || !this.headers.isShort || size > COPIED_BYTES_MAX || !this.#hasRoom(to, size)) {
@@ -70,7 +82,7 @@ export class Sender {
     to.onSent();
   }
 
-  /** The message begins with `front`. */
+  /** Sends a message that consists of `front` followed by `message`. */
   send(to: Outgoing, message: Uint8Array, front: Uint8Array = EMPTY_BYTES): void {
     if (!to.hasHead) this.headers.writeHead(to.id);
     to.hasHead = true;
@@ -87,7 +99,7 @@ export class Sender {
     this.#makeReady(to);
   }
 
-  /** The status follows the last message. */
+  /** Sends the status after the last message. */
   end(to: Outgoing, status: GrpcStatus): void {
     if (to.unsent !== undefined) {
       to.unsent.status = status;
@@ -98,14 +110,14 @@ export class Sender {
     to.onSent();
   }
 
-  /** The call is gone: nothing more of it is sent. */
+  /** Discards the unsent data of a call that no longer exists. */
   forget(to: Outgoing): void {
     this.unsentBytes -= to.unsent?.size ?? 0;
     to.unsent = undefined;
     this.#ready.delete(to);
   }
 
-  /** The client takes more bytes, of the whole connection. */
+  /** Increases the connection's window. */
   openWindow(bytes: number): void {
     this.#window += bytes;
     if (this.#window > WINDOW_MAX)
@@ -113,7 +125,7 @@ export class Sender {
     this.pump();
   }
 
-  /** The client takes more bytes of one call. False when its window would be too large. */
+  /** Increases a call's window. Returns false if the window would become too large. */
   openCallWindow(to: Outgoing, bytes: number): boolean {
     to.sendWindow += bytes;
     if (to.sendWindow > WINDOW_MAX) return false;
@@ -121,7 +133,7 @@ export class Sender {
     return true;
   }
 
-  /** The setting counts for the calls that are open, too. */
+  /** Sets the initial window size, which also affects the calls that are already open. */
   setCallWindow(bytes: number, open: Iterable<Outgoing>): void {
     const more = bytes - this.#callWindow;
     this.#callWindow = bytes;
@@ -130,9 +142,9 @@ export class Sender {
         throw new Http2Fault(ERROR.flowControl, "a stream's flow-control window is too large");
   }
 
-  /** Sends a frame of each call in turn, until the room or the bytes are used up. */
+  /** Sends one frame per call in round-robin order, until there is no more space or no more data. */
   pump(): void {
-    // A call that is added again while the set is walked comes once more, after the others.
+    // A call that is added again during the iteration is visited again, after the others.
     for (const to of this.#ready) {
       if (this.#window <= 0 || this.#isSocketFull) return;
       this.#ready.delete(to);

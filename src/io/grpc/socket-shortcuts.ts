@@ -1,15 +1,16 @@
 /**
- * Reads and writes of a socket that nothing holds up. For a small message the streams of Node.js cost more than the system call: they queue a tick
- * for each read and each write. Whatever must wait goes through the stream, as does everything where these shortcuts do not apply.
+ * Fast paths for socket reads and writes that do not have to wait. For a small message, Node.js streams cost more than
+ * the system call, because they queue a tick for each read and write. Anything that has to wait, or that these fast
+ * paths do not support, goes through the stream.
  */
 import { writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 
-/** Larger writes often have to wait, and gain nothing. */
+/** Larger writes often have to wait, so they do not benefit from the fast path. */
 const AT_ONCE_BYTES_MAX = 16_384;
 
-/** Like `socket.on('data', receive)` for the only reader of a socket. */
+/** Works like `socket.on('data', receive)`, provided that this is the socket's only reader. */
 export function readDirectly(socket: Duplex, receive: (bytes: Buffer) => void): void {
   socket.on('data', receive);
   if (!(socket instanceof Socket)) return;
@@ -21,7 +22,7 @@ export function readDirectly(socket: Duplex, receive: (bytes: Buffer) => void): 
   };
 }
 
-/** Writes what the kernel takes at once, and returns the rest. */
+/** Writes as much as the kernel accepts immediately, and returns the rest. */
 export function writeDirectly(socket: Duplex, pieces: readonly Uint8Array[]): readonly Uint8Array[] {
   const bytes = pieces.length === 1 ? pieces[0] : undefined;
   if (bytes === undefined || bytes.length > AT_ONCE_BYTES_MAX || socket.writableLength > 0) return pieces;
@@ -31,12 +32,15 @@ export function writeDirectly(socket: Duplex, pieces: readonly Uint8Array[]): re
     const count = writeSync(fd, bytes);
     return count === bytes.length ? [] : [bytes.subarray(count)];
   } catch {
-    // Full or broken: the stream waits, or reports it.
+    // The socket is full or broken, so let the stream wait or report the error.
     return pieces;
   }
 }
 
-/** Of an open connection without TLS, which is a subclass; else -1, as always on Windows. Never kept: after a close the number is that of another file. */
+/**
+ * Returns the file descriptor of an open connection without TLS (TLS sockets are a subclass). Returns -1 otherwise, and
+ * always on Windows. Never cache the result, because after a close the number can refer to another file.
+ */
 function descriptorOf(socket: Duplex): number {
   if (socket.constructor !== Socket) return -1;
   const { connecting, _handle: handle } = socket as Socket & { readonly _handle?: { readonly fd?: number } | null };

@@ -1,4 +1,4 @@
-/** How a call ends, and the text of it on the wire. */
+/** gRPC status codes, and the wire encoding of status messages. */
 
 export const STATUS = {
   ok: 0,
@@ -24,21 +24,24 @@ export interface GrpcStatus {
   /** One of {@link STATUS}. */
   readonly code: number;
   readonly message: string;
-  /** Further trailers; names in lower case, values in ASCII. */
+  /** Additional trailers, with lowercase names and ASCII values. */
   readonly trailers?: Readonly<Record<string, string>>;
 }
 
 export const OK: GrpcStatus = { code: STATUS.ok, message: '' };
-/** Ends a call that hit a bug. The text of the error stays in the log. */
+/** The status for a call that hit a bug. The error message appears only in the log. */
 export const INTERNAL_ERROR: GrpcStatus = {
   code: STATUS.internal,
   message: 'internal error; the request may have taken effect, and the log of the node has details',
 };
 
-/** Of an encoded message. The trailers must fit into one frame. */
+/** The maximum size of an encoded status message. The trailers must fit in one frame. */
 const MESSAGE_BYTES_MAX = 4_096;
 
-/** The value of `grpc-message`: UTF-8, all but printable ASCII as `%XX`. What is too long is cut between two characters. */
+/**
+ * Encodes the value of `grpc-message` as UTF-8, escaping everything except printable ASCII as `%XX`. A message that is
+ * too long is truncated at a character boundary.
+ */
 export function encodeStatusMessage(message: string): string {
   if (message.length <= MESSAGE_BYTES_MAX && /^[ -$&-~]*$/.test(message)) return message;
   let text = '';

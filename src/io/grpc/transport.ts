@@ -1,18 +1,23 @@
-/** Carries bytes between a connection and its socket: plain, TLS, or any other stream with two directions. */
+/**
+ * Moves data between a connection and its socket, which can be a TCP socket, a TLS socket or any other duplex stream.
+ */
 import type { Peer } from '../../model/access.ts';
 import type { Duplex } from 'node:stream';
 import { Connection, type ConnectionOptions } from './connection.ts';
 import { readDirectly, writeDirectly } from './socket-shortcuts.ts';
 
-/** More than this waits in the socket: the client does not read, and is not read either. */
+/** If the socket buffers more than this, the client is not reading, so the server stops reading from it too. */
 const READ_STOP_BYTES = 1_048_576;
-/** For the client to read GOAWAY and close its side. */
+/** The time that the client gets to read GOAWAY and close its side. */
 const CLOSING_MS = 1_000;
 
 export interface TransportHost extends Omit<ConnectionOptions, 'onOutput' | 'now' | 'peer'> {
-  /** The transport has bytes to write: {@link Transport.flush} is wanted in this turn of the event loop. */
+  /**
+   * Called when the transport has data to write. The host must call {@link Transport.flush} in this turn of the event
+   * loop.
+   */
   onOutput(transport: Transport): void;
-  /** {@link Transport.tick} is wanted at this time. */
+  /** Requests a call to {@link Transport.tick} at the given time. */
   wakeAt(at: number): void;
   onClosed(transport: Transport): void;
 }
@@ -21,7 +26,7 @@ export class Transport {
   readonly connection: Connection;
   readonly #host: TransportHost;
   readonly #socket: Duplex;
-  /** When the network last took bytes, or there were none. */
+  /** The last time at which a write made progress or the socket's buffer was empty. */
   #writtenAt: number;
   #isReadStopped = false;
   #endedAt: number | undefined = undefined;
@@ -59,7 +64,7 @@ export class Transport {
     });
   }
 
-  /** All that waits leaves in one write. */
+  /** Sends all pending output in one write. */
   flush(): void {
     this.#guard(this.#flush);
   }
@@ -68,7 +73,7 @@ export class Transport {
     const socket = this.#socket;
     const { sender } = this.connection;
     let pieces: readonly Uint8Array[] = sender.output.take();
-    // What is unsent goes on when the stream reports a write.
+    // Unsent data must go through the stream, because sending resumes only when the stream reports a completed write.
     if (sender.unsentBytes === 0 && socket.writable) pieces = writeDirectly(socket, pieces);
     if (pieces.length > 0 && socket.writable) {
       if (socket.writableLength === 0) this.#writtenAt = this.connection.sender.now;
@@ -95,7 +100,7 @@ export class Transport {
     this.#socket.destroy();
   }
 
-  /** After an unexpected error outside a call the state of the connection is unknown, so it is closed. */
+  /** Closes the connection after an unexpected error outside a call, because its state is then unknown. */
   #guard(act: () => void): void {
     try {
       act();
@@ -120,7 +125,10 @@ export class Transport {
     this.#socket.pause();
   }
 
-  /** Writes what is left, GOAWAY at least, and closes. What the client still sends is read and dropped, else the kernel would answer with a reset. */
+  /**
+   * Writes the remaining output, which includes GOAWAY, and closes the socket. Any further data from the client is read
+   * and discarded, because the kernel would otherwise respond with a reset.
+   */
   #end(): void {
     if (this.#endedAt !== undefined) return;
     this.#endedAt = performance.now();

@@ -1,20 +1,20 @@
-/** Messages of one reply that wait for the client to make room. */
+/** Queues the messages of one reply until the client can accept more data. */
 import type { OutputBuffer } from './http2/output-buffer.ts';
 import { PREFIX_BYTES } from './message-reader.ts';
 import type { GrpcStatus } from './status.ts';
 
-/** Smaller pieces are copied side by side, larger ones written from where they are. */
+/** Pieces up to this size are copied into one buffer. Larger ones are written without copying. */
 export const COPIED_BYTES_MAX = 8_192;
 
 export class Unsent {
-  /** How the reply ends after its last message; undefined while it may go on. */
+  /** The status to send after the last message, or undefined while more messages may follow. */
   status: GrpcStatus | undefined;
   size = 0;
-  /** When the client last took some of it. */
+  /** The time at which the client last accepted some of the data. */
   movedAt: number;
   #pieces: Uint8Array[] = [];
   #first = 0;
-  /** Of the first piece, what has been sent. */
+  /** The number of bytes of the first piece that have been sent. */
   #offset = 0;
 
   constructor(now: number) {
@@ -49,7 +49,10 @@ export class Unsent {
     }
   }
 
-  /** Dropped pieces leave the array in large steps: one by one, a long queue would be moved again and again. */
+  /**
+   * Drops the first piece. The array is compacted in batches, because removing pieces one at a time would repeatedly
+   * shift a long queue.
+   */
   #dropFirst(): void {
     this.#pieces[this.#first] = EMPTY;
     this.#first += 1;
@@ -62,7 +65,10 @@ export class Unsent {
 
 const EMPTY: Uint8Array = new Uint8Array(0);
 
-/** The five bytes before a message, no compression and its length, and then its `front`. Returns where the `restBytes` of it go. */
+/**
+ * Writes the five-byte message prefix (the no-compression flag and the length), followed by `front`. Returns the offset
+ * for the remaining `restBytes` of the message.
+ */
 export function writePrefix(bytes: Buffer, at: number, restBytes: number, front: Uint8Array): number {
   bytes[at] = 0;
   bytes.writeUInt32BE(front.length + restBytes, at + 1);

@@ -1,6 +1,6 @@
 /**
- * The way back into a secured cluster for who has lost the last credential of its user `root`: whoever can read the files of a voter can make another.
- * The node may run.
+ * Restores access to a secured cluster after the last credential of the `root` user has been lost. Anyone who can read
+ * a voter's files can issue a new one, even while the node is running.
  */
 import { checkCall, text } from '../../base/arguments.ts';
 import { issueCertificate, newKeyPair } from '../tls/authority.ts';
@@ -10,7 +10,7 @@ import { StorageError } from '../storage/disk-errors.ts';
 import { SystemClock } from '../system-clock.ts';
 import { inspectDirectory, NothingToRecoverError } from './offline-recovery.ts';
 
-/** `root` cannot be deleted while users are enforced, and may do everything. */
+/** The `root` user has all permissions, and cannot be deleted while authentication is enforced. */
 const ROOT = 'root';
 
 /**
@@ -46,7 +46,7 @@ export function adminCredential(folder: string): Credential {
   };
 }
 
-/** Undefined when the log cannot be read: that is no reason to refuse the credential. */
+/** Returns undefined if the log cannot be read, because the credential can be issued without the cluster name. */
 function clusterNameIn(folder: string): string | undefined {
   try {
     return inspectDirectory(folder).founding?.clusterName;

@@ -1,4 +1,7 @@
-/** Forces a new cluster from the log that a standalone etcd keeps, after that etcd was restored from older data. recovery.md, R-9. */
+/**
+ * Forces a new cluster from the log stored in a standalone etcd, after that etcd was restored from older data. See
+ * recovery.md, R-9.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { checkCall, fields, listOf, optional, text, wholeNumber } from '../../base/arguments.ts';
 import { concatBytes, utf8 } from '../../base/bytes.ts';
@@ -28,18 +31,21 @@ import { SystemRandom } from '../system-random.ts';
 import type { EtcdLink, EtcdLinkOptions } from '../transport/etcd-link.ts';
 import { checkFloor, chooseFloor, VALID_DATE } from './floor-time.ts';
 
-/** An entry has up to 1 MiB. */
+/** Pages are small because an entry can be up to 1 MiB. */
 const KEYS_PER_PAGE = 16;
 const POLL_MS = 250;
-/** Running nodes take a free leadership key well within this time. */
+/** Running nodes acquire a vacant leadership key well within this time. */
 const VACANT_MS = 2_000;
-/** A restored etcd keeps the leadership key of the old leader for its lease, and for the time of its own election. */
+/** A restored etcd keeps the old leader's leadership key for the lease TTL plus the duration of etcd's own election. */
 const LEASE_MARGIN_MS = 10_000;
 
-/** The link logs which member it uses; a request that fails is reported by its error. */
+/** Discards the link's messages about which member it uses. Failed requests are reported through their errors. */
 const QUIET: Logger = { log: () => undefined, child: () => QUIET };
 
-/** The cluster in etcd is unchanged, unless the message says that this is unknown. */
+/**
+ * Forcing a new cluster in etcd failed. The cluster in etcd is unchanged, unless the message states that the outcome is
+ * unknown.
+ */
 export class EtcdRecoveryError extends FunkError {
   readonly code = 'FUNK_ETCD_RECOVERY';
   readonly exitCode = 78;
@@ -61,7 +67,10 @@ export interface EtcdRecoveryResult {
   readonly firstIndex: LogIndex;
 }
 
-/** Resolves with undefined when there is no cluster below the prefix. Rejects while a node leads. */
+/**
+ * Forces a new cluster from the log stored in etcd. Resolves with undefined if there is no cluster under the prefix.
+ * Rejects if the cluster still has a leader.
+ */
 export async function forceNewClusterInEtcd(options: EtcdRecoveryOptions): Promise<EtcdRecoveryResult | undefined> {
   const checks = {
     endpoints: listOf(text),
@@ -93,7 +102,7 @@ export async function forceNewClusterInEtcd(options: EtcdRecoveryOptions): Promi
     const value = image.subarray(piece * IMAGE_PIECE_BYTES, (piece + 1) * IMAGE_PIECE_BYTES);
     await etcd.write(unchanged, [{ key: layout.piece(base.index, piece), value }], []);
   }
-  // Terms are revisions of etcd here, so the term stays.
+  // With etcd, terms are etcd revisions, so the term is preserved.
   const header = encodeImageHeader({ lastLog: { index: base.index, term: last.term }, pieces, crc: crc32c(image) });
   const puts = [
     { key: layout.cluster, value: utf8(clusterId) },
@@ -147,13 +156,13 @@ function only(key: string): KeyRange {
   return { from: key, to: `${key}\0` };
 }
 
-/** One request to etcd at a time. */
+/** Sends requests to etcd one at a time. */
 class EtcdCalls implements Disposable {
   readonly #link: EtcdLink;
   readonly #waiting: ((answer: EtcdAnswer) => void)[];
 
   static async open(options: EtcdLinkOptions): Promise<EtcdCalls> {
-    // Loaded late: the other offline tools need no gRPC.
+    // The module is loaded lazily because the other offline tools do not need gRPC.
     const { EtcdLink } = await import('../transport/etcd-link.ts');
     const waiting: ((answer: EtcdAnswer) => void)[] = [];
     const link = await EtcdLink.open(
@@ -171,7 +180,7 @@ class EtcdCalls implements Disposable {
     this.#waiting = waiting;
   }
 
-  /** All keys of the range, at one revision. */
+  /** Reads all keys in the range at a single revision. */
   async read({ from, to }: KeyRange): Promise<EtcdKeyValue[]> {
     const kvs: EtcdKeyValue[] = [];
     let at: { readonly revision?: number } = {};

@@ -1,4 +1,7 @@
-/** Chooses the time from which a restored or forced cluster takes its first tokens, and refuses a clock that is evidently wrong. */
+/**
+ * Chooses the time from which a restored or forced cluster derives its first fencing tokens, and rejects a clock that
+ * is clearly wrong.
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Check, kind } from '../../base/arguments.ts';
@@ -7,9 +10,12 @@ import { FLOOR_TIME_MAX_MS, FLOOR_TIME_MIN_MS, firstTimeAbove, type ForcedState 
 import { type LogIndex, NO_INDEX } from '../../model/ids.ts';
 import { parseSnapshotFileName } from '../../wire/raft/snapshot-file.ts';
 
-/** A clock that is behind by no more than this is not called wrong. */
+/** The amount by which a clock may be behind before it is considered wrong. */
 const SKEW_MS = 2_000;
-/** A clock that is further ahead of the backup is more likely wrong than right, and tokens can never be lowered again. */
+/**
+ * A clock that is further ahead of the backup than this is probably wrong, and fencing tokens can never be lowered
+ * again.
+ */
 const BACKUP_AGE_MAX_MS = 10 * 365 * 86_400_000;
 const CLOCK_ADVICE = 'Correct the clock, or give the time with --token-floor. Nothing was changed';
 
@@ -18,25 +24,25 @@ export const VALID_DATE: Check = kind(
   (value) => value instanceof Date && !Number.isNaN(value.getTime()),
 );
 
-/** The new cluster could issue a fencing token for the second time. Nothing was changed. */
+/** The new cluster could reissue a fencing token that has already been used. Nothing was changed. */
 export class TokenFloorError extends FunkError {
   readonly code = 'FUNK_TOKEN_FLOOR';
   readonly exitCode = 78;
 }
 
 export interface ChosenFloor {
-  /** Unix milliseconds. */
+  /** The floor, in Unix milliseconds. */
   readonly timeMs: number;
-  /** The operator gave it; otherwise it is from the clock. */
+  /** True if the operator specified the time, and false if it was read from the clock. */
   readonly isStated: boolean;
 }
 
-/** All times are Unix milliseconds. */
+/** The inputs for choosing the floor. Numeric times are in Unix milliseconds. */
 export interface FloorFacts {
   readonly nowMs: number;
-  /** From the operator. */
+  /** The time that the operator specified, if any. */
   readonly stated: Date | undefined;
-  /** When the state was copied. */
+  /** The time at which the state was copied. */
   readonly takenAtMs: number;
 }
 
@@ -65,11 +71,12 @@ function clockProblem(nowMs: number, takenAtMs: number): string | undefined {
 }
 
 /**
- * Checks the floor against what the cluster is known to have issued: by its state, and by `earlierIndex`, which is from other data of the cluster.
+ * Checks the floor against the tokens that the cluster is known to have issued, according to its state and to
+ * `earlierIndex`, which comes from other data of the same cluster.
  * @throws {TokenFloorError}
  */
 export function checkFloor({ timeMs, isStated }: ChosenFloor, forced: ForcedState, earlierIndex: LogIndex): void {
-  // The other data may be of an unrelated cluster: the operator can overrule it.
+  // The other data may belong to an unrelated cluster, so the operator can override this check.
   const isAboveEarlier = isStated || forced.base.index > earlierIndex;
   if (isAboveEarlier && timeMs >= forced.floorNeededMs - SKEW_MS) return;
   const neededMs = Math.max(forced.floorNeededMs, isAboveEarlier ? 0 : firstTimeAbove(earlierIndex));
@@ -83,7 +90,10 @@ export function checkFloor({ timeMs, isStated }: ChosenFloor, forced: ForcedStat
   );
 }
 
-/** The highest index of a snapshot in the data directory, including data that was set aside. A restored cluster starts with a snapshot. */
+/**
+ * Returns the highest snapshot index in the data directory, including data that was set aside. A restored cluster
+ * starts with a snapshot.
+ */
 export function highestSnapshotIndex(folder: string): LogIndex {
   const quarantine = join(folder, 'quarantine');
   const folders = [folder, ...listNames(quarantine).map((name) => join(quarantine, name))];

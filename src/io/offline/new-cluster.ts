@@ -1,10 +1,11 @@
 /**
- * Computes a new cluster from a backup of an old one: its id, its members, and the initial data of each. Members that are created together derive
- * the same ids from the same input, without communicating. raft.md 14, R-4, R-5.
+ * Computes a new cluster from a backup of an old one: its ID, its members, and each member's initial data. Members that
+ * are created together derive the same IDs from the same input, without communicating. See raft.md 14, R-4 and R-5.
  *
- * They cannot derive the same time, from which the counters start. So only the first of them starts from its clock, and the others from a lower
- * placeholder. Their configuration is joint, with the first one as its other half: no leader is elected without its vote, which it gives to no
- * shorter log. It becomes the leader, and its snapshot replaces the placeholders.
+ * The members cannot agree on the time from which the counters start. Therefore only the first member starts from its
+ * clock, and the others start from a lower placeholder. The configuration is joint, and its other half consists of the
+ * first member alone. No leader can be elected without that member's vote, and it never votes for a shorter log. It
+ * therefore becomes the leader, and its snapshot replaces the placeholders.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { present } from '../../base/assert.ts';
@@ -23,7 +24,10 @@ import { SystemRandom } from '../system-random.ts';
 
 const CLUSTER_ID_BYTES = 16;
 const DATA_ID_BYTES = 8;
-/** Releases before 0.3.0 compute another state from the same backup: their nodes must not get the same cluster id. */
+/**
+ * Releases before 0.3.0 compute a different state from the same backup, so their nodes must not derive the same cluster
+ * ID.
+ */
 const DERIVATION = 2;
 
 /** This node is not in the list of members. Nothing was changed. */
@@ -32,7 +36,9 @@ export class NotAPeerError extends FunkError {
   readonly exitCode = 78;
 }
 
-/** The id of the new cluster, and its voters with new data ids, so that members with old data are refused. */
+/**
+ * The ID of the new cluster, and its voters. The voters get new data IDs so that members with old data are rejected.
+ */
 export interface NewNames {
   readonly clusterId: ClusterId;
   readonly voters: ReadonlyMap<NodeId, DataId>;
@@ -43,7 +49,10 @@ export function namesAlone(nodeId: NodeId): NewNames {
   return { clusterId: mintClusterId(new SystemRandom()), voters: new Map([[nodeId, dataId]]) };
 }
 
-/** The same result for the same backup and list, in any order. */
+/**
+ * Derives the IDs from a backup and a list of peers. The same backup and peers always give the same result, regardless
+ * of the order of the list.
+ */
 export function namesTogether({ sha256 }: BackupFile, peers: readonly NodeId[]): NewNames {
   const sorted = [...new Set(peers)].sort();
   const draw = (what: string, size: number): Buffer =>
@@ -61,15 +70,20 @@ export interface RecoveredCluster {
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
   readonly voters: readonly NodeId[];
-  /** First index of the new log: above every fencing token that the old cluster may have issued. */
+  /** The first index of the new log. It is higher than any fencing token that the old cluster may have issued. */
   readonly firstIndex: LogIndex;
-  /** The revision at which its store starts; lower ones are compacted. */
+  /** The revision at which the new cluster's store starts. Lower revisions are compacted. */
   readonly firstRevision: Revision;
-  /** The voter that leads first: the cluster starts when it runs. On the others, the index and revision above are replaced by its own. */
+  /**
+   * The voter that becomes the first leader. The cluster starts once this voter is running. On the other voters,
+   * `firstIndex` and `firstRevision` are replaced by this voter's values.
+   */
   readonly firstLeader: NodeId;
-  /** The cluster that it replaces; undefined after a restore. */
+  /** The ID of the cluster that the new one replaces, or undefined after a restore. */
   readonly replaces: ClusterId | undefined;
-  /** Number of entries that the old cluster may not have committed, and that now count as committed. */
+  /**
+   * The number of entries that the old cluster may not have committed, and that the new cluster treats as committed.
+   */
   readonly uncertain: number;
 }
 
@@ -80,17 +94,20 @@ export interface Beginning {
   readonly nodeId: NodeId;
   readonly copy: AgreedCopy;
   readonly names: NewNames;
-  /** The new cluster replaces that of the backup, whose nodes stop serving when they see the new one. */
+  /** Whether the new cluster replaces the backup's cluster, whose nodes then stop serving when they see the new one. */
   readonly replacesOld: boolean;
-  /** Unix milliseconds. */
+  /** The current time, in Unix milliseconds. */
   readonly now: number;
   readonly floor: ChosenFloor;
-  /** An index that the cluster is known to have reached, from other data than the copy. */
+  /** An index that the cluster is known to have reached, according to data other than `copy`. */
   readonly earlierIndex: LogIndex;
   readonly segmentBytes?: number;
 }
 
-/** Old data is moved to `quarantine/<aside>`. Throws `TokenFloorError` before it changes anything. */
+/**
+ * Writes this node's initial data for the new cluster, and moves any old data to `quarantine/<aside>`. If it throws
+ * `TokenFloorError`, nothing has been changed.
+ */
 export function beginAnew(
   disk: DiskPort,
   folder: string,

@@ -1,6 +1,6 @@
 /**
- * Creates the data of a member with a given initial state: it is prepared next to existing data, made durable, and activated in one atomic step.
- * The caller holds the lock of the directory. raft.md 14, R-4, R-5.
+ * Creates a member's data from a given initial state. The data is prepared alongside any existing data, made durable,
+ * and activated in one atomic step. The caller must hold the directory's lock. See raft.md 14, R-4 and R-5.
  */
 import type { Term } from '../../model/ids.ts';
 import type { SnapshotMeta } from '../../model/log.ts';
@@ -17,13 +17,13 @@ export interface FreshContents {
   readonly identity: Identity;
   readonly meta: SnapshotMeta;
   readonly image: Uint8Array;
-  /** Size of the first segments; default 1 MiB, as for a new node. */
+  /** The size of the first segments. Default: 1 MiB, as for a new node. */
   readonly segmentBytes?: number | undefined;
 }
 
 /**
- * Old data is moved to `quarantine/<aside>`; undefined when there is none. Throws `DiskFailedError`; then the directory is unchanged, or the next
- * start completes the work.
+ * Installs the new data and moves the old data to `quarantine/<aside>`. `aside` is undefined if there is no old data.
+ * If this throws `DiskFailedError`, either the directory is unchanged or the next start completes the operation.
  */
 export function putFreshData(disk: DiskPort, folder: string, contents: FreshContents, aside: string | undefined): void {
   const incoming = `${folder}/${INCOMING}`;

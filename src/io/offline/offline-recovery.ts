@@ -1,6 +1,7 @@
 /**
- * Commands for the data directory of a stopped node: inspect, back up, set aside, or replace by the start of a new cluster. raft.md 14, R-1, R-2,
- * R-4 and R-5. Commands that change something hold the lock of the directory.
+ * Commands that operate on a stopped node's data directory: they inspect it, back it up, set its data aside, or replace
+ * the data with the initial state of a new cluster. Commands that modify the directory hold its lock. See raft.md 14,
+ * R-1, R-2, R-4 and R-5.
  */
 import { checkCall, fields, listOf, optional, text } from '../../base/arguments.ts';
 import { existsSync, readdirSync } from 'node:fs';
@@ -25,7 +26,10 @@ import { chooseFloor, highestSnapshotIndex, VALID_DATE } from './floor-time.ts';
 import { beginAnew, type RecoveredCluster, namesAlone, namesTogether } from './new-cluster.ts';
 import { SystemDisk } from '../storage/system-disk.ts';
 
-/** Entries of a directory that count as empty: no data of a node, or only data that was set aside. */
+/**
+ * A directory that contains only these entries counts as empty. They hold either no node data or only data that was set
+ * aside.
+ */
 const NO_DATA: readonly string[] = [
   'LOCK',
   'PEERS',
@@ -53,7 +57,7 @@ const NO_DATA: readonly string[] = [
   'lost+found',
 ];
 
-/** The directory has no state to continue from. */
+/** The directory contains no state that can be recovered. */
 export class NothingToRecoverError extends FunkError {
   readonly code = 'FUNK_NOTHING_TO_RECOVER';
   readonly exitCode = 1;
@@ -68,7 +72,7 @@ export interface Inspection extends RecoveredState {
   readonly snapshotIndex: LogIndex | undefined;
 }
 
-/** Read-only, and without the lock. Throws the same errors as a start of the node. */
+/** Reads a data directory without modifying or locking it. Throws the same errors as starting the node would. */
 export function inspectDirectory(folder: string): Inspection {
   checkCall({ folder: text }, folder);
   if (isMoveUnderWay(new SystemDisk(), folder)) {
@@ -83,7 +87,7 @@ export function inspectDirectory(folder: string): Inspection {
   return { ...recoveredState(log), nodeId, stamp: dataId, clusterId, term: hardState.term, commitHint, snapshotIndex };
 }
 
-/** Throws when there is no data of a node, not even damaged. */
+/** Throws {@link NothingToRecoverError} if the directory contains no node data, whether intact or damaged. */
 export function requireNodeData(folder: string): void {
   checkCall({ folder: text }, folder);
   if (!holdsNode(folder)) throw new NothingToRecoverError(`${folder} contains no node data`);
@@ -94,14 +98,20 @@ export function refuseWithoutNode(folder: string): void {
   requireNodeData(folder);
 }
 
-/** At its next start the node is a new member, with the same id if that was readable or is given with `--node-id`. */
+/**
+ * Moves the node's data to `quarantine/`. At its next start, the node is a new member. It keeps its ID if the ID was
+ * readable or is specified with `--node-id`.
+ */
 export async function setAside(folder: string): Promise<SetAside> {
   checkCall({ folder: text }, folder);
   requireNodeData(folder);
   return await setDirectoryAside(folder);
 }
 
-/** The state of a stopped node, including entries that may not be committed. Rejects with `DirectoryLockedError` while it runs. */
+/**
+ * Copies the state of a stopped node, including entries that may not have been committed. Rejects with
+ * `DirectoryLockedError` if the node is running.
+ */
 export async function copyDirectory(folder: string): Promise<Backup> {
   checkCall({ folder: text }, folder);
   requireNodeData(folder);
@@ -111,7 +121,10 @@ export async function copyDirectory(folder: string): Promise<Backup> {
   });
 }
 
-/** For several nodes that create a new cluster together: the same list and backup for each. */
+/**
+ * The input for several nodes that create a new cluster together. Each node must use the same list of peers and the
+ * same backup.
+ */
 export interface JointRecoveryOptions {
   /** The IDs of all nodes that create the cluster, including this one. */
   readonly peers: readonly NodeId[];
@@ -129,15 +142,20 @@ export interface TokenFloorOptions {
   readonly tokenFloor?: Date | undefined;
 }
 
-/** `finished`: an interrupted earlier run was completed, and nothing else was done. */
+/**
+ * The result of creating a new cluster. `finished` means that an earlier, interrupted run was completed and nothing
+ * else was done.
+ */
 export type Outcome =
   | (RecoveredCluster & { readonly kind: 'begun' })
   | { readonly kind: 'finished'; readonly now: Inspection };
 
 /**
- * Makes the node the only voter of a new cluster with the old state, or one of the voters of `shared`. The old data is kept in `quarantine/`.
- * Entries that may not have been committed count as committed from then on. If the process is killed, the directory has either the old or the new
- * data: run the command again. Rejects with `TokenFloorError` when the clock is evidently wrong.
+ * Makes the node the only voter of a new cluster that has the old state or, if `shared` is given, one of its voters.
+ * The old data is kept in `quarantine/`. The new cluster treats entries that may not have been committed as committed.
+ *
+ * If the process is killed, the directory contains either the old or the new data, and you can run the command again.
+ * Rejects with `TokenFloorError` if the clock is clearly wrong.
  */
 export async function forceNewCluster(
   folder: string,
@@ -164,7 +182,7 @@ export async function forceNewCluster(
     const now = Date.now();
     const floor = chooseFloor({ nowMs: now, stated: options.tokenFloor, takenAtMs: copy.takenAt });
     const names = shared === undefined ? namesAlone(nodeId) : namesTogether(shared.backup, shared.peers);
-    // The same id and data id a second time would be a member that has forgotten its votes.
+    // Reusing the same node ID and data ID would create a member that has forgotten its votes.
     if (shared !== undefined && isOf(folder, names.clusterId))
       throw new NothingToRecoverError(`node ${nodeId} already belongs to the new cluster ${names.clusterId}: start it`);
     const earlierIndex = highestSnapshotIndex(folder);
@@ -174,15 +192,15 @@ export async function forceNewCluster(
 }
 
 export interface RestoreOptions extends TokenFloorOptions {
-  /** The id of the restored node. Default: the id of the node that took the backup. */
+  /** The ID of the restored node. Default: the ID of the node that took the backup. */
   readonly nodeId?: NodeId | undefined;
   /** The nodes that are restored from the same backup and create the cluster together. Default: this node alone. */
   readonly peers?: readonly NodeId[] | undefined;
 }
 
 /**
- * Creates a new cluster from a backup, in an empty directory. Rejects with `DirectoryUnusableError` when it has data, and with `TokenFloorError` when
- * the clock is evidently wrong; nothing is changed then.
+ * Creates a new cluster from a backup in an empty directory. Rejects with `DirectoryUnusableError` if the directory
+ * contains data, and with `TokenFloorError` if the clock is clearly wrong. In both cases, nothing is changed.
  */
 export async function restoreBackup(
   folder: string,
@@ -200,7 +218,7 @@ export async function restoreBackup(
     options,
   );
   const { nodeId = backup.takenBy, peers, tokenFloor } = options;
-  // Checked before any file is created there, even the lock.
+  // Check this before creating any file in the directory, even the lock file.
   if (!isMoveUnderWay(new SystemDisk(), folder)) refuseData(folder);
   makeFolder(folder);
   return await holdingLock(folder, () => {
@@ -246,7 +264,7 @@ function isOf(folder: string, clusterId: ClusterId): boolean {
 function refuseData(folder: string): void {
   const isData = (name: string): boolean => !NO_DATA.includes(name) && !name.startsWith('LOCK.');
   const found = existsSync(folder) ? readdirSync(folder).filter(isData) : [];
-  // An identity without a log: its data was set aside.
+  // An identity without a log means that the data was set aside.
   if (found.every((name) => name === 'IDENTITY')) return;
   const advice = 'use an empty directory, or set the data aside first (funknode recover rejoin)';
   throw new DirectoryUnusableError(

@@ -1,4 +1,7 @@
-/** Reads a log batch by batch, and reports whether a node could start with it. Read-only, for the offline commands of raft.md 11.7. */
+/**
+ * Reads a log batch by batch, and reports whether a node could start from it. The offline commands (raft.md 11.7) use
+ * this, and it never modifies the log.
+ */
 import { checkCall, text } from '../../base/arguments.ts';
 import type { RecoveredLog } from '../../model/log.ts';
 import { batchSize, readBatchHeader, readBatchPayload } from '../../wire/raft/batch.ts';
@@ -15,7 +18,7 @@ import { SystemDisk } from '../storage/system-disk.ts';
 
 export interface WalDump {
   readonly segments: readonly SegmentDump[];
-  /** The result of a recovery, or the error. */
+  /** The recovered log, or the error that recovery fails with. */
   readonly verdict: RecoveredLog | StorageError;
 }
 
@@ -23,7 +26,7 @@ export interface SegmentDump {
   readonly file: string;
   readonly size: number;
   readonly header: SegmentHeader | FormatFault | 'newer';
-  /** Up to the first unreadable one. */
+  /** The batches up to the first unreadable one. */
   readonly batches: readonly BatchDump[];
 }
 

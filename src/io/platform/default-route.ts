@@ -1,11 +1,14 @@
-/** Finds the default routes where there is no /proc to list them: on macOS and Windows. */
+/** Finds the default routes on macOS and Windows, which have no /proc to list them. */
 import { createSocket } from 'node:dgram';
 
 /** Documentation addresses (RFC 5737, RFC 3849), which only a default route matches. */
 const DESTINATIONS = { udp4: '203.0.113.1', udp6: '2001:db8::1' } as const;
 const DISCARD_PORT = 9;
 
-/** The source addresses of the IPv4 and IPv6 default routes. Sends nothing: connecting a UDP socket only selects a route. */
+/**
+ * Returns the source addresses of the IPv4 and IPv6 default routes. Nothing is sent, because connecting a UDP socket
+ * only selects a route.
+ */
 export function defaultRouteAddresses(): readonly string[] {
   return (['udp4', 'udp6'] as const).flatMap((type) => sourceAddress(type) ?? []);
 }

@@ -1,12 +1,13 @@
 /**
- * Locks a file while opening it, with libuv's `UV_FS_O_EXLOCK`. Node.js has no constant for the flag, but passes numeric flags through. On macOS and
- * BSD it takes the same lock as flock(2). On Windows it opens the file without sharing.
+ * Locks a file while opening it, with libuv's `UV_FS_O_EXLOCK`. Node.js has no constant for the flag, but passes
+ * numeric flags through. On macOS and BSD it takes the same lock as flock(2). On Windows it opens the file without
+ * sharing.
  */
 import * as fs from 'node:fs';
 import { type FileLock, holdLockFile, LOCK_FILE_MODE, recordedPid } from './lock-file.ts';
 import { ignoring } from './system-error.ts';
 
-/** `O_EXLOCK | O_NONBLOCK` of <fcntl.h>. */
+/** `O_EXLOCK | O_NONBLOCK` from <fcntl.h>. */
 const BSD_FLAGS: number = 0x20 | 0x4;
 const FLAGS: Partial<Record<NodeJS.Platform, number>> = {
   darwin: BSD_FLAGS,

@@ -1,11 +1,13 @@
 /**
- * An exclusive lock that the kernel releases when the process ends. Node.js has no `flock`, so each platform has its own method:
+ * An exclusive lock that the kernel releases when the process exits. Node.js has no `flock`, so each platform uses its
+ * own method:
  *
- *   macOS, BSD, Windows      a flag of `open` (`exclusive-open.ts`)
- *   Linux                    the program `flock`, like versions 0.1.0 and 0.2.0 (`flock-program.ts`)
- *   Linux without `flock`    a listening Unix socket (`socket-lock.ts`)
+ * - macOS, BSD and Windows use an `open` flag (`exclusive-open.ts`).
+ * - Linux uses the `flock` program, as versions 0.1.0 and 0.2.0 do (`flock-program.ts`).
+ * - Linux without `flock` uses a listening Unix socket (`socket-lock.ts`).
  *
- * On Linux, the lock's path is a file for `flock` and a directory for the socket. It cannot be both, so the two methods exclude each other.
+ * On Linux, the lock's path is a file for `flock` and a directory for the socket. It cannot be both, so the two methods
+ * are mutually exclusive.
  */
 import * as fs from 'node:fs';
 import { canOpenExclusively, exclusiveHolder, openExclusively } from './exclusive-open.ts';
@@ -15,10 +17,13 @@ import { type FileLock, LockingUnavailableError, recordedPid } from './lock-file
 import { isOpenForWriting } from './open-writers.ts';
 import { clearSocketLock, lockWithSocket, socketHolder, socketPid } from './socket-lock.ts';
 
-/** Each retry follows another process's change to the lock. After this many, the lock counts as held. */
+/** Each retry is caused by another process changing the lock. After this many attempts, the lock is considered held. */
 const ATTEMPTS_MAX = 100;
 
-/** Returns undefined if the lock is held, even by this process. Rejects with `LockingUnavailableError` or the system's error. */
+/**
+ * Returns undefined if the lock is held, even by this process. Rejects with `LockingUnavailableError` or the system
+ * error.
+ */
 export async function tryFileLock(path: string): Promise<FileLock | undefined> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const result = await tryOnce(path);
@@ -38,7 +43,9 @@ async function tryOnce(path: string): Promise<FileLock | 'held' | 'retry'> {
   throw new LockingUnavailableError(`this runtime cannot lock files on ${process.platform}: use Node.js`);
 }
 
-/** The pid of the lock's holder in its own PID namespace, or undefined if the lock is free. */
+/**
+ * Returns the PID of the lock's holder, as seen in the holder's own PID namespace, or undefined if the lock is free.
+ */
 export async function fileLockHolder(path: string): Promise<number | undefined> {
   if (!fs.existsSync(path)) return undefined;
   if (isDirectory(path)) return socketHolder(path);
@@ -48,7 +55,7 @@ export async function fileLockHolder(path: string): Promise<number | undefined> 
   return isOpenForWriting(path) ? recordedPid(path) : undefined;
 }
 
-/** The pid of the lock's last holder, which may have exited. For messages only. */
+/** Returns the PID of the lock's last holder, which may have exited. Use it only in messages. */
 export function lastLockHolder(path: string): number | undefined {
   return isDirectory(path) ? socketPid(path) : recordedPid(path);
 }

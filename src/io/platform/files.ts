@@ -1,4 +1,4 @@
-/** File operations that differ on Windows. All functions throw the system's error. */
+/** File operations that behave differently on Windows. All functions throw the underlying system error. */
 import * as fs from 'node:fs';
 import { rename } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,7 +13,10 @@ export function directorySyncFlags(): 'r' | 'r+' {
   return process.platform === 'win32' ? 'r+' : 'r';
 }
 
-/** Whether the error means that Windows cannot flush this directory at all, as on a network share or in a directory that the user may only read. */
+/**
+ * Returns true if the error means that Windows cannot flush this directory at all, as on a network share or in a
+ * directory that is read-only for the user.
+ */
 export function isDirectorySyncUnsupported(error: unknown): boolean {
   return process.platform === 'win32' && hasCode(error, ['EPERM', 'EISDIR', 'EINVAL', 'ENOTSUP']);
 }
@@ -29,7 +32,7 @@ export function renameSync(from: string, to: string): void {
   }
 }
 
-/** Like {@link renameSync}, without blocking the event loop. */
+/** Works like {@link renameSync}, but does not block the event loop. */
 export async function renameAsync(from: string, to: string): Promise<void> {
   for (let attempt = 0; ; attempt++) {
     try {
@@ -40,19 +43,22 @@ export async function renameAsync(from: string, to: string): Promise<void> {
   }
 }
 
-/** Throws the error if the rename must not be retried. */
+/** Returns the delay before the next attempt, or rethrows the error if the rename must not be retried. */
 function renameBackoffMs(error: unknown, attempt: number): number {
   const backoffMs = RENAME_BACKOFF_MS[attempt];
   if (process.platform !== 'win32' || !hasCode(error, IN_USE) || backoffMs === undefined) throw error;
   return backoffMs;
 }
 
-/** `target` must be absolute. Windows gets a junction, because a symbolic link requires a privilege there. */
+/**
+ * Creates a link to a directory. `target` must be absolute. On Windows the link is a junction, because symbolic links
+ * require a privilege there.
+ */
 export function linkDirectory(target: string, link: string): void {
   fs.symlinkSync(target, link, process.platform === 'win32' ? 'junction' : 'dir');
 }
 
-/** Always false on Windows, where ACLs control access and every writable file has the mode 0666. */
+/** Always returns false on Windows, where ACLs control access and every writable file has mode 0666. */
 export function isAccessibleToOthers(path: string): boolean {
   return process.platform !== 'win32' && (fs.statSync(path).mode & 0o077) !== 0;
 }

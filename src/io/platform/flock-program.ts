@@ -1,6 +1,6 @@
 /**
- * Locks a file with the program `flock`, which takes the lock on an inherited descriptor. The lock belongs to the open file, so it remains when the
- * program exits. Only the options that both util-linux and BusyBox have are used: `-n` and `-x`.
+ * Locks a file with the `flock` program, which takes the lock on an inherited descriptor. The lock belongs to the open
+ * file, so it outlives the program. Only `-n` and `-x` are used, which both util-linux and BusyBox support.
  */
 import { spawn } from 'node:child_process';
 import * as fs from 'node:fs';
@@ -8,14 +8,14 @@ import { delimiter, dirname, isAbsolute, join } from 'node:path';
 import { type FileLock, holdLockFile, LOCK_FILE_MODE, LockingUnavailableError, recordedPid } from './lock-file.ts';
 import { ignoring } from './system-error.ts';
 
-/** The exit code when the lock is held. BusyBox uses the same code for wrong usage, but then prints a message. */
+/** The exit code when the lock is held. BusyBox uses the same code for usage errors, but then also prints a message. */
 const CONFLICT = 1;
 const STDERR_CHARS_MAX = 200;
 const BIGINT = { bigint: true } as const;
-/** Where libuv searches for programs when `PATH` is not set. */
+/** The path that libuv searches for programs when `PATH` is not set. */
 const DEFAULT_PATH = '/usr/local/bin:/bin:/usr/bin';
 
-/** The path of the program, if it is installed. */
+/** Returns the path of the `flock` program, if it is installed. */
 export function findFlock(): string | undefined {
   return (process.env['PATH'] ?? DEFAULT_PATH)
     .split(delimiter)
@@ -33,7 +33,7 @@ export async function lockWithFlock(program: string, path: string): Promise<File
   let isLocked = false;
   try {
     if (!(await flock(program, fd))) return 'held';
-    // Such a process may also have removed the file.
+    // A process without `flock` may also have removed the file.
     isLocked = fs.fstatSync(fd, BIGINT).ino === fs.statSync(path, { ...BIGINT, throwIfNoEntry: false })?.ino;
   } finally {
     if (!isLocked) fs.closeSync(fd);
@@ -41,7 +41,7 @@ export async function lockWithFlock(program: string, path: string): Promise<File
   return isLocked ? holdLockFile(path, fd) : 'retry';
 }
 
-/** Tests the lock itself, because the file still contains a pid after a crash. */
+/** Tests the lock itself, because the file still contains a PID after a crash. */
 export async function flockHolder(program: string, path: string): Promise<number | undefined> {
   const fd = fs.openSync(path, 'r');
   try {

@@ -1,19 +1,21 @@
-/** Identifies this process, so that another process on the same machine can tell for certain that it has ended. */
+/**
+ * Identifies this process, so that another process on the same machine can determine with certainty that it has exited.
+ */
 import { createHash } from 'node:crypto';
 import { readFileSync, readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { hasCode } from './system-error.ts';
 
 export interface LocalProcesses {
-  /** Empty if this process cannot be identified. */
+  /** Returns this process's ID, or an empty string if the process cannot be identified. */
   ownId(): string;
-  /** True only if `id` is that of a process on this machine, and no process has its pid now. */
+  /** Returns true only if `id` identifies a process on this machine and its PID is not currently in use. */
   hasEnded(id: string): boolean;
 }
 
 /**
- * `address` returns the gossip address of this process's node. Host names may repeat, and so may everything else in a cloned machine, but two machines
- * of one cluster cannot share that address.
+ * `address` returns the gossip address of this process's node. Host names need not be unique, and a cloned machine may
+ * duplicate everything else, but two machines in the same cluster cannot share that address.
  */
 export function localProcesses(address: () => string | undefined): LocalProcesses {
   const pidSpace = readPidSpace();
@@ -31,7 +33,10 @@ export function localProcesses(address: () => string | undefined): LocalProcesse
   };
 }
 
-/** Names the set of processes that share pids with this one. Undefined where that is unknown, as in BSD jails and on Linux without /proc. */
+/**
+ * Identifies the set of processes that share a PID space with this one. Returns undefined where that is unknown, as in
+ * BSD jails and on Linux without /proc.
+ */
 function readPidSpace(): string | undefined {
   if (process.platform === 'darwin' || process.platform === 'win32') return process.platform;
   if (process.platform !== 'linux') return undefined;
@@ -44,7 +49,7 @@ function readPidSpace(): string | undefined {
 
 function isUnusedPid(pid: number): boolean {
   try {
-    // Signal 0 only tests for the process, also on Windows.
+    // Signal 0 only checks whether the process exists. This works on Windows too.
     process.kill(pid, 0);
     return false;
   } catch (error) {

@@ -1,7 +1,8 @@
 /**
- * Removes the lock file of a process that used `flock`, so that a socket lock can take its path. The file must stay if a process holds it, and one
- * may open it at any moment. So the file is first replaced, atomically, by a link that cannot be opened; then it is tested, and put back if it is
- * in use. A second socket lock admits one such process at a time.
+ * Removes the lock file of a process that used `flock`, so that a socket lock can take over its path. The file must
+ * stay if a process holds it, and a process may open it at any moment. The file is therefore first replaced atomically
+ * with a link that cannot be opened. It is then tested, and put back if it is in use. A second socket lock ensures that
+ * only one process does this at a time.
  */
 import * as fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,7 +18,7 @@ export function isBeingConverted(path: string): boolean {
   return ignoring(['ENOENT', 'EINVAL'], () => fs.readlinkSync(path)) === PLACEHOLDER;
 }
 
-/** Returns `held` if a process holds the file. Otherwise the caller looks at the path again. */
+/** Returns `held` if a process holds the file. Otherwise, the caller must check the path again. */
 export function removeLockFile(path: string): Promise<'held' | 'retry'> {
   return exclusively(path, (saved) => {
     if (fs.lstatSync(path, { throwIfNoEntry: false })?.isDirectory() !== false) return 'retry';
@@ -31,7 +32,7 @@ export function removeLockFile(path: string): Promise<'held' | 'retry'> {
   });
 }
 
-/** Waits a moment for a conversion in progress, or undoes that of a killed process. */
+/** Waits briefly for a conversion in progress, or rolls back one that a killed process left unfinished. */
 export function settleConversion(path: string): Promise<'retry'> {
   return exclusively(path, () => 'retry');
 }
@@ -42,7 +43,7 @@ async function exclusively<T>(path: string, work: (saved: string) => T): Promise
   if (guard === 'retry') return sleep(WAIT_MS, guard);
   const restore = (): void => {
     if (isBeingConverted(path)) {
-      // A copy of the directory may have the link without the saved file.
+      // A copy of the directory may contain the link but not the saved file.
       if (fs.existsSync(saved)) fs.renameSync(saved, path);
       else fs.unlinkSync(path);
     }

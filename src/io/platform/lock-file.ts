@@ -1,18 +1,21 @@
-/** What the locking methods of `file-lock.ts` share: the handle of a lock, and the pid in a lock file. */
+/** Code shared by the locking methods in `file-lock.ts`: the lock handle, and the PID recorded in a lock file. */
 import * as fs from 'node:fs';
 import { ignoring } from './system-error.ts';
 
 export const LOCK_FILE_MODE = 0o600;
 
 export interface FileLock {
-  /** Call it once. */
+  /** Releases the lock. It must be called only once. */
   release(): void;
 }
 
-/** No locking method works here. The message gives the cause and the remedy. */
+/** No locking method works in this environment. The message gives the cause and the remedy. */
 export class LockingUnavailableError extends Error {}
 
-/** Takes over a descriptor that holds the lock, and records the pid. The pid is informational: the kernel manages the lock. */
+/**
+ * Takes ownership of a descriptor that holds the lock, and records the PID. The PID is only informational, because the
+ * kernel manages the lock.
+ */
 export function holdLockFile(path: string, fd: number): FileLock {
   try {
     fs.ftruncateSync(fd, 0);

@@ -1,6 +1,7 @@
 /**
- * Detects the holder of a lock file on Linux without the program `flock`. The holder has the file open for writing, and execve(2) fails with
- * ETXTBSY on such a file, whichever container the holder runs in. /proc would not do: it hides other containers' processes and their locks.
+ * Detects whether a lock file is held, on Linux systems without the `flock` program. The holder has the file open for
+ * writing, and execve(2) fails with ETXTBSY on such a file regardless of which container the holder runs in. /proc is
+ * not sufficient, because it hides the processes and locks of other containers.
  */
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -11,12 +12,16 @@ import { hasCode, ignoring } from './system-error.ts';
 
 const EXECUTABLE_MODE = 0o700;
 
-/** `name` is the lock file for messages, if `path` is another link to it. Throws `LockingUnavailableError` if the test does not work here. */
+/**
+ * If `path` is another link to the lock file, `name` is the path to show in messages. Throws `LockingUnavailableError`
+ * if the test does not work in this environment.
+ */
 export function isOpenForWriting(path: string, name: string = path): boolean {
   const stats = fs.statSync(path, { throwIfNoEntry: false });
   const content = ignoring(['ENOENT', 'EISDIR'], () => fs.readFileSync(path, 'latin1'));
   if (stats === undefined || content === undefined) return false;
-  // The C library passes a file that is not a program to the shell, so it must be this user's file and contain only a pid.
+  // The C library passes a file that is not a program to the shell, so the file must belong to this user and contain
+  // only a PID.
   if (stats.uid !== process.geteuid?.() || !/^\d*\n?$/.test(content) || !detectsWriters(path))
     throw new LockingUnavailableError(
       `without the program \`flock\`, this node cannot tell whether another node still holds ${name}: delete that file if no other node runs on the directory, or install util-linux`,
@@ -24,13 +29,14 @@ export function isOpenForWriting(path: string, name: string = path): boolean {
   ignoring(['ENOENT'], () => fs.chmodSync(path, EXECUTABLE_MODE));
   const error = execute(path);
   if (error === undefined || hasCode(error, ['ENOEXEC', 'ENOENT'])) return false;
-  // EACCES: another process has just found a writer and reset the mode, or has replaced the file with its own lock.
+  // EACCES means that another process has just found a writer and reset the mode, or has replaced the file with its own
+  // lock.
   if (!hasCode(error, ['ETXTBSY', 'EACCES'])) throw error;
   if (hasCode(error, ['ETXTBSY'])) ignoring(['ENOENT'], () => fs.chmodSync(path, LOCK_FILE_MODE));
   return true;
 }
 
-/** False on a `noexec` mount and on the few kernels without ETXTBSY. */
+/** Returns false on a `noexec` mount and on the few kernels that do not report ETXTBSY. */
 function detectsWriters(path: string): boolean {
   const sample = `${path}.${randomBytes(6).toString('hex')}`;
   const fd = fs.openSync(sample, 'wx', EXECUTABLE_MODE);

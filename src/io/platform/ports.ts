@@ -1,6 +1,9 @@
-/** Why a port cannot be bound. */
+/** Classifies the errors from binding a port. */
 
-/** Whether another port may work. Windows reports EACCES for a port that is used exclusively or that Hyper-V has reserved. */
+/**
+ * Returns true if another port might work. Windows reports EACCES for a port that is in exclusive use or reserved by
+ * Hyper-V.
+ */
 export function isPortUnavailable(error: unknown): boolean {
   const codes = process.platform === 'win32' ? ['EADDRINUSE', 'EACCES'] : ['EADDRINUSE'];
   for (let cause = error; typeof cause === 'object' && cause !== null; cause = (cause as Error).cause) {

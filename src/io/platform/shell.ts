@@ -1,4 +1,4 @@
-/** Runs the commands of event handlers and checks: with `/bin/sh -c`, or with `cmd.exe` on Windows. */
+/** Runs the commands of event handlers and checks with `/bin/sh -c`, or with `cmd.exe` on Windows. */
 import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:child_process';
 import { win32 } from 'node:path';
 import { ignoring } from './system-error.ts';
@@ -11,8 +11,9 @@ export function spawnShell(command: string, options: Pick<SpawnOptions, 'env' | 
 }
 
 /**
- * Kills a shell of {@link spawnShell} and the processes that it started. Returns the error if the system refuses: it reports EPERM for processes of
- * another user, and macOS also for a group whose processes have just exited.
+ * Kills a shell created by {@link spawnShell} and the processes that it started. Returns the error if the kill fails.
+ * The system reports EPERM for another user's processes, and macOS also reports it for a group whose processes have
+ * just exited.
  */
 export function killShell(shell: ChildProcess): Error | undefined {
   const { pid } = shell;
@@ -21,7 +22,7 @@ export function killShell(shell: ChildProcess): Error | undefined {
   // Windows has no process groups to kill, and may have reused the pid of a shell that has exited.
   if (shell.exitCode !== null || shell.signalCode !== null) return undefined;
   const taskkill = win32.join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', 'taskkill.exe');
-  // If taskkill fails, at least the shell ends.
+  // If taskkill fails, kill at least the shell.
   execFile(taskkill, ['/pid', String(pid), '/t', '/f'], { windowsHide: true }, () => shell.kill());
   return undefined;
 }

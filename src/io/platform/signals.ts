@@ -1,4 +1,7 @@
-/** The signals that a process can receive. On Windows, libuv emulates some for console events; SIGTERM and SIGUSR2 never arrive. */
+/**
+ * The signals that a process can receive. On Windows, libuv emulates some for console events; SIGTERM and SIGUSR2 never
+ * arrive.
+ */
 
 export type StopSignal = 'SIGTERM' | 'SIGINT' | 'SIGHUP' | 'SIGBREAK';
 
@@ -7,7 +10,10 @@ export function stopSignals(): readonly StopSignal[] {
   return process.platform === 'win32' ? ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGBREAK'] : ['SIGTERM', 'SIGINT', 'SIGHUP'];
 }
 
-/** False on Windows, where `process.kill` terminates the target whatever the signal, and SIGHUP always means that the console is closing. */
+/**
+ * Returns false on Windows, where `process.kill` terminates the target regardless of the signal, and SIGHUP always
+ * means that the console is closing.
+ */
 export function canSendSignals(): boolean {
   return process.platform !== 'win32';
 }

@@ -1,9 +1,11 @@
 /**
- * A lock for Linux without the program `flock`: a directory that contains one listening Unix socket. The socket accepts connections from every
- * container that shares the volume, and refuses them as soon as its process has ended.
+ * A lock for Linux systems without the `flock` program. It is a directory that contains one listening Unix socket. The
+ * socket accepts connections from every container that shares the volume, and refuses them as soon as its process
+ * exits.
  *
- * A process listens in a directory of its own, then renames that to the lock's path. rename(2) fails if the target is a file or is not empty, so
- * only one process succeeds. Socket names are never reused, so removing a dead socket cannot remove a live one.
+ * A process listens in a directory of its own, and then renames that directory to the lock's path. rename(2) fails if
+ * the target is a file or is not empty, so only one process succeeds. Socket names are never reused, so removing a dead
+ * socket cannot remove a live one.
  */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -17,7 +19,10 @@ import { hasCode, ignoring } from './system-error.ts';
 /** The size of `sun_path` without its terminator. Node.js 20 silently truncates longer paths. */
 const SOCKET_PATH_BYTES_MAX = 107;
 const SOCKET_NAME = /^\d+-[0-9a-f]{12}$/;
-/** File systems that several machines mount, by their type in statfs(2). A socket of another machine would look dead. */
+/**
+ * File systems that several machines can mount, keyed by their statfs(2) type. On these, another machine's socket would
+ * appear dead.
+ */
 const SHARED_FILE_SYSTEMS: ReadonlyMap<number, string> = new Map([
   [0x6969, 'NFS'],
   [0x517b, 'SMB'],
@@ -47,7 +52,7 @@ export async function lockWithSocket(path: string): Promise<FileLock | 'retry'> 
   return { release: () => stopListening(path) };
 }
 
-/** Removes the lock of a process that has ended. Returns false if the lock is held. */
+/** Removes the lock of a process that has exited. Returns false if the lock is held. */
 export async function clearSocketLock(path: string): Promise<boolean> {
   for (const name of socketsIn(path)) {
     if (await isListening(path, name)) return false;
@@ -66,10 +71,12 @@ export function socketPid(path: string): number | undefined {
   return socketsIn(path).map((name) => Number.parseInt(name, 10))[0];
 }
 
-/** Creates the directory and the socket. Resolves with a function that removes both, given the directory's current path. */
+/**
+ * Creates the directory and the socket. Resolves with a function that removes both, given the directory's current path.
+ */
 async function listenIn(directory: string, name: string): Promise<(currentPath: string) => void> {
   fs.mkdirSync(directory, { mode: 0o700 });
-  // The descriptor stays open: `--signal-upgrade` recognizes the holder by it.
+  // The descriptor stays open because `--signal-upgrade` uses it to identify the holder.
   const fd = fs.openSync(directory, 'r');
   const server = createServer((socket) => socket.destroy()).unref();
   const stop = (currentPath: string): void => {

@@ -1,8 +1,8 @@
-/** Error codes of system calls, such as `ENOENT`. */
+/** Helpers for the error codes of system calls, such as `ENOENT`. */
 import { errorMessage } from '../../model/text/error-text.ts';
 
 export function hasCode(error: unknown, codes: readonly string[]): boolean {
-  // Not `instanceof Error`: under Jest, Node.js's own errors come from another realm.
+  // `instanceof Error` would fail under Jest, where Node.js's own errors come from another realm.
   return typeof error === 'object' && error !== null && 'code' in error && codes.includes(String(error.code));
 }
 

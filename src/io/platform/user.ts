@@ -5,7 +5,10 @@ import { join } from 'node:path';
 /** Debian's home directory for accounts without one. */
 const NO_HOME = '/nonexistent';
 
-/** The parent of default data directories: `$XDG_STATE_HOME`, otherwise `%LOCALAPPDATA%` on Windows and `~/.local/state` elsewhere. */
+/**
+ * Returns the parent of the default data directories: `$XDG_STATE_HOME` if it is set, and otherwise `%LOCALAPPDATA%` on
+ * Windows and `~/.local/state` elsewhere.
+ */
 export function stateDirectory(environment: NodeJS.ProcessEnv = process.env): string {
   const { XDG_STATE_HOME, LOCALAPPDATA } = environment;
   if (XDG_STATE_HOME) return XDG_STATE_HOME;
@@ -13,12 +16,12 @@ export function stateDirectory(environment: NodeJS.ProcessEnv = process.env): st
   return join(homeDirectory(), '.local', 'state');
 }
 
-/** `$XDG_CONFIG_HOME`, otherwise `~/.config`, on every platform. */
+/** Returns `$XDG_CONFIG_HOME` if it is set, and otherwise `~/.config`, on every platform. */
 export function configDirectory(environment: NodeJS.ProcessEnv = process.env): string {
   return environment['XDG_CONFIG_HOME'] || join(homeDirectory(), '.config');
 }
 
-/** Whether this is a default directory of a user who has no home directory. */
+/** Returns true if the path is a default directory of a user who has no home directory. */
 export function isInMissingHome(path: string): boolean {
   return path.startsWith(`${NO_HOME}/`);
 }

@@ -1,4 +1,7 @@
-/** Writes backups to files: first under a temporary name, then verified by reading, then renamed. raft.md 14, R-5. */
+/**
+ * Writes backups to files. A backup is written under a temporary name, read back for verification, and then renamed.
+ * See raft.md 14, R-5.
+ */
 import { type Check, checkCall, kind, text } from '../../base/arguments.ts';
 import { randomBytes } from 'node:crypto';
 import { link, open, readFile, unlink } from 'node:fs/promises';
@@ -18,7 +21,7 @@ export class BadBackupError extends FunkError {
   readonly exitCode = 65;
 }
 
-/** The file exists already. Nothing was written. */
+/** The backup file already exists. Nothing was written. */
 export class BackupExistsError extends FunkError {
   readonly code = 'FUNK_BACKUP_EXISTS';
   readonly exitCode = 1;
@@ -32,7 +35,10 @@ const PIECES: Check = kind(
   (value) => typeof value === 'object' && value !== null && (Symbol.iterator in value || Symbol.asyncIterator in value),
 );
 
-/** Verifies all checksums, and that a cluster can be created from it. Rejects with BadBackupError or DiskFailedError. */
+/**
+ * Verifies all checksums of a backup file, and checks that a cluster can be created from it. Rejects with
+ * `BadBackupError` or `DiskFailedError`.
+ */
 export async function verifyBackup(path: string): Promise<BackupFile> {
   checkCall({ path: text }, path);
   const bytes = await attempt('reading', path, () => readFile(path));
@@ -53,7 +59,10 @@ export async function verifyBackup(path: string): Promise<BackupFile> {
   return backup;
 }
 
-/** Writes and verifies the file. Rejects with BackupExistsError, BadBackupError, DiskFailedError, or the error of `pieces`; then no file is left. */
+/**
+ * Writes a backup file and verifies it. Rejects with `BackupExistsError`, `BadBackupError`, `DiskFailedError`, or the
+ * error thrown by `pieces`. No file is left behind on failure.
+ */
 export async function storeBackup(
   path: string,
   pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
@@ -77,7 +86,10 @@ export async function storeBackup(
   }
 }
 
-/** A hard link fails if the name exists, without a race; not every file system supports links. */
+/**
+ * Prefers a hard link, which fails atomically if the name exists. Falls back to a rename, because not every file system
+ * supports links.
+ */
 async function publish(draft: string, path: string): Promise<void> {
   try {
     await link(draft, path);

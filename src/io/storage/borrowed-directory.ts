@@ -1,13 +1,14 @@
 /**
- * The file `BORROWED` marks a data directory that a stand-in has locked (`node/stand-ins.ts`). A process that needs the directory deletes the file and
- * waits for the lock. The file is only a signal, and one that works on every platform: the lock alone keeps two nodes apart.
+ * The `BORROWED` file marks a data directory that a stand-in has locked (`node/stand-ins.ts`). A process that needs the
+ * directory deletes the file and waits for the lock. The file is only a signal that works on every platform. Mutual
+ * exclusion comes from the lock alone.
  */
 import { existsSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const MARKER = 'BORROWED';
 
-/** The caller holds the directory's lock. */
+/** The caller must hold the directory's lock. */
 export function markBorrowed(folder: string): void {
   writeFileSync(join(folder, MARKER), '', { mode: 0o600 });
 }

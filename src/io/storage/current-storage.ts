@@ -1,4 +1,7 @@
-/** The storage of a running node: a data directory or memory. It is replaced when the node starts over as a new member. */
+/**
+ * The storage of a running node, either in a data directory or in memory. It is replaced when the node starts over as a
+ * new member.
+ */
 import { assert } from '../../base/assert.ts';
 import { creationIn } from '../../core/cluster/cluster.ts';
 import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
@@ -14,20 +17,20 @@ import type { NodeStorage } from './node-storage.ts';
 
 export interface StorageSettings {
   readonly inMemory: boolean;
-  /** Undefined: a slot below `dataRoot`. */
+  /** The data directory. If it is undefined, a slot under `dataRoot` is used. */
   readonly dataDir: string | undefined;
   readonly dataRoot: string;
-  /** For the log of a new member. */
+  /** The directory in which a new member stores its log. */
   readonly walDir?: string | undefined;
   readonly clusterName: string;
   readonly nodeId: NodeId | undefined;
-  /** Prefix of random node ids, for storage in memory. */
+  /** The prefix of the random node IDs that in-memory storage generates. */
   readonly idPrefix: string;
-  /** The lock of `dataDir`, if the caller already holds it. */
+  /** The lock on `dataDir`, if the caller already holds it. */
   readonly lock?: DirectoryLock | undefined;
 }
 
-/** Called when the free disk space changes, and when the log has failed. */
+/** Callbacks for changes in free disk space and for log failures. */
 export interface LogWatcher {
   readonly onDiskSpace: (diskSpace: DiskSpace) => void;
   readonly onFailure: (error: Error) => void;
@@ -43,7 +46,7 @@ export class CurrentStorage {
     this.#directory = directory;
   }
 
-  /** Rejects with the errors of `openDataDirectory`; then nothing is open or locked. */
+  /** Rejects with the same errors as `openDataDirectory`, leaving nothing open or locked. */
   static async open(settings: StorageSettings): Promise<CurrentStorage> {
     const { inMemory, dataDir, dataRoot, clusterName, nodeId, idPrefix, walDir, lock } = settings;
     if (inMemory) return new CurrentStorage(openMemoryStorage({ nodeId, idPrefix }), undefined);
@@ -60,7 +63,7 @@ export class CurrentStorage {
     return this.#storage;
   }
 
-  /** The data directory; undefined in memory. */
+  /** The path of the data directory, or undefined for in-memory storage. */
   get path(): string | undefined {
     return this.#directory?.path;
   }
@@ -69,12 +72,14 @@ export class CurrentStorage {
     return this.#storage?.stats();
   }
 
-  /** Sets all data aside and starts over with the same node id, recording the abandoned cluster. Returns the new data id. */
+  /**
+   * Sets all data aside, records the abandoned cluster, and starts over with the same node ID. Returns the new data ID.
+   */
   async startOver(abandoned: AbandonedCluster | undefined): Promise<DataId> {
     const { nodeId } = this.current;
     if (this.#directory === undefined) {
       await this.current.release();
-      // In memory there is nothing to record: the core remembers it while the process runs.
+      // In-memory storage need not record the abandoned cluster, because the core remembers it while the process runs.
       this.#storage = openMemoryStorage({ nodeId });
       return this.#storage.dataId;
     }
@@ -85,7 +90,7 @@ export class CurrentStorage {
     return this.#directory.dataId;
   }
 
-  /** Applies to the current log and later ones. */
+  /** Registers a watcher for the current log and any log that replaces it. */
   watch(watcher: LogWatcher): void {
     this.#watcher = watcher;
     this.current.log.onDiskSpace(watcher.onDiskSpace);
@@ -98,7 +103,10 @@ export class CurrentStorage {
   }
 }
 
-/** A cluster keeps its name: with another `--cluster-name`, its node would be alone. */
+/**
+ * Throws if the directory belongs to a cluster with a different name. A cluster's name never changes, so a node started
+ * with a different `--cluster-name` would be isolated.
+ */
 async function refuseOtherCluster(directory: DataDirectory, clusterName: string): Promise<void> {
   const name = creationIn(directory.log.recovered)?.clusterName ?? clusterName;
   if (name === clusterName) return;

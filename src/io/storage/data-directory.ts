@@ -1,14 +1,16 @@
 /**
- * A node's data directory: locked, identified, its log open. raft.md 11.1, 11.5.
+ * Locks a node's data directory, verifies its identity, and opens its log. See raft.md 11.1 and 11.5.
  *
- *   LOCK        held while the node runs (`io/platform/file-lock.ts`)
- *   BORROWED    present while a stand-in holds the lock (`borrowed-directory.ts`)
- *   IDENTITY    node id and data id; written once, at the first start
- *   CLUSTER     the cluster it belongs to; written once
- *   DISSOLVED   clusters that earlier members on it gave up as their only voters
- *   YIELDED     that its cluster has stopped for another one of its name
- *   wal/ snap/  the log and its snapshots
- *   quarantine/ what was moved aside; never deleted by the program
+ * ```
+ * LOCK        held while the node runs (io/platform/file-lock.ts)
+ * BORROWED    present while a stand-in holds the lock (borrowed-directory.ts)
+ * IDENTITY    the node ID and data ID; written once, at the first start
+ * CLUSTER     the cluster that the directory belongs to; written once
+ * DISSOLVED   clusters that previous members in this directory abandoned as the sole voter
+ * YIELDED     records that the cluster stopped in favor of another cluster with the same name
+ * wal/ snap/  the log and its snapshots
+ * quarantine/ data that was set aside; the program never deletes it
+ * ```
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { dirname, resolve } from 'node:path';
@@ -64,34 +66,42 @@ const RECLAIM_MS = 5_000;
 const RECLAIM_RETRY_MS = 50;
 
 export interface DataDirectoryOptions {
-  /** The value of `--node-id`; must match the id in the directory. Default: 16 random hex digits. */
+  /** The value of `--node-id`, which must match the ID stored in the directory. Default: 16 random hex digits. */
   readonly nodeId?: NodeId | undefined;
-  /** Where the log of a new member is. Default: in the directory itself. */
+  /** The directory in which a new member stores its log. Default: the data directory itself. */
   readonly walDir?: string | undefined;
-  /** 16 MiB; at least 64 KiB. */
+  /** The size of a log segment. Default: 16 MiB. Minimum: 64 KiB. */
   readonly segmentBytes?: number | undefined;
   readonly randomBytes?: (count: number) => Uint8Array;
-  /** Unix milliseconds, for the creation time of a new directory and the names in `quarantine/`. */
+  /**
+   * Returns the time in Unix milliseconds. It is used for a new directory's creation time and for names in
+   * `quarantine/`.
+   */
   readonly now?: () => number;
-  /** The lock of the directory, if the caller has it already (see `data-slots.ts`). Released with the directory, or when opening fails. */
+  /**
+   * The directory's lock, if the caller already holds it (see `data-slots.ts`). It is released with the directory, or
+   * when opening fails.
+   */
   readonly lock?: DirectoryLock | undefined;
 }
 
 export interface DataDirectory extends NodeStorage {
   readonly path: string;
-  /** Whether the directory was empty: the first start of a new member. */
+  /** Whether the directory was empty, which means that this is the first start of a new member. */
   readonly isNew: boolean;
   readonly log: DiskLog;
   /**
-   * Closes this directory, moves all data to `quarantine/`, and reopens it for a new member with the same id or `nodeId`, recording the `abandoned`
-   * clusters. The lock is held throughout. Use the result from then on.
+   * Closes this directory, moves all data to `quarantine/`, records the `abandoned` cluster, and reopens the directory
+   * for a new member with the same ID or with `nodeId`. The lock is held throughout. Use the returned object from then
+   * on.
    */
   startOver(nodeId?: NodeId, abandoned?: AbandonedCluster): Promise<DataDirectory>;
 }
 
 /**
- * Rejects with `DirectoryLockedError`, `IdentityMismatchError`, `DirectoryUnusableError`, `FlockUnusableError` (exit 78), `DamagedLogError`,
- * `DataLostError` (65) or `DiskFailedError` (74); then nothing stays open or locked.
+ * Rejects with `DirectoryLockedError`, `IdentityMismatchError`, `DirectoryUnusableError` or `FlockUnusableError` (exit
+ * code 78), with `DamagedLogError` or `DataLostError` (65), or with `DiskFailedError` (74). On failure, nothing is left
+ * open or locked.
  */
 export async function openDataDirectory(path: string, options: DataDirectoryOptions = {}): Promise<DataDirectory> {
   const folder = resolve(path);
@@ -106,18 +116,18 @@ export async function openDataDirectory(path: string, options: DataDirectoryOpti
   }
 }
 
-/** Locks an existing directory. A stand-in that has borrowed it is asked to release it. */
+/** Locks an existing directory. If a stand-in has borrowed it, asks the stand-in to release it. */
 export async function lockFolder(folder: string): Promise<DirectoryLock> {
   const lock = (await tryLockFolder(folder)) ?? (await reclaimFolder(folder));
   if (lock === undefined) throw new DirectoryLockedError(folder, lockHolder(`${folder}/LOCK`));
   return lock;
 }
 
-/** Undefined if the directory is locked, even by a stand-in. */
+/** Returns undefined if the directory is locked, even by a stand-in. */
 export async function tryLockFolder(folder: string): Promise<DirectoryLock | undefined> {
   const lock = await DirectoryLock.take(`${folder}/LOCK`);
   try {
-    // A stand-in whose process was killed leaves its mark behind.
+    // A stand-in whose process was killed leaves its marker file behind.
     if (lock !== undefined) unmarkBorrowed(folder);
     return lock;
   } catch (cause) {
@@ -126,11 +136,14 @@ export async function tryLockFolder(folder: string): Promise<DirectoryLock | und
   }
 }
 
-/** Takes the lock from a stand-in. Undefined if no stand-in has the directory, or it does not release it in time. */
+/**
+ * Takes over the lock from a stand-in. Returns undefined if no stand-in holds the directory, or if it is not released
+ * in time.
+ */
 export async function reclaimFolder(folder: string): Promise<DirectoryLock | undefined> {
   if (!isBorrowed(folder)) return undefined;
   for (const until = performance.now() + RECLAIM_MS; performance.now() < until; await delay(RECLAIM_RETRY_MS)) {
-    // Repeated, because another node's stand-in may take the directory first.
+    // Remove the marker on every attempt, because another node's stand-in may take the directory first.
     unmarkBorrowed(folder);
     const lock = await tryLockFolder(folder);
     if (lock !== undefined) return lock;
@@ -138,7 +151,10 @@ export async function reclaimFolder(folder: string): Promise<DirectoryLock | und
   return undefined;
 }
 
-/** The member that a directory belongs to, read without the lock. Undefined if it has joined no cluster, or its files cannot be read. */
+/**
+ * Reads the member that a directory belongs to, without taking the lock. Returns undefined if the member has not joined
+ * a cluster or the files cannot be read.
+ */
 export function readMembership(
   folder: string,
 ): { readonly member: MemberId; readonly clusterId: ClusterId } | undefined {
@@ -163,12 +179,15 @@ export function makeFolder(folder: string): void {
   }
 }
 
-/** Facts about a directory, found without opening its log for writing. The caller holds the lock. */
+/** Information about a directory, obtained without opening its log for writing. The caller must hold the lock. */
 export interface DirectoryPeek {
   readonly identity: Identity | undefined;
-  /** Whether its newest configuration names it as a voter; also true when its data is unreadable, to be safe. */
+  /**
+   * Whether the latest configuration lists the member as a voter. To be safe, it is also true if the data is
+   * unreadable.
+   */
   readonly mayVote: boolean;
-  /** Last entry of its log; undefined without a readable one. */
+  /** The last log entry, or undefined if there is no readable one. */
   readonly lastLog: LogId | undefined;
 }
 
@@ -192,7 +211,7 @@ export interface DirectoryContents {
   readonly log: RecoveredLog;
 }
 
-/** Reads a directory without changes and without the lock. Throws the same errors as opening it. */
+/** Reads a directory without modifying or locking it. Throws the same errors as opening it would. */
 export function readDirectory(folder: string, disk: DiskPort = new SystemDisk()): DirectoryContents {
   const { identity, clusterId, isUsed } = examine(disk, folder);
   if (identity === undefined || !isUsed) return { identity, clusterId, log: EMPTY_RECOVERED_LOG };
@@ -206,20 +225,23 @@ export function recoverDirectory(folder: string): RecoveredLog {
   return readDirectory(folder).log;
 }
 
-/** Whether it has any data of a node, valid or damaged. */
+/** Returns true if the directory contains any node data, whether valid or damaged. */
 export function holdsNode(folder: string): boolean {
   const disk = new SystemDisk();
   return hasLog(disk, folder) || ['IDENTITY', 'CLUSTER'].some((name) => disk.exists(`${folder}/${name}`));
 }
 
 export interface SetAside {
-  /** New location of the data. */
+  /** The new location of the data. */
   readonly path: string;
-  /** Id of the next member on this directory; undefined when it was unreadable. */
+  /** The node ID that the next member in this directory will use, or undefined if the ID was unreadable. */
   readonly nodeId: NodeId | undefined;
 }
 
-/** Moves all data, valid or damaged, to `quarantine/`, but keeps the node id. Rejects with `DirectoryLockedError` while the node runs. */
+/**
+ * Moves all data, valid or damaged, to `quarantine/`, but keeps the node ID. Rejects with `DirectoryLockedError` if the
+ * node is running.
+ */
 export async function setDirectoryAside(folder: string): Promise<SetAside> {
   const lock = await lockFolder(folder);
   try {
@@ -231,11 +253,11 @@ export async function setDirectoryAside(folder: string): Promise<SetAside> {
   }
 }
 
-/** The same without taking the lock. */
+/** Works like `setDirectoryAside`, but does not take the lock. */
 export function setDataAside(disk: DiskPort, folder: string, name: string, options?: DataDirectoryOptions): SetAside {
   const nodeId = readableName(disk, folder);
   const path = moveDataAside(disk, folder, name);
-  // An identity without a log has never voted: its id is kept, but not its data id.
+  // An identity without a log has never voted, so it keeps its node ID. It gets a new data ID.
   if (nodeId !== undefined) writeIdentity(disk, folder, { ...options, nodeId }, undefined);
   return { path, nodeId };
 }
@@ -250,7 +272,10 @@ function readableName(disk: DiskPort, folder: string): NodeId | undefined {
   }
 }
 
-/** The newest configuration of a log, committed or not: it counts from the moment it is appended (raft.md 9.1). */
+/**
+ * Returns the latest configuration in a log, whether or not it is committed. A configuration takes effect as soon as it
+ * is appended (raft.md 9.1).
+ */
 export function latestConfiguration({ entries, snapshot }: RecoveredLog): Configuration | undefined {
   for (let i = entries.length - 1; i >= 0; i--) {
     const entry = entries[i];
@@ -264,15 +289,15 @@ function lastLogOf({ entries, snapshot }: RecoveredLog): LogId | undefined {
   return last === undefined ? snapshot?.meta.lastLog : { term: last.term, index: last.index };
 }
 
-/** Facts that are determined before the log is opened. */
+/** The information that is determined before the log is opened. */
 export interface PreparedDirectory {
   readonly identity: Identity;
-  /** There was no log. */
+  /** Whether the directory contained no log. */
   readonly isNew: boolean;
   readonly opening: LogOpening;
 }
 
-/** Creates missing files; throws the errors of `openDataDirectory`. The caller holds the lock. */
+/** Creates any missing files. Throws the same errors as `openDataDirectory`. The caller must hold the lock. */
 export function prepareDirectory(disk: DiskPort, folder: string, options: DataDirectoryOptions): PreparedDirectory {
   finishMovingAside(disk, folder);
   const { identity: found, clusterId, isUsed } = examine(disk, folder);
@@ -280,10 +305,11 @@ export function prepareDirectory(disk: DiskPort, folder: string, options: DataDi
     const owner = `data directory ${folder} belongs to node ${found.nodeId}`;
     throw new IdentityMismatchError(`${owner}, not to ${options.nodeId}`);
   }
-  // First, so that a directory with a missing CLUSTER file is left unchanged.
+  // Check this first, so that a directory whose CLUSTER file is missing is left unchanged.
   if (isUsed && clusterId === undefined) readDirectory(folder, disk);
   for (const name of ['wal', 'snap', 'quarantine']) disk.makeFolder(`${folder}/${name}`);
-  // With an identity but no log, the log may have been lost before the node joined a cluster: a new data id makes it a new member without votes.
+  // If there is an identity but no log, the log may have been lost before the node joined a cluster. A new data ID
+  // makes the node a new member that has never voted.
   const identity = found !== undefined && isUsed ? found : writeIdentity(disk, folder, options, found);
   disk.syncFolder(folder);
   syncParent(disk, folder);
@@ -299,7 +325,10 @@ export function prepareDirectory(disk: DiskPort, folder: string, options: DataDi
   return { identity, isNew: !isUsed, opening };
 }
 
-/** The operator may have just created the directory. A parent that this user may enter but not read (mode 0711) cannot be synced. */
+/**
+ * Syncs the parent, because the operator may have only just created the directory. A parent that this user can traverse
+ * but not read (mode 0711) cannot be synced.
+ */
 function syncParent(disk: DiskPort, folder: string): void {
   try {
     disk.syncFolder(dirname(folder));
@@ -309,7 +338,7 @@ function syncParent(disk: DiskPort, folder: string): void {
   }
 }
 
-/** Sets all data aside for a new member, which records the `abandoned` clusters. The log must be closed. */
+/** Records the `abandoned` clusters and sets all data aside to make way for a new member. The log must be closed. */
 export function beginAside(disk: DiskPort, folder: string, name: string, abandoned: readonly AbandonedCluster[]): void {
   if (abandoned.length > 0) writeAbandonedClusters(disk, folder, abandoned);
   moveDataAside(disk, folder, name);
@@ -351,7 +380,7 @@ async function openLocked(folder: string, lock: DirectoryLock, options: DataDire
   };
 }
 
-/** Reads the identity and whether there is a log; refuses invalid combinations. */
+/** Reads the identity and checks whether there is a log. Throws if the combination is invalid. */
 function examine(
   disk: DiskPort,
   folder: string,
@@ -366,14 +395,14 @@ function examine(
   return { identity, clusterId, isUsed };
 }
 
-/** A log with entries but without a CLUSTER file: that file was lost. */
+/** Throws if the log has content but there is no CLUSTER file, which means that the file was lost. */
 function refuseLostCluster(folder: string, clusterId: ClusterId | undefined, log: RecoveredLog): void {
   const { hardState, entries, snapshot } = log;
   if (clusterId !== undefined || (hardState.term === 0 && entries.length === 0 && snapshot === undefined)) return;
   throw new DamagedLogError(`${folder}/CLUSTER`, 0, 'it is missing, although the log belongs to a cluster member');
 }
 
-/** Folder name in `quarantine/` for data that is moved now. */
+/** Returns the name of the subdirectory of `quarantine/` for data that is set aside at time `now`. */
 export function quarantineName(now: number): string {
   return new Date(now).toISOString().replace(/[:.]/g, '-');
 }
@@ -402,7 +431,10 @@ function readCluster(disk: DiskPort, folder: string): ClusterId | undefined {
   return readSmallFile(disk, `${folder}/CLUSTER`, decodeClusterFile);
 }
 
-/** A record of this member itself is ignored: a crash has interrupted the step that it announced. */
+/**
+ * Discards records for this member itself, because such a record means that a crash interrupted the step that it
+ * announced.
+ */
 export function readAbandonedClusters(disk: DiskPort, folder: string, self: MemberId): readonly AbandonedCluster[] {
   const found = readSmallFile(disk, `${folder}/${DISSOLVED}`, decodeAbandonedClusters) ?? [];
   const happened = found.filter(({ member }) => member !== self);
@@ -426,14 +458,17 @@ function readSmallFile<T>(
   return value;
 }
 
-/** Snapshots without a log are useless: the log says which one is valid, and has the last term and vote. */
+/**
+ * Checks for log segments only. Snapshots are useless without a log, because the log identifies the valid snapshot and
+ * holds the latest term and vote.
+ */
 function hasLog(disk: DiskPort, folder: string): boolean {
   return (
     disk.exists(`${folder}/wal`) && disk.list(`${folder}/wal`).some((name) => parseSegmentFileName(name) !== undefined)
   );
 }
 
-/** Identity of the member in log segments. */
+/** Returns the hash that identifies the member in log segments. */
 export function memberHash({ nodeId, dataId }: Identity): Uint8Array {
   return new Uint8Array(createHash('sha256').update(memberId(nodeId, dataId)).digest().subarray(0, 8));
 }

@@ -1,7 +1,8 @@
 /**
- * Default data directories: `<base>/funknode/<cluster-name>/<n>`, one for each node of that cluster on this machine. A starting node takes the
- * first one that no running node has locked, so a restarted node finds its own data. Directories of voters come first, and among them the one with
- * the most advanced log. If no voter's directory is free, the node takes one back from a stand-in.
+ * Manages the default data directories, `<base>/funknode/<cluster-name>/<n>`. There is one for each of the cluster's
+ * nodes on this machine. A starting node takes the first directory that no running node has locked, so a restarted node
+ * finds its own data. Voters' directories are preferred, starting with the one that has the most up-to-date log. If no
+ * voter's directory is free, the node reclaims one from a stand-in.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,17 +25,17 @@ import { DirectoryLock, lockHolder } from './directory-lock.ts';
 import { DirectoryUnusableError } from './disk-errors.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
-/** Choosing takes milliseconds; a process that holds the lock for longer hangs. */
+/** Choosing a directory takes milliseconds, so a process that holds the lock for longer than this is stuck. */
 const CHOOSING_SECONDS_MAX = 10;
 const RETRY_MS_MIN = 25;
 const RETRY_MS_MAX = 400;
 const SLOTS_MAX = 1000;
-/** The lock beside the directories that a process holds while it chooses among them. */
+/** The name of the lock that a process holds while it chooses a directory. It is located next to the directories. */
 export const CHOOSING_LOCK = '.slots';
 
 export interface SlotChoice {
   readonly path: string;
-  /** The lock is held. Pass it to `openDataDirectory`, which releases it with the directory. */
+  /** The directory's lock, already held. Pass it to `openDataDirectory`, which releases it with the directory. */
   readonly lock: DirectoryLock;
 }
 
@@ -48,7 +49,7 @@ export async function openDefaultDataDirectory(
   return openDataDirectory(path, { ...options, lock });
 }
 
-/** With a node id, only directories of that node and unused ones are considered. */
+/** Chooses and locks a directory. If `nodeId` is given, only that node's directories and unused ones are considered. */
 export async function chooseSlot(base: string, clusterName: string, nodeId?: NodeId): Promise<SlotChoice> {
   const folder = join(base, 'funknode', folderNameOf(clusterName));
   makeFolder(folder);
@@ -60,7 +61,10 @@ export async function chooseSlot(base: string, clusterName: string, nodeId?: Nod
   }
 }
 
-/** Waits for as long as the lock passes from one process to the next: many workers may start at once. */
+/**
+ * Acquires the lock for choosing a directory. Keeps waiting as long as the lock changes hands, because many workers may
+ * start at the same time.
+ */
 export async function takeTurn(folder: string): Promise<DirectoryLock> {
   const path = join(folder, CHOOSING_LOCK);
   let [holder, heldSince] = ['', performance.now()];
@@ -94,7 +98,7 @@ async function choose(folder: string, nodeId: NodeId | undefined): Promise<SlotC
       const { identity, mayVote, lastLog } = peekDirectory(choice.path);
       if (nodeId !== undefined && identity !== undefined) {
         if (identity.nodeId !== nodeId) continue;
-        // The directory of the given node id comes first, voter or not.
+        // The directory with the given node ID takes precedence, whether or not it belongs to a voter.
         chosen = choice;
         break;
       }
@@ -111,7 +115,7 @@ async function choose(folder: string, nodeId: NodeId | undefined): Promise<SlotC
   }
 }
 
-/** Unreadable logs come last. */
+/** Returns true if `log` is more up to date than `than`. Unreadable logs rank last. */
 function isFurther(log: LogId | undefined, than: LogId | undefined): boolean {
   if (log === undefined || than === undefined) return log !== undefined;
   return log.term === than.term ? log.index > than.index : log.term > than.term;
@@ -126,7 +130,10 @@ async function freshSlot(folder: string, slots: readonly number[]): Promise<Slot
   return { path, lock: await lockFolder(path) };
 }
 
-/** Takes a voter's directory back from a stand-in. A node with an id takes only its own, and fails rather than start as a new member. */
+/**
+ * Reclaims a voter's directory from a stand-in. A node with a given ID reclaims only its own directory, and fails
+ * rather than starting as a new member.
+ */
 async function reclaimSlot(folder: string, slots: readonly number[], nodeId?: NodeId): Promise<SlotChoice | undefined> {
   const borrowed = slots.map((slot) => join(folder, String(slot))).filter(isBorrowed);
   const path = borrowed.find((one) => nodeId === undefined || belongsTo(one, nodeId));
@@ -147,7 +154,10 @@ export function existingSlots(folder: string): number[] {
     .sort((a, b) => a - b);
 }
 
-/** The folder name for a cluster name. Special characters are escaped, so that names cannot collide or leave `base`. */
+/**
+ * Returns the directory name for a cluster name. Special characters are escaped so that names cannot collide or point
+ * outside `base`.
+ */
 function folderNameOf(clusterName: string): string {
   const escaped = encodeURIComponent(clusterName);
   if (escaped === '') return '%';

@@ -1,4 +1,4 @@
-/** Describes log entries in readable form, for the offline commands of raft.md 11.7. */
+/** Describes log entries in readable form for the offline commands (raft.md 11.7). */
 import { bytes, checkCall, fields, text } from '../../base/arguments.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { FEATURES } from '../../model/features.ts';
@@ -9,12 +9,15 @@ import { decodeKvBatch, type KvItem } from '../../wire/kv/batch.ts';
 import { decodeConfiguration } from '../../wire/raft/entry.ts';
 import { decodeShardCommand, type ShardCommand } from '../../wire/sharding/map-entry.ts';
 
-/** Bytes of a value that are shown. */
+/** The maximum number of bytes of a value that are shown. */
 const VALUE_SHOWN = 48;
 /** The largest valid Date. */
 const DATE_MS_MAX = 8.64e15;
 
-/** Plain values for JSON. Undefined for an empty entry, a text for one that cannot be decoded. */
+/**
+ * Decodes a log entry into plain values that can be serialized as JSON. Returns undefined for an empty entry, and a
+ * message for an entry that cannot be decoded.
+ */
 export function describeEntry(entry: Entry): object | string | undefined {
   checkCall({ entry: fields({ kind: text, data: bytes }) }, entry);
   const { kind, data } = entry;
@@ -78,7 +81,7 @@ function operationMeaning(operation: KvOperation): object {
   return operation.kind === 'delete' ? { delete: key, ...end } : { range: key, ...end };
 }
 
-/** Text if it is printable, else hexadecimal. */
+/** Formats bytes as text if they are printable, and as hexadecimal otherwise. */
 function textOf(bytes: Uint8Array): string {
   const head = bytes.subarray(0, VALUE_SHOWN);
   const isText = head.every((byte) => byte >= 0x20 && byte < 0x7f);

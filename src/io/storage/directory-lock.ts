@@ -1,4 +1,7 @@
-/** The lock of a data directory. It ends with the process; a pid file would not do, since two processes could both judge it stale. raft.md 11.1. */
+/**
+ * The lock on a data directory, which is released when the process exits. A PID file is not sufficient, because two
+ * processes could both decide that it is stale. See raft.md 11.1.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { checkCall, text } from '../../base/arguments.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
@@ -12,7 +15,10 @@ export class DirectoryLock {
   readonly path: string;
   #lock: FileLock | undefined;
 
-  /** Undefined when another process holds the lock for longer than `waitSeconds` (0: do not wait). */
+  /**
+   * Acquires the lock. Returns undefined if another process holds it for longer than `waitSeconds`. With 0, it does not
+   * wait.
+   */
   static async take(path: string, waitSeconds = 0): Promise<DirectoryLock | undefined> {
     const until = performance.now() + waitSeconds * 1_000;
     for (;;) {
@@ -40,13 +46,16 @@ export class DirectoryLock {
   }
 }
 
-/** ` (process 123)`, or empty when unknown. */
+/** Returns a suffix for messages, such as ` (process 123)`, or an empty string if the holder is unknown. */
 export function lockHolder(path: string): string {
   const pid = lastLockHolder(path);
   return pid === undefined ? '' : ` (process ${pid})`;
 }
 
-/** The pid of the process that holds this data directory, as that process's own PID namespace numbers it; undefined when none does. */
+/**
+ * Returns the PID of the process that has locked this data directory, as seen in that process's own PID namespace.
+ * Returns undefined if the directory is not locked.
+ */
 export async function runningProcess(folder: string): Promise<number | undefined> {
   checkCall({ folder: text }, folder);
   return fileLockHolder(`${folder}/LOCK`).catch((cause: unknown) => {

@@ -1,15 +1,15 @@
-/** Errors of the data directory, each with its exit code (sysexits). raft.md 11.6; operating.md, Exit codes. */
+/** Data directory errors and their exit codes (sysexits). See raft.md 11.6, and "Exit codes" in operating.md. */
 import { FunkError } from '../../base/errors.ts';
 import { isOutOfDescriptors } from '../../model/exit-codes.ts';
 
-/** 65: data damaged or lost. 70: bug. 74: the disk has failed. 78: settings, or a locked directory. */
+/** 65 means damaged or lost data, 70 a bug, 74 a disk failure, and 78 invalid settings or a locked directory. */
 export type StorageExitCode = 65 | 70 | 74 | 78;
 
 export abstract class StorageError extends FunkError {
   abstract readonly exitCode: StorageExitCode;
 }
 
-/** Durable data was changed or damaged. The data was left as it is (raft.md 14, R-2). */
+/** Durable data has been modified or corrupted. The node leaves the data untouched (raft.md 14, R-2). */
 export class DamagedLogError extends StorageError {
   readonly code = 'FUNK_DAMAGED_LOG';
   readonly exitCode = 65;
@@ -29,7 +29,10 @@ export class DamagedLogError extends StorageError {
   }
 }
 
-/** The directory belongs to a cluster member, but its log is missing: the member would forget its votes (raft.md 14, R-1). */
+/**
+ * The directory belongs to a cluster member but its log is missing, so the member would forget its votes (raft.md 14,
+ * R-1).
+ */
 export class DataLostError extends StorageError {
   readonly code = 'FUNK_DATA_LOST';
   readonly exitCode = 65;
@@ -45,7 +48,7 @@ export class DataLostError extends StorageError {
   }
 }
 
-/** The device or the quota of the user is full. */
+/** The error codes for a full device and for an exceeded user quota. */
 const FULL: readonly string[] = ['ENOSPC', 'EDQUOT'];
 
 function explainErrno(errno: string): string {
@@ -58,13 +61,13 @@ function explainErrno(errno: string): string {
   return `${errno}: ${remedy}`;
 }
 
-/** A system call has failed. The store accepts no further requests, and the node must stop. */
+/** A system call failed. The store accepts no further requests, and the node must stop. */
 export class DiskFailedError extends StorageError {
   readonly code = 'FUNK_DISK_FAILED';
   readonly exitCode = 74;
   readonly operation: string;
   readonly path: string;
-  /** Such as `EIO` or `ENOSPC`. */
+  /** The system error code, such as `EIO` or `ENOSPC`. */
   readonly errno: string;
 
   constructor(operation: string, path: string, errno: string, options?: ErrorOptions) {
@@ -76,14 +79,17 @@ export class DiskFailedError extends StorageError {
 }
 
 /**
- * The device or the quota is full, and no data is uncertain. A failed sync is different: the state of the disk is unknown then, and the store
- * cannot go on (raft.md 11.6).
+ * Returns true if the device is full or the quota is exceeded, and the state of all data is still known. A failed sync
+ * does not qualify, because it leaves the disk in an unknown state and the store cannot continue (raft.md 11.6).
  */
 export function isDiskFull(error: unknown): error is DiskFailedError {
   return error instanceof DiskFailedError && FULL.includes(error.errno) && !error.operation.startsWith('sync');
 }
 
-/** No space for a snapshot or a segment. Nothing was changed, and the store goes on: free space and try again. */
+/**
+ * There is not enough space for a snapshot or a segment. Nothing was changed, and the store keeps running. Free up
+ * space and try again.
+ */
 export class StorageFullError extends StorageError {
   readonly code = 'FUNK_STORAGE_FULL';
   readonly exitCode = 74;
@@ -95,7 +101,7 @@ export class StorageFullError extends StorageError {
   }
 }
 
-/** Runs `work`, which may fail on a full device without any other effect. */
+/** Runs `work`, converting a disk-full error into `StorageFullError`. Such a failure must have no other effect. */
 export function refusingFullDisk<T>(work: () => T): T {
   try {
     return work();
@@ -104,13 +110,13 @@ export function refusingFullDisk<T>(work: () => T): T {
   }
 }
 
-/** Refused without any change; the store goes on. */
+/** The request was rejected without changing anything, and the store keeps running. */
 export class StoreRefusedError extends StorageError {
   readonly code = 'FUNK_STORE_REFUSED';
   readonly exitCode = 70;
 }
 
-/** The store was closed before the request was done. */
+/** The store was closed before the request completed. */
 export class StoreClosedError extends StorageError {
   readonly code = 'FUNK_STORE_CLOSED';
   readonly exitCode = 70;
@@ -120,7 +126,7 @@ export class StoreClosedError extends StorageError {
   }
 }
 
-/** The thread that writes the log has ended because of a bug. The store cannot go on. */
+/** The thread that writes the log exited because of a bug. The store cannot continue. */
 export class StoreBrokenError extends StorageError {
   readonly code = 'FUNK_STORE_BROKEN';
   readonly exitCode = 70;

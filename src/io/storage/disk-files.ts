@@ -1,4 +1,7 @@
-/** Reads and writes whole files through `DiskPort`. After a crash a file has its old or its new content. raft.md 11.7. */
+/**
+ * Reads and writes whole files through `DiskPort`. After a crash, a file has either its old or its new content. See
+ * raft.md 11.7.
+ */
 import type { DiskFile, DiskPort } from '../../model/ports/disk-port.ts';
 import { DamagedLogError, DiskFailedError } from './disk-errors.ts';
 
@@ -13,7 +16,7 @@ export function readWholeFile(disk: DiskPort, path: string): Uint8Array {
   }
 }
 
-/** A read error at the start is treated as damage, since it would occur again (raft.md 11.6). */
+/** Reads a file at startup. A read error is treated as damage, because it would occur again (raft.md 11.6). */
 export function readOrDamage(disk: DiskPort, path: string): Uint8Array | DamagedLogError {
   try {
     return readWholeFile(disk, path);
@@ -23,13 +26,16 @@ export function readOrDamage(disk: DiskPort, path: string): Uint8Array | Damaged
   }
 }
 
-/** For the log: a short write is an error, since the state of the disk is unknown. */
+/** Writes to the log. A short write is an error, because it leaves the disk in an unknown state. */
 export function writeFully(file: DiskFile, bytes: Uint8Array, at: number): void {
   const count = file.write(bytes, at);
   if (count !== bytes.length) throw shortWrite(file, bytes.length, count);
 }
 
-/** For temporary files: a short write continues, since on a full device only the next write reports the reason. */
+/**
+ * Writes to a temporary file. It continues after a short write, because on a full device only the next write reports
+ * the cause.
+ */
 export function writeDraft(file: DiskFile, bytes: Uint8Array, at: number): void {
   for (let done = 0; done < bytes.length; ) {
     const count = file.write(bytes.subarray(done), at + done);
@@ -42,7 +48,7 @@ function shortWrite(file: DiskFile, wanted: number, count: number): DiskFailedEr
   return new DiskFailedError(`writing ${wanted} bytes (only ${count} were written)`, file.path, 'ESHORT');
 }
 
-/** Writes a temporary file, syncs it, renames it, and syncs the folder. */
+/** Writes a temporary file, syncs it, renames it, and syncs the directory. */
 export function writeFileDurably(disk: DiskPort, folder: string, name: string, bytes: Uint8Array): void {
   const draft = `${folder}/${name}.tmp`;
   const file = disk.create(draft);
@@ -56,7 +62,7 @@ export function writeFileDurably(disk: DiskPort, folder: string, name: string, b
   disk.syncFolder(folder);
 }
 
-/** Removes temporary files that a crash has left. */
+/** Removes temporary files left behind by a crash. */
 export function removeDrafts(disk: DiskPort, folder: string): void {
   for (const name of disk.list(folder)) if (name.endsWith('.tmp')) disk.remove(`${folder}/${name}`);
 }

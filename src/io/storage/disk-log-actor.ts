@@ -1,9 +1,9 @@
 /**
- * Handles the requests for one log in order, and merges waiting batches into one write (group commit). Synchronous: its host calls `step` while
- * there is work. The host is a worker thread, or a test.
+ * Handles the requests for one log in order, and merges pending batches into one write (group commit). The actor is
+ * synchronous. Its host, a worker thread or a test, calls `step` while there is work to do.
  *
- * The first disk error is final (raft.md 11.6): that request and all later ones fail, and nothing is retried. A full disk is no error: batches
- * wait, in order, until there is space.
+ * The first disk error is fatal (raft.md 11.6): that request and all later ones fail, and nothing is retried. A full
+ * disk is not an error. Batches wait in order until space is available.
  */
 import { present } from '../../base/assert.ts';
 import type { ClusterId } from '../../model/ids.ts';
@@ -17,14 +17,14 @@ import type { LogFailure, LogOpening, LogReply, LogRequest } from './disk-log-me
 import { Wal } from './disk-log-wal.ts';
 import { RarerTries } from './rarer-tries.ts';
 
-/** Largest merged write: large enough to be efficient, small enough to be fast. */
+/** The maximum size of a merged write. It is large enough to be efficient and small enough to complete quickly. */
 const MERGED_BYTES_MAX: number = 4 * 1024 * 1024;
-/** Limit of queued snapshots; a node writes one at a time. */
+/** The maximum number of queued snapshots. A node writes one at a time. */
 const SNAPSHOTS_WAITING_MAX = 4;
 
 export interface LogHost {
   reply(reply: LogReply): void;
-  /** Monotonic milliseconds. */
+  /** Returns the monotonic time in milliseconds. */
   now(): number;
 }
 
@@ -41,21 +41,21 @@ export class LogActor {
   readonly #opening: LogOpening;
   readonly #host: LogHost;
   readonly #wal: Wal;
-  /** Limited by the number of uncommitted entries in the core (raft.md 15). */
+  /** The queue's length is bounded by the core's limit on uncommitted entries (raft.md 15). */
   readonly #queue: LogRequest[] = [];
   readonly #saves: Job[] = [];
   #install: Job | undefined;
   #clusterId: ClusterId | undefined;
   #failure: LogFailure | undefined;
   #closed = false;
-  /** At the last check there was no space for the first batch. */
+  /** Whether the last check found no space for the first queued batch. */
   #isHeld = false;
   #toldRoom: DiskSpace = 'enough';
-  /** Size of a snapshot of this node that found no space. */
+  /** The size of a local snapshot that was rejected for lack of space. */
   #refusedBytes: number | undefined;
   readonly #tries: RarerTries = new RarerTries();
 
-  /** Recovers the log; throws when it is damaged. The folders must exist. */
+  /** Recovers the log, and throws if it is damaged. The directories must exist. */
   constructor(disk: DiskPort, opening: LogOpening, host: LogHost) {
     this.#disk = disk;
     this.#opening = opening;
@@ -77,7 +77,7 @@ export class LogActor {
     return this.#closed;
   }
 
-  /** The last batch could still be mistaken for a torn write: call `seal` after a short time without requests. */
+  /** Whether the last batch could still be mistaken for a torn write. If so, call `seal` after a short idle period. */
   get wantsSeal(): boolean {
     return !this.#closed && this.#failure === undefined && !this.#wal.isSealed;
   }
@@ -86,14 +86,14 @@ export class LogActor {
     return this.#toldRoom;
   }
 
-  /** Call it about every second while `room` is not `enough`. */
+  /** Checks for free space. Call this about once per second while `room` is not `enough`. */
   lookForRoom(): void {
     if (this.#failure !== undefined || this.#closed) return;
     this.#wal.lookForRoom();
     this.#isHeld = false;
     if (this.#toldRoom === 'enough' || this.#refusedBytes === undefined) return;
     if (!this.#wal.hasRoomForSnapshot(this.#refusedBytes) || !this.#tries.isDue()) return;
-    // Told again, the node makes another snapshot.
+    // Reporting the disk space again prompts the node to take another snapshot.
     this.#refusedBytes = undefined;
     this.#host.reply({ kind: 'room', room: this.#toldRoom });
   }
@@ -103,7 +103,7 @@ export class LogActor {
     else this.#queue.push(request);
   }
 
-  /** Does one piece of work; false when there is none. */
+  /** Performs one unit of work. Returns false if there is none. */
   step(): boolean {
     if (this.#failure !== undefined || this.#closed) return false;
     let hasWorked = false;
@@ -113,7 +113,7 @@ export class LogActor {
     return hasWorked;
   }
 
-  /** One slice of background work; false when there is none. */
+  /** Performs one slice of background work. Returns false if there is none. */
   stepSpare(): boolean {
     if (this.#failure !== undefined || this.#closed || !this.#wal.wantsSpare) return false;
     return this.#guard(() => {
@@ -163,7 +163,7 @@ export class LogActor {
           this.#isHeld = true;
           return this.#workBesideHeld();
         }
-        // Background work that frees space must get its turn even if batches keep coming.
+        // Background work that frees space must run even if batches keep arriving.
         if (this.#wal.needsSpare) this.#wal.workOnSpare();
         this.#advanceSaves();
         return true;
@@ -176,7 +176,10 @@ export class LogActor {
     }
   }
 
-  /** Snapshots may free space for waiting batches; the end of the store does not wait for space. */
+  /**
+   * Does the work that is possible while batches wait for space. Snapshots may free space for them, and closing the
+   * store does not wait for space.
+   */
   #workBesideHeld(): boolean {
     const closing = this.#queue.find(({ kind }) => kind === 'close');
     if (closing !== undefined) {
@@ -192,7 +195,7 @@ export class LogActor {
     return true;
   }
 
-  /** These wait until current snapshots are written. */
+  /** Handles requests that must wait until the pending snapshots have been written. */
   #afterSaves(head: Extract<LogRequest, { kind: 'installSnapshot' | 'identify' | 'close' }>): boolean {
     if (this.#advanceSaves()) return true;
     this.#queue.shift();
@@ -213,7 +216,7 @@ export class LogActor {
     return true;
   }
 
-  /** False when there is no space. */
+  /** Writes the batches at the head of the queue. Returns false if there is no space. */
   #persist(): boolean {
     const merged: PersistRequest[] = [];
     let size = 0;
@@ -257,7 +260,7 @@ export class LogActor {
     return true;
   }
 
-  /** One slice; true when the job has succeeded or failed. */
+  /** Runs one slice of a job. Returns true once the job has succeeded or failed. */
   #advance({ request, slices }: Job): boolean {
     try {
       if (slices.next().done !== true) return false;

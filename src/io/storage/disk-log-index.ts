@@ -1,4 +1,7 @@
-/** The index of a log without its data: the range of entries, and their terms as runs. Used by writer and recovery. */
+/**
+ * An index of a log without its data. It tracks the range of entries and their run-length encoded terms. Both the
+ * writer and recovery use it.
+ */
 import { assert, present } from '../../base/assert.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type { LogId } from '../../model/log.ts';
@@ -11,11 +14,11 @@ interface TermRun {
 export class DiskLogIndex {
   #first: number;
   #next: number;
-  /** The entry before the first one: the end of the snapshot, or zero. */
+  /** The entry that precedes the first one: the snapshot's last entry, or zero. */
   #base: LogId;
   readonly #runs: TermRun[] = [];
 
-  /** An empty log that continues at index `first`. */
+  /** Creates the index of an empty log whose next entry has the index `first`. */
   constructor(first: number, base: LogId = { term: 0 as Term, index: (first - 1) as LogIndex }) {
     this.#first = first;
     this.#next = first;
@@ -32,7 +35,7 @@ export class DiskLogIndex {
     return run === undefined ? this.#base : { term: run.term, index: (this.#next - 1) as LogIndex };
   }
 
-  /** Why the entry cannot be appended; undefined when it can. */
+  /** Returns the reason why the entry cannot be appended, or undefined if it can. */
   refusalOf(index: number, term: number): string | undefined {
     if (index !== this.#next) return `entry ${index} follows entry ${this.#next - 1}`;
     if (term < this.tail.term) return `entry ${index} of term ${term} follows one of term ${this.tail.term}`;
@@ -47,7 +50,10 @@ export class DiskLogIndex {
     this.#next = index + 1;
   }
 
-  /** Removes `from` and all later entries. Below the first entry, the log starts over there. */
+  /**
+   * Removes the entry at `from` and all later entries. If `from` is before the first entry, the log restarts at that
+   * index.
+   */
   truncate(from: number): void {
     if (from >= this.#next) return;
     if (from <= this.#first) {
@@ -63,7 +69,7 @@ export class DiskLogIndex {
     this.#next = from;
   }
 
-  /** Entries before `keepFrom` were removed: drops their runs, but keeps the term of `keepFrom - 1`. */
+  /** Drops the runs of the removed entries before `keepFrom`, but keeps the term of `keepFrom - 1`. */
   forgetBefore(keepFrom: number): void {
     while ((this.#runs[1]?.first ?? Number.POSITIVE_INFINITY) < keepFrom) this.#runs.shift();
   }

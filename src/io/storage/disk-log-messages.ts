@@ -14,14 +14,14 @@ import {
 import type { StorageError } from './disk-errors.ts';
 import type { EncodedBatch } from './disk-log-wal.ts';
 
-/** Data of the thread at its start. */
+/** The data that the thread receives when it starts. */
 export interface LogOpening {
   readonly folder: string;
   readonly clusterId: ClusterId | undefined;
   readonly memberHash: Uint8Array;
   readonly segmentBytes: number;
   readonly firstSegmentBytes: number;
-  /** Folder in `quarantine/` for files that must be moved aside. */
+  /** The subdirectory of `quarantine/` for files that must be set aside. */
   readonly quarantineName: string;
 }
 
@@ -40,21 +40,24 @@ export type LogRequest =
 
 export type LogReply =
   | { readonly kind: 'opened'; readonly recovered: RecoveredLog }
-  /** `syncMs`: duration of write and sync, if there was one. */
+  /** The requests have completed. `syncMs` is the duration of the write and sync, if there was one. */
   | {
       readonly kind: 'done';
       readonly ids: readonly number[];
       readonly bytes: number;
       readonly syncMs: number | undefined;
     }
-  /** The free disk space has changed. Batches without space wait. Told again when there is space for a snapshot that was refused. */
+  /**
+   * The free disk space has changed. Batches that do not fit wait. The message is sent again when there is space for a
+   * snapshot that was rejected.
+   */
   | { readonly kind: 'room'; readonly room: DiskSpace }
-  /** The request was refused without any change; the store goes on. */
+  /** The request was rejected without changing anything, and the store keeps running. */
   | { readonly kind: 'refused'; readonly id: number; readonly failure: LogFailure }
-  /** The store has failed: this request and all others fail. */
+  /** The store has failed, so this request and all others fail. */
   | { readonly kind: 'failed'; readonly failure: LogFailure };
 
-/** An error as plain values. */
+/** An error, represented as plain values. */
 export type LogFailure =
   | { readonly kind: 'damaged'; readonly file: string; readonly offset: number; readonly what: string }
   | { readonly kind: 'disk'; readonly operation: string; readonly path: string; readonly errno: string }

@@ -1,4 +1,7 @@
-/** Reads the log of a data directory at the start. Read-only; `disk-log-wal.ts` opens it for writing. raft.md 11.5. */
+/**
+ * Reads a data directory's log at startup, without modifying it. `disk-log-wal.ts` opens the log for writing. See
+ * raft.md 11.5.
+ */
 import { equalBytes } from '../../base/bytes.ts';
 import { NO_INDEX, NO_TERM } from '../../model/ids.ts';
 import type { ClusterId, LogIndex } from '../../model/ids.ts';
@@ -15,12 +18,12 @@ import type { SegmentScan } from './disk-log-scan.ts';
 import { DiskLogIndex } from './disk-log-index.ts';
 import { chooseSnapshot } from './disk-snapshots.ts';
 
-/** Identity of the member, and its folder. */
+/** The log's directories, and the identity of the member that it belongs to. */
 export interface WalPlace {
   readonly walFolder: string;
   readonly snapFolder: string;
   readonly clusterId: ClusterId | undefined;
-  /** The first eight bytes of SHA-256 over `id@data-id`. */
+  /** The first eight bytes of the SHA-256 hash of `id@data-id`. */
   readonly memberHash: Uint8Array;
 }
 
@@ -30,7 +33,7 @@ export interface SegmentName {
   readonly firstIndex: LogIndex;
 }
 
-/** A segment with valid header and batches. */
+/** A segment whose header and batches are valid. */
 export interface ReadSegment extends SegmentName {
   readonly path: string;
   readonly bytes: Uint8Array;
@@ -40,9 +43,9 @@ export interface ReadSegment extends SegmentName {
 
 export interface RecoveredWal {
   readonly log: RecoveredLog;
-  /** The segments in use, oldest first; empty for a new directory. */
+  /** The segments in use, oldest first. The list is empty for a new directory. */
   readonly segments: readonly ReadSegment[];
-  /** Older segments that a compaction did not finish removing. */
+  /** Older segments that an interrupted compaction left behind. */
   readonly leftovers: readonly SegmentName[];
   readonly retention: Retention;
   readonly shape: DiskLogIndex;
@@ -52,7 +55,7 @@ const PACK_BYTES: number = 256 * 1024;
 
 const NO_RETENTION: Retention = { snapshots: [], keepFrom: 1 as LogIndex, oldestSegment: 1 };
 
-/** Read-only. Throws {@link DamagedLogError} and {@link IdentityMismatchError}. */
+/** Reads the log without modifying it. Throws {@link DamagedLogError} or {@link IdentityMismatchError}. */
 export function recoverWal(disk: DiskPort, place: WalPlace): RecoveredWal {
   const names = listSegments(disk, place);
   const newest = names[names.length - 1];
@@ -141,7 +144,7 @@ function refuseGaps(
       throw new DamagedLogError(path, 0, `the preceding segment ${expected} is missing or duplicated`);
     expected += 1;
   }
-  // The next segment is prepared durably before the current one ends, so one of the two files always exists.
+  // The next segment is made durable before the current one is ended, so either it or its draft always exists.
   const draft = `${place.walFolder}/${segmentDraftName(expected)}`;
   if (last.scan.ended && !disk.exists(draft)) {
     throw new DamagedLogError(last.path, last.scan.end, `the log continues in segment ${expected}, which is missing`);
@@ -172,7 +175,7 @@ function replaySegments(segments: readonly ReadSegment[]): Replay {
     if (own.hardState.term !== replay.hardState.term || own.hardState.vote !== replay.hardState.vote) {
       throw new DamagedLogError(path, 0, 'the term or vote in the segment header does not match the preceding log');
     }
-    // A new segment may start between the decision to remove entries and its record.
+    // A new segment may start after the decision to remove entries but before that decision is recorded.
     replay.retention = own.retention;
     for (const { offset, records } of scan.batches) {
       for (const record of records) {
@@ -257,7 +260,7 @@ function finish(
   return { log, retention, shape };
 }
 
-/** Copies the data, so that a few small entries do not keep whole segments in memory. */
+/** Copies the entries' data, so that a few small entries do not keep whole segments in memory. */
 function packed(entries: readonly Entry[]): Entry[] {
   const result: Entry[] = [];
   for (let i = 0; i < entries.length; ) {
@@ -286,8 +289,8 @@ function shapeOf(entries: readonly Entry[], next: number, snapshot: LogId | unde
 }
 
 /**
- * What the dropped write would have contained, if that is beyond the remaining log. With an unreadable header, one more entry of the current term
- * is assumed.
+ * Returns the last entry that the discarded write would have contained, if that entry is beyond the remaining log. If
+ * the write's header is unreadable, it assumes one more entry in the current term.
  */
 function tornTailOf({ scan, header }: ReadSegment, tail: LogId, hardState: HardState): LogId | undefined {
   const claims: LogId[] = header.tornTail === undefined ? [] : [header.tornTail];
@@ -301,7 +304,7 @@ function tornTailOf({ scan, header }: ReadSegment, tail: LogId, hardState: HardS
     );
 }
 
-/** Raft §5.4.1: by term, then by index. */
+/** Compares by term, and then by index (Raft §5.4.1). */
 function isBeyond(a: LogId, b: LogId): boolean {
   return a.term > b.term || (a.term === b.term && a.index > b.index);
 }

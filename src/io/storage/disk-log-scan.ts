@@ -1,6 +1,6 @@
 /**
- * Reads a segment, and distinguishes a torn last write from damage (raft.md 11.4): batch n is written only after batch n-1 was synced, so a valid
- * batch n proves that everything before it was durable.
+ * Reads a segment, and distinguishes a torn final write from damage (raft.md 11.4). Batch n is written only after batch
+ * n-1 has been synced, so a valid batch n proves that everything before it was durable.
  */
 import type { LogId } from '../../model/log.ts';
 import { ALIGN_BYTES, batchSize, isZero, readBatchHeader, readBatchPayload } from '../../wire/raft/batch.ts';
@@ -20,17 +20,23 @@ export interface ScannedBatch {
 
 export interface SegmentScan {
   readonly batches: readonly ScannedBatch[];
-  /** Offset of the next batch. */
+  /** The offset of the next batch. */
   readonly end: number;
-  /** The last batch refers to the next segment. */
+  /** Whether the last batch points to the next segment. */
   readonly ended: boolean;
   readonly nextSequence: number;
   readonly chain: number;
-  /** A torn write was found at `end`; `claim` is the content announced in its header, if readable. */
+  /**
+   * Set if a torn write was found at `end`. `claim` is the last entry according to the write's header, if the header is
+   * readable.
+   */
   readonly torn: { readonly claim: LogId | undefined } | undefined;
 }
 
-/** Throws {@link DamagedLogError}. The caller has checked the segment header. A torn end is allowed only in the last segment. */
+/**
+ * Throws {@link DamagedLogError}. The caller must have checked the segment header. A torn tail is allowed only in the
+ * last segment.
+ */
 export function scanSegment(
   path: string,
   bytes: Uint8Array,
@@ -66,7 +72,7 @@ interface Expected {
   readonly chain: number;
 }
 
-/** The batch at `at`, `none` at the end of the log, or the claim of a torn batch. */
+/** Returns the batch at offset `at`, `none` at the end of the log, or the claim of a torn batch. */
 function readBatch(
   path: string,
   bytes: Uint8Array,
@@ -112,14 +118,15 @@ function judgeUnreadable(
   refuseWhenLaterBatch(path, bytes, at, at + ALIGN_BYTES, expected, fault.reason);
   const sectorIsZero = isZero(bytes, at, at + 512);
   if (sectorIsZero && isZero(bytes, at, bytes.length)) return 'none';
-  // The first sector was not written, but later ones were: a torn write without a header.
+  // The first sector was not written but later ones were, so this is a torn write without a header.
   if (sectorIsZero) return { claim: undefined };
-  // The first sector is neither old nor new. If anything follows, the batch was longer, and its content is unknown.
+  // The first sector holds neither the old nor the new content. If any data follows, the batch was longer and its
+  // content is unknown.
   if (isZero(bytes, at + ALIGN_BYTES, at + 2 * ALIGN_BYTES)) return { claim: undefined };
   throw new DamagedLogError(path, at, fault.reason);
 }
 
-/** Searches for a later valid batch of this segment, which proves that the bad one was durable. */
+/** Throws if the segment contains a later valid batch, which proves that the bad batch was durable. */
 function refuseWhenLaterBatch(
   path: string,
   bytes: Uint8Array,

@@ -1,4 +1,6 @@
-/** Creates segment files: filled with zeros, given a header, renamed. raft.md 11.2, 11.7. */
+/**
+ * Creates segment files. Each file is filled with zeros, given a header, and then renamed. See raft.md 11.2 and 11.7.
+ */
 import { assert, present } from '../../base/assert.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
 import type { DiskFile, DiskPort } from '../../model/ports/disk-port.ts';
@@ -15,28 +17,34 @@ import { writeDraft, writeFully } from './disk-files.ts';
 import type { ReadSegment, SegmentName } from './disk-log-recovery.ts';
 import { RarerTries } from './rarer-tries.ts';
 
-/** Size of a slice that is written and synced while batches may wait: well below a millisecond on a good disk. */
+/**
+ * The size of a slice that is written and synced while batches may be waiting. It takes well under a millisecond on a
+ * fast disk.
+ */
 const SLICE_BYTES: number = 128 * 1024;
 const ZEROS: Uint8Array = new Uint8Array(SLICE_BYTES);
 /**
- * Part of a segment that is reserved for terms and votes when the disk is full: 1 MiB of 16 MiB (raft.md 11.6), and a larger part of smaller ones,
- * since it may have to last as long.
+ * The fraction of a segment that is reserved for terms and votes when the disk is full: 1 MiB out of 16 MiB (raft.md
+ * 11.6). Smaller segments reserve a larger fraction, because their reserve may have to last just as long.
  */
 const RESERVE_PART: number = 1 / 16;
 const RESERVE_BYTES_MIN: number = 128 * 1024;
 const RESERVE_PART_MAX: number = 1 / 4;
-/** With less space, the core refuses new entries; those under way still fit above the reserve. */
+/**
+ * When the remaining space drops to this multiple of the reserve, the core rejects new entries. Entries that are in
+ * flight still fit without using the reserve.
+ */
 const FULL_RESERVES = 2;
-/** Size of a segment when there is no space for a full one. */
+/** The segment size that is used when there is no space for a full-size segment. */
 const SMALL_SEGMENT_BYTES: number = 1024 * 1024;
-/** Free space that is left to other programs, relative to what is to be written. */
+/** The free space that is left for other programs, as a fraction of the amount to be written. */
 const LEFT_FREE_PART: number = 1 / 16;
-/** The active segment, and one that ends with the last entry of a snapshot. */
+/** A short log consists of the active segment and one that ends with a snapshot's last entry. */
 const SHORT_LOG_SEGMENTS = 2;
-/** Free space that a segment has at least after a start on a small device. */
+/** The minimum free space in a segment after startup on a small device. */
 const START_BYTES_MIN: number = 128 * 1024;
 
-/** A durable file of zeros under a temporary name. */
+/** A durable, zero-filled file with a temporary name. */
 interface SegmentDraft {
   readonly segment: number;
   readonly size: number;
@@ -50,24 +58,24 @@ function finishJob<T>(job: Generator<void, T>): T {
   return step.value;
 }
 
-/** The active segment, and the spare one. */
+/** Manages the active segment and the spare segment. */
 export class SegmentFiles {
   readonly #disk: DiskPort;
   readonly #folder: string;
   readonly #segmentBytes: number;
-  /** Free space in a segment after a start. */
+  /** The free space in a segment after startup. */
   readonly #startBytes: number;
-  /** About what the next snapshot will take of the device. */
+  /** The estimated disk space that the next snapshot needs. */
   nextSnapshotBytes = 0;
-  /** Segments in use. */
+  /** The number of segments in use. */
   count = 0;
   #active: { readonly file: DiskFile; readonly size: number; readonly segment: number } | undefined;
   #offset = 0;
   #spare: SegmentDraft | undefined;
   #spareJob: Generator<void, SegmentDraft | undefined> | undefined;
-  /** There was no space for a spare segment. */
+  /** Whether creating a spare segment failed for lack of space. */
   #isShort = false;
-  /** There seems to be space again. */
+  /** Whether space appears to be available again. */
   #mayTry = false;
   readonly #tries: RarerTries = new RarerTries();
 
@@ -82,17 +90,17 @@ export class SegmentFiles {
     this.#startBytes = sizes.firstSegmentBytes;
   }
 
-  /** Number of the active segment; 0 before the first. */
+  /** The number of the active segment, or 0 before the first one is created. */
   get segment(): number {
     return this.#active?.segment ?? 0;
   }
 
-  /** The active segment is getting full, and there is no spare one. */
+  /** Whether the active segment is filling up and there is no spare segment. */
   get wantsSpare(): boolean {
     return this.#spare === undefined && (this.#isShort ? this.#mayTry : this.#isFilledTo(1 / 4));
   }
 
-  /** Space is short: create the spare segment even while batches wait. */
+  /** Whether space is so low that the spare segment must be created even while batches are waiting. */
   get needsSpare(): boolean {
     return this.#spare === undefined && (this.#isShort ? this.#mayTry : this.#isFilledTo(1 / 2));
   }
@@ -102,21 +110,27 @@ export class SegmentFiles {
     return this.#left <= FULL_RESERVES * this.#reserve ? 'full' : 'low';
   }
 
-  /** One slot is kept for the batch that ends the segment. */
+  /**
+   * Returns true if `size` bytes fit in the active segment. One slot is reserved for the batch that ends the segment.
+   */
   hasRoomFor(size: number): boolean {
     return this.#offset + size + ALIGN_BYTES <= (this.#active?.size ?? 0);
   }
 
   /**
-   * Whether a batch can be written, to the active segment or to the next one, which is prepared. Without a next segment, the reserve is used only
-   * for batches that are `essential` or `freeing`: those let older segments go. Throws only final errors.
+   * Returns true if a batch can be written to the active segment or to the next one, which this method prepares if
+   * necessary. If there is no next segment, only `essential` and `freeing` batches may use the reserve. A `freeing`
+   * batch allows older segments to be removed. Throws only fatal errors.
    */
   admits(size: number, importance: 'freeing' | 'essential' | 'other'): boolean {
     const kept = this.#isShort && importance === 'other' ? this.#reserve : 0;
     return this.hasRoomFor(size + kept) || this.tryReadySpare(size, importance === 'freeing');
   }
 
-  /** False when there was no space on the device, now or at the last check. What `isFreeing` may use all there is. */
+  /**
+   * Returns false if the device has no space, or had none at the last check. If `isFreeing` is true, all remaining
+   * space may be used.
+   */
   tryReadySpare(size: number, isFreeing: boolean): boolean {
     if (this.#isShort && !this.#mayTry && !isFreeing) return false;
     try {
@@ -129,24 +143,27 @@ export class SegmentFiles {
     }
   }
 
-  /** Checks for space for a spare segment; called about every second while space is short, and when the log has `freed` some. */
+  /**
+   * Checks whether there is space for a spare segment. It is called about once per second while space is low, and with
+   * `freed` when the log has freed some.
+   */
   lookForRoom(cause: 'time' | 'freed'): void {
     if (cause === 'freed') this.#tries.reset();
     if (this.#isShort && this.#mayGrowBy(this.#smallBytes) && this.#tries.isDue()) this.#mayTry = true;
   }
 
-  /** Whether there is space for what only makes the log safer. */
+  /** Whether there is space for optional data that only makes the log safer. */
   get mayKeepMore(): boolean {
     return !this.#isShort && this.#hasFreeBeside(this.#smallBytes);
   }
 
-  /** Whether the device seems to have space for so much. */
+  /** Returns true if the device appears to have space for `size` bytes. */
   hasFree(size: number): boolean {
     const free = this.#disk.freeBytes(this.#folder);
     return free === undefined || free >= size * (1 + LEFT_FREE_PART);
   }
 
-  /** One write, one sync. */
+  /** Appends the bytes with one write and one sync. */
   append(bytes: Uint8Array): void {
     const active = present(this.#active, 'a segment must be open before it is written to');
     assert(this.#offset + bytes.length <= active.size, 'a batch must fit into its segment');
@@ -155,7 +172,7 @@ export class SegmentFiles {
     this.#offset += bytes.length;
   }
 
-  /** Creates the spare segment with space for a batch of `size`. The batch waits for it. */
+  /** Creates a spare segment that can hold a batch of `size` bytes. The batch waits until the segment is ready. */
   readySpare(size: number, spareBytes: number = this.#fittingBytes, isGrowth = false): void {
     if (this.#spareJob !== undefined) this.#keepSpare(finishJob(this.#spareJob));
     const wanted = roundUp(SEGMENT_HEADER_BYTES + size + 2 * ALIGN_BYTES);
@@ -166,12 +183,15 @@ export class SegmentFiles {
     if (this.#spare !== undefined) return;
     const fileSize = Math.max(roundUp(spareBytes), wanted);
     this.#refuseWithoutRoom(fileSize, isGrowth);
-    // A batch waits for it, so all slices run at once.
+    // A batch is waiting for the segment, so all slices run back to back.
     const wholly = { size: fileSize, sync: 'once' } as const;
     this.#keepSpare(finishJob(draftSegment(this.#disk, this.#folder, this.segment + 1, wholly)));
   }
 
-  /** One slice of creating a spare segment. A full disk is no error yet, since the active segment has space. */
+  /**
+   * Performs one slice of the work of creating a spare segment. A full disk is not an error yet, because the active
+   * segment still has space.
+   */
   workOnSpare(): void {
     if (this.#spare !== undefined) return;
     try {
@@ -185,7 +205,10 @@ export class SegmentFiles {
     }
   }
 
-  /** Gives the spare segment its header and name. This is the commit point of a new segment and of an installed snapshot. */
+  /**
+   * Writes the spare segment's header and gives the file its final name. This is the commit point for a new segment and
+   * for an installed snapshot.
+   */
   publishSpare(header: SegmentHeader): SegmentName {
     const spare = present(this.#spare, 'a spare segment must be ready before it is published');
     assert(header.segment === spare.segment, 'a spare segment must become the segment that it was prepared for');
@@ -202,7 +225,7 @@ export class SegmentFiles {
     return { name, segment: header.segment, firstIndex: header.firstIndex };
   }
 
-  /** Continues a segment that was read at the start. */
+  /** Reopens a segment that was read at startup, for appending. */
   reopen(segment: ReadSegment, tornTail: SegmentHeader['tornTail']): void {
     const size = this.#reopenedBytes(segment);
     const file = rewriteSegment(this.#disk, this.#folder, segment, { size, tornTail });
@@ -246,7 +269,7 @@ export class SegmentFiles {
     this.#tries.reset();
   }
 
-  /** Removes an incomplete spare segment. */
+  /** Records that space is low, and removes the incomplete spare segment. */
   #fallShort(): void {
     this.#isShort = true;
     this.#mayTry = false;
@@ -255,7 +278,10 @@ export class SegmentFiles {
     if (this.#disk.exists(draft)) this.#disk.remove(draft);
   }
 
-  /** Checked before writing: filling the device completely would only harm other programs. */
+  /**
+   * Throws if there is not enough space. This is checked before writing, because filling the device completely would
+   * only harm other programs.
+   */
   #refuseWithoutRoom(size: number, isGrowth: boolean): void {
     if (!(isGrowth ? this.#mayGrowBy(size) : this.hasFree(size)))
       throw new DiskFailedError('creating a segment', this.#folder, 'ENOSPC');
@@ -269,21 +295,27 @@ export class SegmentFiles {
     return this.#hasFreeBeside(this.#segmentBytes) ? this.#segmentBytes : this.#smallBytes;
   }
 
-  /** A log that a snapshot would hardly shorten may use all there is: it goes on in the space that it gives back itself. */
+  /**
+   * A log that a snapshot would barely shorten may use all remaining space, because it keeps running in the space that
+   * it frees itself.
+   */
   #mayGrowBy(size: number): boolean {
     return this.count <= SHORT_LOG_SEGMENTS ? this.hasFree(size) : this.#hasFreeBeside(size);
   }
 
   /**
-   * Whether a segment fits beside what must stay free: the next snapshot, without which the log would never be cut, and a start, which writes the
-   * last segment anew.
+   * Returns true if a segment fits in addition to the space that must stay free. That space is needed for the next
+   * snapshot, without which the log could never be compacted, and for a restart, which rewrites the last segment.
    */
   #hasFreeBeside(size: number): boolean {
     const last = Math.max(size, this.#active?.size ?? 0);
     return this.hasFree(size + last + this.#startBytes + this.nextSnapshotBytes);
   }
 
-  /** On a small device a start takes no more space than the segment had: the next start and the next snapshot need it. */
+  /**
+   * On a small device, a reopened segment takes no more space than it did before, because the next start and the next
+   * snapshot need that space.
+   */
   #reopenedBytes({ scan, bytes }: ReadSegment): number {
     const wanted = roundUp(scan.end + this.#startBytes);
     if (this.#hasFreeBeside(wanted)) return wanted;
@@ -292,8 +324,9 @@ export class SegmentFiles {
 }
 
 /**
- * Yields between slices. With prepared zeros, later syncs change no file metadata: the median is 0.09 ms instead of 0.15 ms. An aborted job closes
- * its file, which is removed at the next start.
+ * Creates a zero-filled segment, yielding between slices. Because the file is preallocated, later syncs do not change
+ * its metadata, which reduces their median time from 0.15 ms to 0.09 ms. An aborted job closes its file, and the file
+ * is removed at the next start.
  */
 function* draftSegment(
   disk: DiskPort,
@@ -320,8 +353,8 @@ function* draftSegment(
 }
 
 /**
- * Copies the content that was read to a new file of the same name: after a failed sync, the kernel may return data that is not on the disk, but
- * what was recovered must be durable (raft.md 11.5 step 6). This also removes a torn end.
+ * Copies the content that was read to a new file with the same name. After a failed sync, the kernel may return data
+ * that is not on disk, but the recovered data must be durable (raft.md 11.5 step 6). Copying also removes a torn tail.
  */
 function rewriteSegment(
   disk: DiskPort,

@@ -1,7 +1,9 @@
 /**
- * The write-ahead log, open for writing. raft.md 11.2 to 11.7. Synchronous; long jobs are generators that yield between slices, so that batches can
- * be written in between. Every `DiskFailedError` is final, and the log must not be used again: after a failed sync the durable state is unknown,
- * and a second sync would wrongly succeed.
+ * The write-ahead log, opened for writing (raft.md 11.2 to 11.7). All operations are synchronous. Long jobs are
+ * generators that yield between slices, so that batches can be written in between.
+ *
+ * Every `DiskFailedError` is fatal, and the log must not be used afterward. After a failed sync, the durable state is
+ * unknown, and a second sync would falsely report success.
  */
 import { assert } from '../../base/assert.ts';
 import type { ClusterId, LogIndex, Term } from '../../model/ids.ts';
@@ -23,19 +25,22 @@ import { SegmentFiles } from './disk-log-segments.ts';
 import { DiskLogIndex } from './disk-log-index.ts';
 import { listSnapshots, writeSnapshot } from './disk-snapshots.ts';
 
-/** The file of a snapshot has checksums, too. */
+/** The size of a snapshot file relative to its data, allowing for checksums. */
 const SNAPSHOT_FILE_PART: number = 17 / 16;
 
 export interface WalSettings extends WalPlace {
-  /** Size of all segments but the first. */
+  /** The size of every segment except the first. */
   readonly segmentBytes: number;
-  /** Size of the first segment, and of the free space after a restart: small for a fast start. */
+  /**
+   * The size of the first segment, and of the free space in a segment after a restart. It is small so that startup is
+   * fast.
+   */
   readonly firstSegmentBytes: number;
-  /** Folder for unreferenced files; created when needed. */
+  /** The directory for unreferenced files. It is created on demand. */
   readonly quarantineFolder: string;
 }
 
-/** An encoded batch; `runs` describes its entries. */
+/** An encoded batch. `runs` describes its entries. */
 export interface EncodedBatch {
   readonly payload: Uint8Array;
   readonly recordCount: number;
@@ -45,7 +50,7 @@ export interface EncodedBatch {
   readonly commitHint: LogIndex | undefined;
 }
 
-/** The payload is written to `memory` if it fits. */
+/** Encodes a batch, writing the payload into `memory` if it fits. */
 export function encodePersistBatch(batch: PersistBatch, memory?: Uint8Array): EncodedBatch {
   const records = recordsOf(batch);
   const runs: { first: LogIndex; count: number; term: Term }[] = [];
@@ -69,12 +74,12 @@ export class Wal {
   readonly #disk: DiskPort;
   readonly #settings: WalSettings;
   #clusterId: ClusterId | undefined;
-  /** All segments, the active one last. */
+  /** All segments. The last one is the active segment. */
   #segments: SegmentName[] = [];
   readonly #files: SegmentFiles;
-  /** On the device of the log, which `--wal-dir` may have moved to another. */
+  /** Whether snapshots are on the same device as the log, which `--wal-dir` may have moved elsewhere. */
   readonly #hasSnapshotsBeside: boolean;
-  /** About the size that a snapshot would have now: that of the newest, and what was written since. */
+  /** The estimated size of a snapshot taken now: the size of the newest snapshot plus everything written since. */
   #stateBytes = 0;
   #sequence: number;
   #chain: number;
@@ -82,11 +87,11 @@ export class Wal {
   #commitHint: LogIndex;
   #retention: Retention;
   #shape: DiskLogIndex;
-  /** A later batch proves that the last one is durable. */
+  /** Whether a later batch proves that the last one is durable. */
   #sealed: boolean;
   #scratch: Uint8Array = new Uint8Array(64 * 1024);
 
-  /** Recovers the log, makes it durable, and removes unneeded files. The folders must exist. */
+  /** Recovers the log, makes it durable, and removes unneeded files. The directories must exist. */
   constructor(disk: DiskPort, settings: WalSettings) {
     this.#disk = disk;
     this.#settings = settings;
@@ -131,38 +136,41 @@ export class Wal {
     return this.#files.room;
   }
 
-  /** Whether there seems to be space for a snapshot. */
+  /** Returns true if there appears to be space for a snapshot. */
   hasRoomForSnapshot(bytes: number): boolean {
     const free = this.#disk.freeBytes(this.#settings.snapFolder);
     return free === undefined || free >= bytes * SNAPSHOT_FILE_PART + ALIGN_BYTES;
   }
 
-  /** Checks for space for the next batch or segment. */
+  /** Checks whether there is space for the next batch or segment. */
   lookForRoom(): void {
     this.#files.lookForRoom('time');
   }
 
-  /** Whether `write` can write these batches now. False when there is no space; nothing is changed then. */
+  /**
+   * Returns true if `write` can write these batches now. If there is no space, it returns false and changes nothing.
+   */
   admits(batches: readonly EncodedBatch[]): boolean {
     const size = batchSize(batches.reduce((sum, { payload }) => sum + payload.length, 0));
     const hasEntries = batches.some(({ runs }) => runs.length > 0);
     return this.#files.admits(size, hasEntries ? 'other' : 'essential');
   }
 
-  /** One slice of creating a spare segment. */
+  /** Performs one slice of the work of creating a spare segment. */
   workOnSpare(): void {
     this.#files.workOnSpare();
   }
 
-  /** Sets the cluster id that new segments contain. */
+  /** Sets the cluster ID that is written to new segments. */
   identify(clusterId: ClusterId): void {
     this.#clusterId = clusterId;
   }
 
-  /** Writes all batches with one write and one sync. Returns the number of bytes. Call `admits` first. */
+  /** Writes all batches with one write and one sync, and returns the number of bytes written. Call `admits` first. */
   write(batches: readonly EncodedBatch[]): number {
     const payloadSize = batches.reduce((sum, { payload }) => sum + payload.length, 0);
-    this.#makeRoom(batchSize(payloadSize)); // Before the state changes, since the header of a new segment repeats the state before this batch.
+    // This must precede the state change, because a new segment's header records the state before this batch.
+    this.#makeRoom(batchSize(payloadSize));
     let truncatedFrom = 0;
     for (const batch of batches) {
       if (batch.truncateFrom !== undefined)
@@ -178,8 +186,8 @@ export class Wal {
   }
 
   /**
-   * Writes an empty batch, which proves that the one before it was durable: damage to it can then be distinguished from a torn write. Skipped when
-   * space is short.
+   * Writes an empty batch, which proves that the previous batch was durable. Damage to that batch can then be
+   * distinguished from a torn write. The seal is skipped when space is low.
    */
   seal(): number {
     if (this.#sealed || !this.#files.admits(ALIGN_BYTES, 'other')) return 0;
@@ -214,7 +222,8 @@ export class Wal {
   }
 
   /**
-   * Replaces the log by a received snapshot; the header of the new segment is the commit point (raft.md 10.4). No other write may happen meanwhile.
+   * Replaces the log with a received snapshot. The new segment's header is the commit point (raft.md 10.4). No other
+   * write may run concurrently.
    */
   *installSnapshot(meta: SnapshotMeta, bytes: Uint8Array): Generator<void> {
     const { lastLog } = meta;
@@ -230,7 +239,7 @@ export class Wal {
     this.#writeRecord({ kind: 'segmentEnd' });
     const keepFrom = (lastLog.index + 1) as LogIndex;
     this.#shape = new DiskLogIndex(keepFrom, lastLog);
-    // This member has not voted in the term of the snapshot.
+    // This member has not voted in the snapshot's term.
     if (lastLog.term > this.#hardState.term) this.#hardState = { term: lastLog.term, vote: null };
     this.#commitHint = Math.max(this.#commitHint, lastLog.index) as LogIndex;
     this.#retention = { snapshots: [reference], keepFrom, oldestSegment: this.#files.segment + 1 };
@@ -245,18 +254,18 @@ export class Wal {
     this.abandon();
   }
 
-  /** Closes the files without a seal. */
+  /** Closes the files without sealing the log. */
   abandon(): void {
     this.#files.close();
   }
 
-  /** What is not kept may go when this is durable. */
+  /** Records which files are retained. Once the record is durable, the others may be removed. */
   #writeRetention(): void {
     this.#writeRecord({ kind: 'snapshot', retention: this.#retention });
     this.#sealed = false;
   }
 
-  /** It only serves when the newer one is damaged. */
+  /** Removes the older snapshot, which is needed only if the newer one is damaged. */
   #dropOlderSnapshot(): void {
     const { snapshots } = this.#retention;
     if (snapshots.length < 2 || !this.#files.admits(ALIGN_BYTES, 'freeing')) return;
@@ -270,7 +279,7 @@ export class Wal {
     if (this.#hasSnapshotsBeside) this.#files.nextSnapshotBytes = bytes;
   }
 
-  /** Unreferenced, and its space is needed. */
+  /** Removes a snapshot that the log does not reference yet, because its space is needed. */
   #giveUpSnapshot({ lastLog }: SnapshotMeta): StorageFullError {
     this.#removeUnreferenced();
     return new StorageFullError(`${this.#settings.snapFolder}/${snapshotFileName(lastLog)}`);
@@ -345,7 +354,7 @@ export class Wal {
     this.#sealed = true;
   }
 
-  /** Removes segments whose successor begins at or before the first entry to keep. */
+  /** Returns the oldest segment to keep. A segment can be removed if its successor starts at or before `keepFrom`. */
   #oldestSegmentFor(keepFrom: number): number {
     let oldest = this.#segments[0] as SegmentName;
     for (const segment of this.#segments) if (segment.firstIndex <= keepFrom) oldest = segment;
@@ -373,14 +382,17 @@ export class Wal {
     if (unwanted.length > 0) this.#disk.syncFolder(snapFolder);
   }
 
-  /** Before anything is written: a small device may need their space for the start. The one that a log that has ended goes on in must stay. */
+  /**
+   * Removes temporary files before anything is written, because a small device may need their space at startup. If the
+   * last segment has ended, the draft in which the log continues must be kept.
+   */
   #removeDrafts(last: ReadSegment | undefined): void {
     const { walFolder, snapFolder } = this.#settings;
     removeDrafts(this.#disk, snapFolder);
     if (last?.scan.ended !== true) removeDrafts(this.#disk, walFolder);
   }
 
-  /** After the recovery: removes leftovers of compactions, and moves unreferenced snapshots aside. */
+  /** Cleans up after recovery by removing files left over from compactions and setting unreferenced snapshots aside. */
   #clean(found: RecoveredWal): void {
     const { walFolder, snapFolder, quarantineFolder } = this.#settings;
     for (const { name } of found.leftovers) this.#disk.remove(`${walFolder}/${name}`);
@@ -409,7 +421,9 @@ function sizeOfState({ snapshot, entries }: RecoveredLog): number {
   );
 }
 
-/** The last batch is empty, or there is none: nothing can be mistaken for a torn write. */
+/**
+ * Returns true if the last batch is empty or there are no batches, so that nothing can be mistaken for a torn write.
+ */
 function isSealed(batches: readonly ScannedBatch[] | undefined): boolean {
   const last = batches?.[batches.length - 1]?.records[0]?.kind;
   return last === undefined || last === 'seal' || last === 'segmentEnd';

@@ -1,4 +1,7 @@
-/** The log store of the node: encodes batches here, and writes them in a thread of its own. raft.md 11, 12.2. */
+/**
+ * The node's log store. It encodes batches in the node's thread and writes them in a dedicated thread. See raft.md 11
+ * and 12.2.
+ */
 import { MessageChannel } from 'node:worker_threads';
 import { startWorker } from '../start-worker.ts';
 import { workerSource } from '../worker-source.ts';
@@ -17,13 +20,16 @@ import { LogMailbox, PAYLOAD_BYTES_MAX, type PackedReply } from './log-mailbox.t
 import { emptyStorageStats, recordSync } from './storage-stats.ts';
 import type { OwnStorageStats } from './storage-stats.ts';
 
-/** Connection to the worker thread, or in tests to the actor. Requests and replies keep their order. */
+/**
+ * The connection to the worker thread or, in tests, directly to the actor. It preserves the order of requests and
+ * replies.
+ */
 export interface LogLink {
-  /** Bytes that are not in `transfer` are copied before it returns. */
+  /** Sends a request. Bytes that are not listed in `transfer` are copied before the call returns. */
   post(request: LogRequest, transfer: readonly ArrayBuffer[]): void;
-  /** Called once, before the first request. */
+  /** Registers the reply listener. It must be called once, before the first request. */
   onReply(listener: (reply: LogReply) => void): void;
-  /** The thread has ended, and no replies will come. */
+  /** Registers a listener that is called when the thread has exited and no more replies will arrive. */
   onGone(listener: (error: Error) => void): void;
   end(): Promise<void>;
 }
@@ -33,16 +39,19 @@ interface Waiting {
   readonly reject: (error: Error) => void;
 }
 
-/** Larger snapshots are given away with their memory (ports/log-store.ts). */
+/** Snapshots of at least this size are transferred instead of copied (ports/log-store.ts). */
 const GIVEN_AWAY_BYTES_MIN: number = 1024 * 1024;
 
 export class DiskLog implements LogStore {
   readonly recovered: RecoveredLog;
   readonly #link: LogLink;
   readonly #stats: OwnStorageStats = emptyStorageStats();
-  /** By request id, oldest first; limited by the number of uncommitted entries in the core. */
+  /** The pending requests by ID, oldest first. Their number is bounded by the core's limit on uncommitted entries. */
   readonly #waiting: InFlightMap<number, Waiting> = new InFlightMap();
-  /** For one batch after the other: V8 counts buffers that are made and dropped towards its next full collection. */
+  /**
+   * A buffer that is reused for every batch, because V8 counts short-lived buffers toward its next full garbage
+   * collection.
+   */
   readonly #payload: Uint8Array = new Uint8Array(PAYLOAD_BYTES_MAX);
   #clusterId: ClusterId | undefined;
   #nextId = 1;
@@ -53,12 +62,15 @@ export class DiskLog implements LogStore {
   #failure: Error | undefined;
   #closing: Promise<void> | undefined;
 
-  /** Starts the thread and recovers the log. Rejects with {@link DamagedLogError} and others; then nothing is open. */
+  /**
+   * Starts the thread and recovers the log. Rejects with {@link DamagedLogError} or another storage error, leaving
+   * nothing open.
+   */
   static async open(opening: LogOpening): Promise<DiskLog> {
     return DiskLog.openWith(workerLink(opening), opening.clusterId);
   }
 
-  /** Over a given connection. Resolves after the recovery. */
+  /** Opens the log over the given link. Resolves when recovery has completed. */
   static async openWith(link: LogLink, clusterId: ClusterId | undefined): Promise<DiskLog> {
     let store: DiskLog | undefined;
     try {
@@ -120,23 +132,23 @@ export class DiskLog implements LogStore {
     );
   }
 
-  /** Rejects with {@link StorageFullError} when only the snapshot failed. */
+  /** Rejects with {@link StorageFullError} if only the snapshot failed. */
   async saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array, keepFrom: number): Promise<void> {
     const owned = ownedBytes(bytes);
     await this.#ask((id) => ({ kind: 'saveSnapshot', id, meta, bytes: owned, keepFrom }), [owned]);
     this.#stats.snapshots += 1;
   }
 
-  /** Batches persisted after this call wait for it. */
+  /** Batches that are persisted after this call wait until the snapshot is installed. */
   async installSnapshot(meta: SnapshotMeta, bytes: Uint8Array): Promise<void> {
     const owned = ownedBytes(bytes);
     await this.#ask((id) => ({ kind: 'installSnapshot', id, meta, bytes: owned }), [owned]);
     this.#stats.snapshots += 1;
   }
 
-  /** Completes all requests, seals the log and ends the thread. */
+  /** Completes all pending requests, seals the log, and stops the thread. */
   close(): Promise<void> {
-    // Posted before `#closing` is set, since later requests are refused.
+    // The close request is posted before `#closing` is set, because later requests are rejected.
     this.#closing ??= this.#close();
     return this.#closing;
   }
@@ -197,13 +209,16 @@ export class DiskLog implements LogStore {
     return waiting;
   }
 
-  /** A thread that was closed ends by itself. A busy process hears of its end in the same turn as of its last answer, before `#close` goes on. */
+  /**
+   * The thread exits on its own after it is closed. A busy process may see the exit in the same event loop turn as the
+   * last reply, before `#close` resumes.
+   */
   #onGone(error: Error): void {
     if (this.#closing !== undefined && this.#waiting.size === 0) this.#failure ??= error;
     else this.#fail(error);
   }
 
-  /** After the first failure all requests fail with it. */
+  /** After the first failure, all requests fail with the same error. */
   #fail(error: Error): void {
     const isFirst = this.#failure === undefined;
     this.#failure ??= error;
@@ -239,8 +254,11 @@ function workerLink(opening: LogOpening): LogLink {
   };
 }
 
-/** What the log's thread can be given. To copy a large snapshot would hold up the node; a small one may be a part of memory that others use. */
+/**
+ * Returns bytes that can be transferred to the log thread. A large snapshot is not copied, because that would block the
+ * node. A small one is copied, because it may share its buffer with other data.
+ */
 function ownedBytes(bytes: Uint8Array): Uint8Array {
-  // Not `slice`, which for a Buffer shares its memory.
+  // Avoid `slice`, which shares the underlying memory when called on a Buffer.
   return bytes.length < GIVEN_AWAY_BYTES_MIN ? new Uint8Array(bytes) : bytes;
 }

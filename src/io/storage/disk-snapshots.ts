@@ -1,4 +1,4 @@
-/** Writes, finds, verifies and removes the snapshot files of a data directory. raft.md 10.2. */
+/** Writes, finds, verifies and removes the snapshot files in a data directory. See raft.md 10.2. */
 import { equalBytes } from '../../base/bytes.ts';
 import type { ClusterId } from '../../model/ids.ts';
 import type { LogId, SnapshotMeta } from '../../model/log.ts';
@@ -21,14 +21,14 @@ import {
 } from './disk-errors.ts';
 import { readOrDamage, writeDraft } from './disk-files.ts';
 
-/** Pieces of 64 KiB per slice: a few milliseconds, in which no batch can be written. */
+/** The number of 64 KiB pieces per slice. A slice takes a few milliseconds, during which no batch can be written. */
 const SLICE_PIECES = 4;
-/** Regular syncs keep the last one short, since a batch may be waiting. */
+/** Syncing periodically keeps the final sync short, which matters because a batch may be waiting. */
 const SLICES_PER_SYNC = 4;
 
 /**
- * Yields between slices; the file is durable under its name when the generator returns. Throws {@link StorageFullError} after removing the
- * temporary file.
+ * Writes a snapshot file, yielding between slices. When the generator returns, the file is durable under its final
+ * name. If the disk is full, it removes the temporary file and throws {@link StorageFullError}.
  */
 export function* writeSnapshot(
   disk: DiskPort,
@@ -71,8 +71,8 @@ export interface ChosenSnapshot {
 }
 
 /**
- * The newest valid snapshot that fits a log beginning at `first`. An older one is used if the log reaches back to it; otherwise the damage of the
- * newest is returned. Undefined without a reference.
+ * Returns the newest valid snapshot that fits a log starting at `first`. An older snapshot is used if the log reaches
+ * back to it. Otherwise, the error for the newest snapshot is returned. Returns undefined if there are no references.
  */
 export function chooseSnapshot(
   disk: DiskPort,
@@ -100,7 +100,7 @@ export function chooseSnapshot(
   return worst;
 }
 
-/** All snapshot files, valid or not. */
+/** Lists all snapshot files, whether or not they are valid. */
 export function listSnapshots(disk: DiskPort, folder: string): { readonly name: string; readonly lastLog: LogId }[] {
   return disk.list(folder).flatMap((name) => {
     const lastLog = parseSnapshotFileName(name);

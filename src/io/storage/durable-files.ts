@@ -1,7 +1,10 @@
 /**
- * Creates, replaces and removes files and directories so that the change survives a power failure. A file's content is durable after an fsync of
- * the file, and its name after an fsync of its directory. The `flush` option of `writeFile` does only the former, and Node.js 20.9 ignores it.
- * All functions throw the system's error. The write-ahead log follows the same steps through `DiskPort`, which tests can simulate.
+ * Creates, replaces and removes files and directories so that the change survives a power failure. A file's content is
+ * durable after an fsync of the file, and its name after an fsync of its directory. The `flush` option of `writeFile`
+ * does only the former, and Node.js 20.9 ignores it.
+ *
+ * All functions throw the underlying system error. The write-ahead log follows the same steps through `DiskPort`, which
+ * tests can simulate.
  */
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
@@ -13,19 +16,19 @@ import { hasCode } from '../platform/system-error.ts';
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
 /**
- * A directory without read permission (mode 0711) cannot be opened, and some file systems cannot sync a directory. Nothing more can be done in
- * either case, so neither is an error.
+ * A directory without read permission (mode 0711) cannot be opened, and some file systems cannot sync a directory.
+ * Nothing more can be done in either case, so neither is an error.
  */
 const CANNOT_SYNC: readonly string[] = ['EACCES', 'EINVAL'];
 
 export interface DurableWriteOptions {
-  /** Default: 0o600. */
+  /** The file mode. Default: 0o600. */
   readonly mode?: number;
-  /** Other processes may write the file at the same time, so the temporary file gets a unique name. */
+  /** Whether other processes may write the file concurrently. If so, the temporary file gets a unique name. */
   readonly isShared?: boolean;
 }
 
-/** Replaces the file atomically: after a crash it has the old or the new content. */
+/** Replaces the file atomically, so that after a crash it has either the old or the new content. */
 export function writeDurablySync(path: string, content: string | Uint8Array, options: DurableWriteOptions = {}): void {
   const temporary = temporaryPath(path, options);
   // The mode applies only to a new file, and `wx` does not follow a symbolic link.
@@ -46,7 +49,7 @@ export function writeDurablySync(path: string, content: string | Uint8Array, opt
   syncDirectorySync(dirname(path));
 }
 
-/** Like {@link writeDurablySync}, without blocking the event loop. */
+/** Works like {@link writeDurablySync}, but does not block the event loop. */
 export async function writeDurably(
   path: string,
   content: string | Uint8Array,
@@ -112,7 +115,7 @@ export function syncDirectorySync(path: string): void {
   }
 }
 
-/** Like {@link syncDirectorySync}, without blocking the event loop. */
+/** Works like {@link syncDirectorySync}, but does not block the event loop. */
 export async function syncDirectory(path: string): Promise<void> {
   try {
     const directory = await open(path, directorySyncFlags());

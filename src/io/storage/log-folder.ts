@@ -1,4 +1,7 @@
-/** The log of a new node in a folder of the user's choice (`--wal-dir`): `wal` in the data directory is a link to it, which every later start and every tool follows. */
+/**
+ * Places a new node's log in a directory that the user chooses (`--wal-dir`). `wal` in the data directory becomes a
+ * link to it, which all later starts and all tools follow.
+ */
 import * as fs from 'node:fs';
 import { resolve } from 'node:path';
 import { randomBytes } from 'node:crypto';
@@ -9,12 +12,16 @@ import { linkDirectory } from '../platform/files.ts';
 
 const NAME_BYTES = 8;
 
-/** A log that is there stays where it is. The caller holds the lock of the data directory. */
+/**
+ * Creates the log directory and the link to it. An existing log is not moved. The caller must hold the data directory's
+ * lock.
+ */
 export function placeLog(folder: string, walDir: string): void {
   const link = `${folder}/wal`;
-  // Data of a cluster without a log is lost, or its disk is not mounted: a new log would hide that.
+  // If a cluster member has no log, the log is lost or its disk is not mounted. Creating a new log would hide that.
   if (fs.lstatSync(link, { throwIfNoEntry: false }) !== undefined || fs.existsSync(`${folder}/CLUSTER`)) return;
-  // Several nodes may have the same settings, and a node that starts over leaves its old log behind.
+  // The name is random because several nodes may share the same settings, and a node that starts over leaves its old
+  // log behind.
   const target = resolve(walDir, `wal-${randomBytes(NAME_BYTES).toString('hex')}`);
   try {
     makeDirectoryDurablySync(target);

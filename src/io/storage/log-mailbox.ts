@@ -1,23 +1,28 @@
 /**
- * Shared memory between a node and the thread that writes its log. The thread sleeps on it, and appends of entries, which nearly all requests are, lie in
- * it: to clone a message and to wake an event loop for it costs as much as the sync of a fast disk. Other requests go by the thread's port.
- * Requests are numbered from 1 without a gap, by which the two ways keep one order.
+ * Shared memory between a node and the thread that writes its log. The thread waits on this memory. Requests that
+ * append entries, which are nearly all requests, are passed through it, because cloning a message and waking an event
+ * loop costs as much as a sync on a fast disk. Other requests go through the thread's port.
+ *
+ * Requests are numbered consecutively from 1, which keeps them in order across the two channels.
  */
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type { LogReply, LogRequest } from './disk-log-messages.ts';
 
-/** More than the batches that Raft has in flight. */
+/** There are more slots than Raft has batches in flight. */
 const SLOTS = 4;
 export const PAYLOAD_BYTES_MAX: number = 128 * 1024;
-/** The numbers of a slot: those of the request, then those of its reply. */
+/** The numeric fields of a slot: first the request's, then the reply's. */
 const FIELD = { id: 0, size: 1, records: 2, first: 3, count: 4, term: 5, commit: 6, bytes: 7, syncMs: 8 } as const;
 const FIELDS = 9;
-/** Whole numbers in front: whether each slot is filled, then the count of all requests, which wraps around. */
+/**
+ * The index of the request counter. The memory starts with one integer per slot that marks the slot as filled, followed
+ * by this counter, which wraps around.
+ */
 const POSTED: number = SLOTS;
 const HEAD_BYTES = 32;
 const PAYLOADS_AT: number = HEAD_BYTES + SLOTS * FIELDS * 8;
 
-/** A reply on its way to the node. A number is the request in a slot that is done. */
+/** A reply in transit to the node. A number is the ID of a completed request that occupies a slot. */
 export type PackedReply = LogReply | number;
 
 export class LogMailbox {
@@ -25,7 +30,7 @@ export class LogMailbox {
   readonly #head: Int32Array;
   readonly #fields: Float64Array;
   readonly #payloads: Uint8Array;
-  /** In the thread: the last request that it has taken. */
+  /** The ID of the last request that the log thread has taken. Only that thread uses this field. */
   #taken = 0;
 
   constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(PAYLOADS_AT + SLOTS * PAYLOAD_BYTES_MAX)) {
@@ -35,14 +40,14 @@ export class LogMailbox {
     this.#payloads = new Uint8Array(memory, PAYLOADS_AT);
   }
 
-  /** For the node. `byPort` sends a request that no slot takes. */
+  /** Posts a request from the node's thread. `byPort` is called to send a request that cannot use a slot. */
   post(request: LogRequest, byPort: () => void): void {
     if (!this.#fill(request)) byPort();
     Atomics.add(this.#head, POSTED, 1);
     Atomics.notify(this.#head, POSTED);
   }
 
-  /** For the node. Frees the slots of the requests that are answered. */
+  /** Unpacks a reply in the node's thread, and frees the slots of the completed requests. */
   unpack(packed: PackedReply): LogReply {
     const reply: LogReply =
       typeof packed === 'number'
@@ -58,17 +63,17 @@ export class LogMailbox {
     return reply;
   }
 
-  /** For the thread: sleeps until there is a request; false if none came within `limitMs`. */
+  /** Blocks the log thread until there is a request. Returns false if none arrives within `limitMs`. */
   wait(limitMs: number): boolean {
     return Atomics.wait(this.#head, POSTED, this.#taken | 0, limitMs) !== 'timed-out';
   }
 
-  /** The same without a limit, and without blocking. */
+  /** Waits for a request without a timeout and without blocking the thread. */
   async posted(): Promise<void> {
     await Atomics.waitAsync(this.#head, POSTED, this.#taken | 0).value;
   }
 
-  /** For the thread: the next request. Its payload is valid until it is answered. */
+  /** Returns the next request to the log thread. The payload remains valid until the request is answered. */
   take(fromPort: () => LogRequest): LogRequest | undefined {
     if (Atomics.load(this.#head, POSTED) === (this.#taken | 0)) return undefined;
     this.#taken += 1;
@@ -91,7 +96,7 @@ export class LogMailbox {
     return { kind: 'persist', id, batch };
   }
 
-  /** For the thread. */
+  /** Packs a reply in the log thread. */
   pack(reply: LogReply): PackedReply {
     if (reply.kind !== 'done' || reply.ids.length !== 1 || reply.syncMs === undefined) return reply;
     const id = reply.ids[0] as number;

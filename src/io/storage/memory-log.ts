@@ -1,4 +1,7 @@
-/** The log store of `--in-memory`: the same interface as on disk, without durable data. Each start has a new data id. */
+/**
+ * The log store for `--in-memory`. It has the same interface as the disk store, but persists nothing. Each start gets a
+ * new data ID.
+ */
 import { randomBytes } from 'node:crypto';
 import { memberId } from '../../model/ids.ts';
 import type { ClusterId, NodeId, DataId } from '../../model/ids.ts';
@@ -27,7 +30,7 @@ class MemoryLog implements LogStore {
     return this.#stats;
   }
 
-  /** When memory runs out, the process ends. */
+  /** Never calls the listener, because the process exits when it runs out of memory. */
   onDiskSpace(_listener: (diskSpace: DiskSpace) => void): void {}
 
   onFailure(_listener: (error: Error) => void): void {}
@@ -65,9 +68,9 @@ class MemoryLog implements LogStore {
 }
 
 export interface MemoryStorageOptions {
-  /** Default: 16 random hex digits. */
+  /** The node ID. Default: 16 random hex digits. */
   readonly nodeId?: NodeId | undefined;
-  /** Prefix of random node ids. */
+  /** The prefix of a randomly generated node ID. */
   readonly idPrefix?: string | undefined;
   readonly randomBytes?: (count: number) => Uint8Array;
 }

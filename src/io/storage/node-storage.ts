@@ -1,4 +1,4 @@
-/** The storage of a node: a directory (`data-directory.ts`) or memory (`memory-log.ts`). */
+/** A node's storage, either in a directory (`data-directory.ts`) or in memory (`memory-log.ts`). */
 import type { AbandonedCluster } from '../../model/abandoned-cluster.ts';
 import type { MemberId, NodeId, DataId } from '../../model/ids.ts';
 import type { StorageStats } from '../../model/node-stats.ts';
@@ -9,15 +9,15 @@ export interface NodeStorage {
   readonly dataId: DataId;
   readonly memberId: MemberId;
   readonly log: LogStore;
-  /** Clusters that earlier members on this storage have abandoned as their only voters. */
+  /** The clusters that previous members on this storage abandoned as the sole voter. */
   readonly abandonedClusters: readonly AbandonedCluster[];
-  /** Whether the newest configuration in the log names this member as a voter. */
+  /** Whether the latest configuration in the log lists this member as a voter. */
   readonly hasVote: boolean;
   stats(): Readonly<StorageStats>;
   release(): Promise<void>;
 }
 
-/** 16 hex digits. */
+/** Returns 16 random hex digits. */
 export function randomHex(draw: (count: number) => Uint8Array): string {
   return Buffer.from(draw(8)).toString('hex');
 }

@@ -1,49 +1,63 @@
 /**
- * Moves the data of a directory to `quarantine/<time>/`. The next start is then that of a new member, or continues with data prepared in
- * `incoming/`. Never deletes data. A note describes the move, and the next start completes it after a crash: writing the note is the commit point.
- * raft.md 9.5 (dissolve), 11.1, 14 (R-4, R-5).
+ * Moves a directory's data to `quarantine/<time>/`. The node then starts as a new member, or continues with the data
+ * prepared in `incoming/`. Data is never deleted.
+ *
+ * A note file describes the move, so that the next start can complete it after a crash. Writing the note is the commit
+ * point. See raft.md 9.5 (dissolve), 11.1 and 14 (R-4, R-5).
  */
 import { fromUtf8, utf8 } from '../../base/bytes.ts';
 import type { DiskPort } from '../../model/ports/disk-port.ts';
 import { DamagedLogError } from './disk-errors.ts';
 import { readWholeFile, writeFileDurably } from './disk-files.ts';
 
-/** Folder in which new data is prepared; it is ignored until it is activated. */
+/** The directory in which new data is prepared. It is ignored until it is activated. */
 export const INCOMING = 'incoming';
 const NOTE = 'ASIDE';
 const MOVED: readonly string[] = ['IDENTITY', 'CLUSTER', 'wal', 'snap'];
-/** Suffix of temporary files. */
+/** The temporary files that a crash may leave behind. */
 const DRAFTS: readonly string[] = [`${NOTE}.tmp`, 'IDENTITY.tmp', 'CLUSTER.tmp', 'DISSOLVED.tmp'];
-/** The note: data is being moved to this folder of `quarantine/`; with the second form, `incoming/` then takes its place. */
+/**
+ * The note names the subdirectory of `quarantine/` that the data is being moved to. With the `replace` prefix, the data
+ * in `incoming/` is activated afterward.
+ */
 const NOTE_FORMAT = /^(?:replace )?([0-9A-Za-z_-]{1,64})$/;
-/** Only the latter. Folders of `quarantine/` have times as names, so this one is free. */
+/**
+ * The note for only activating `incoming/`. It cannot collide with a subdirectory of `quarantine/`, because those are
+ * named after timestamps.
+ */
 const PLACE = 'place';
 
-/** Returns the new location of the data. The log must be closed. */
+/** Moves the data to `quarantine/` and returns its new location. The log must be closed. */
 export function moveDataAside(disk: DiskPort, folder: string, name: string): string {
   writeNote(disk, folder, name);
   finishMovingAside(disk, folder);
   return `${folder}/quarantine/${name}`;
 }
 
-/** The same, and then activates the durable data in `incoming/`. After a crash, the directory has the old or the new data. */
+/**
+ * Moves the data to `quarantine/`, and then activates the durable data in `incoming/`. After a crash, the directory has
+ * either the old or the new data.
+ */
 export function replaceData(disk: DiskPort, folder: string, name: string): void {
   writeNote(disk, folder, `replace ${name}`);
   finishMovingAside(disk, folder);
 }
 
-/** Activates the durable data in `incoming/` of a directory without data. */
+/** Activates the durable data in `incoming/`, in a directory that has no other data. */
 export function placeData(disk: DiskPort, folder: string): void {
   writeNote(disk, folder, PLACE);
   finishMovingAside(disk, folder);
 }
 
-/** Whether an interrupted move must be completed before reading. */
+/** Returns true if an interrupted move must be completed before the directory is read. */
 export function isMoveUnderWay(disk: DiskPort, folder: string): boolean {
   return disk.exists(`${folder}/${NOTE}`);
 }
 
-/** Called at each start, before anything is read. True when it has activated new data. */
+/**
+ * Completes an interrupted move. It is called at every start, before anything is read. Returns true if it activated new
+ * data.
+ */
 export function finishMovingAside(disk: DiskPort, folder: string): boolean {
   const note = `${folder}/${NOTE}`;
   for (const name of DRAFTS) if (disk.exists(`${folder}/${name}`)) disk.remove(`${folder}/${name}`);
@@ -57,7 +71,8 @@ export function finishMovingAside(disk: DiskPort, folder: string): boolean {
     const name = NOTE_FORMAT.exec(text)?.[1];
     if (name === undefined) throw new DamagedLogError(note, 0, 'it does not name a directory');
     takeAway(disk, folder, `${folder}/quarantine/${name}`);
-    // From here on the folder has the new data, which a repetition after a crash must not move away.
+    // From here on, the directory holds the new data, which must not be moved away if this function runs again after a
+    // crash.
     if (isReplaced) writeNote(disk, folder, PLACE);
   }
   if (isReplaced) putInPlace(disk, folder);
@@ -69,7 +84,7 @@ export function finishMovingAside(disk: DiskPort, folder: string): boolean {
 function takeAway(disk: DiskPort, folder: string, aside: string): void {
   disk.makeFolder(`${folder}/quarantine`);
   disk.makeFolder(aside);
-  // The name of the target folder must be durable first, or the data would be lost with it.
+  // The target directory's name must be durable first. Otherwise, the data could be lost along with it.
   disk.syncFolder(`${folder}/quarantine`);
   disk.syncFolder(folder);
   for (const moved of MOVED)

@@ -1,12 +1,12 @@
-/** Longest pause between two tries, in checks. */
+/** The maximum interval between two attempts, measured in checks. */
 const PAUSE_MAX = 64;
 
-/** Tries that fail although there seems to be space, as with a quota, become rarer. */
+/** Backs off exponentially when attempts fail even though there appears to be space, as happens with a quota. */
 export class RarerTries {
   #checks = 0;
   #pause = 1;
 
-  /** Asked at every check that finds space. */
+  /** Returns true if the next attempt is due. Call it on every check that finds space. */
   isDue(): boolean {
     this.#checks += 1;
     if (this.#checks < this.#pause) return false;
@@ -15,7 +15,7 @@ export class RarerTries {
     return true;
   }
 
-  /** A try has succeeded, or the next one may. */
+  /** Resets the back-off after an attempt has succeeded, or when the next one is likely to. */
   reset(): void {
     this.#checks = 0;
     this.#pause = 1;

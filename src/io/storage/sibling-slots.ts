@@ -1,4 +1,6 @@
-/** The other default data directories of a node's cluster name (`data-slots.ts`), and how a stand-in borrows one. */
+/**
+ * Lists the other default data directories for a node's cluster name (`data-slots.ts`), and lets a stand-in borrow one.
+ */
 import { dirname, join } from 'node:path';
 import type { ClusterId, MemberId } from '../../model/ids.ts';
 import { markBorrowed, unmarkBorrowed } from './borrowed-directory.ts';
@@ -12,7 +14,7 @@ export interface SiblingSlot {
   readonly clusterId: ClusterId;
 }
 
-/** The directories beside `own` that belong to a member of some cluster, locked or not. */
+/** Returns the sibling directories of `own` that belong to a member of any cluster, whether or not they are locked. */
 export function listSiblingSlots(own: string): SiblingSlot[] {
   const folder = dirname(own);
   return existingSlots(folder).flatMap((slot) => {
@@ -22,7 +24,10 @@ export function listSiblingSlots(own: string): SiblingSlot[] {
   });
 }
 
-/** Calls `decide` with the directories beside `own`, while no other process chooses a directory or decides. */
+/**
+ * Calls `decide` with the sibling directories of `own`, while holding the lock that keeps other processes from choosing
+ * a directory or deciding.
+ */
 export async function decideAmongSiblings<T>(
   own: string,
   decide: (siblings: readonly string[]) => Promise<T>,
@@ -38,8 +43,8 @@ export async function decideAmongSiblings<T>(
 }
 
 /**
- * Locks and marks those of the directories that are free and that `isWanted` accepts; it is called with the lock held. Resolves with none while a
- * starting node chooses its directory, since that node comes first.
+ * Locks and marks the directories that are free and that `isWanted` accepts. `isWanted` is called with the lock held.
+ * Resolves with an empty list while a starting node is choosing its directory, because that node has priority.
  */
 export async function borrowSlots(
   slots: readonly SiblingSlot[],
@@ -67,7 +72,7 @@ export async function borrowSlots(
   }
 }
 
-/** The mark is removed last: a process that finds the lock held and no mark would not wait. */
+/** Removes the marker last, because a process that finds the lock held but no marker would not wait. */
 export function returnSlot({ path, lock }: SlotChoice): void {
   lock.release();
   unmarkBorrowed(path);

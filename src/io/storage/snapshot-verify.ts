@@ -1,4 +1,7 @@
-/** Verifies the checksums of all snapshot files of a data directory. Read-only, for the offline commands of raft.md 11.7. */
+/**
+ * Verifies the checksums of all snapshot files in a data directory. The offline commands (raft.md 11.7) use this, and
+ * it modifies nothing.
+ */
 import { checkCall, text } from '../../base/arguments.ts';
 import type { SnapshotMeta } from '../../model/log.ts';
 import { FormatFault } from '../../wire/raft/format-fault.ts';
@@ -12,7 +15,10 @@ export interface SnapshotVerdict {
   readonly result: SnapshotMeta | FormatFault;
 }
 
-/** Sorted by file name; empty without snapshots. */
+/**
+ * Verifies every snapshot file in a data directory. Returns the results sorted by file name, or an empty list if there
+ * are no snapshots.
+ */
 export function verifySnapshots(folder: string): SnapshotVerdict[] {
   checkCall({ folder: text }, folder);
   const disk = new SystemDisk();

@@ -1,4 +1,4 @@
-/** `DiskPort` with synchronous calls of `node:fs`. */
+/** Implements `DiskPort` with synchronous `node:fs` calls. */
 import * as fs from 'node:fs';
 import { dirname } from 'node:path';
 import type { DiskFile, DiskPort } from '../../model/ports/disk-port.ts';
@@ -43,7 +43,7 @@ export class SystemDisk implements DiskPort {
       try {
         renameSync(from, to);
       } catch (error) {
-        // With `--wal-dir`, the log may be on another disk than the folder for what was moved aside.
+        // With `--wal-dir`, the log may be on a different disk than the quarantine directory.
         if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
         moveAcross(from, to);
       }

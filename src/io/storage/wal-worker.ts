@@ -1,6 +1,7 @@
 /**
- * The thread that writes the log of a node, with synchronous calls (raft.md 12.2). The thread pool of Node.js is shared with DNS lookups and
- * others, and its tail latency is several times worse. Started only by `disk-log.ts`.
+ * The thread that writes a node's log, using synchronous calls (raft.md 12.2). It avoids the Node.js thread pool, which
+ * is shared with DNS lookups and other work, and whose tail latency is several times worse. Only `disk-log.ts` starts
+ * this thread.
  */
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import type { MessagePort } from 'node:worker_threads';
@@ -11,12 +12,18 @@ import type { LogOpening, LogReply, LogRequest } from './disk-log-messages.ts';
 import { LogMailbox } from './log-mailbox.ts';
 import { SystemDisk } from './system-disk.ts';
 
-/** After this time without requests, a seal proves that the last batch is durable (raft.md 11.3). Longer than a leader gathers entries, or each sync would be followed by another. */
+/**
+ * The idle time after which a seal is written to prove that the last batch is durable (raft.md 11.3). It is longer than
+ * the time for which a leader collects entries. Otherwise, every sync would be followed by a second one.
+ */
 const SEAL_AFTER_MS = 20;
-/** Interval of checks for free space on a full device. */
+/** The interval between checks for free space on a full device. */
 const LOOK_FOR_ROOM_MS = 1_000;
 
-/** The thread blocks while it waits for requests. So often its event loop gets a turn, in which V8 frees memory; after so long without requests it waits there. */
+/**
+ * The thread blocks while it waits for requests. At this interval it yields to its event loop, so that V8 can free
+ * memory. After being idle for this long, it waits in the event loop instead.
+ */
 const YIELD_MS = 1_000;
 const KEEP_ALIVE_MS = 3_600_000;
 
@@ -38,7 +45,7 @@ async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
   }
   const fromPort = (): LogRequest =>
     present(receiveMessageOnPort(requests), 'a request must be sent before it is counted').message as LogRequest;
-  // Nothing else keeps the thread alive while it waits. In Deno, a port without a listener does not.
+  // Nothing else keeps the thread alive while it waits. In Deno, a port without a listener is not enough.
   const keepAlive = setInterval(() => undefined, KEEP_ALIVE_MS);
   await serve(actor, mailbox, fromPort);
   clearInterval(keepAlive);
@@ -49,7 +56,7 @@ async function serve(actor: LogActor, mailbox: LogMailbox, fromPort: () => LogRe
   let isMakingSpare = false;
   let lookAt = 0;
   let yieldAt = 0;
-  /** Reads all waiting requests first, so that they are written together. */
+  /** Reads all pending requests first, so that they are written together. */
   const work = (): void => {
     do {
       for (let next = mailbox.take(fromPort); next !== undefined; next = mailbox.take(fromPort)) {

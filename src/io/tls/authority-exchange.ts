@@ -1,4 +1,4 @@
-/** How far the nodes of a cluster are with the exchange of its authority: each says in a gossip tag which phase it has finished. */
+/** Tracks the progress of a CA rotation. Each node advertises the phase that it has completed in a gossip tag. */
 import { X509Certificate } from 'node:crypto';
 import type { AuthorityExchange } from '../../model/auth.ts';
 import type { NodeId } from '../../model/ids.ts';
@@ -13,26 +13,29 @@ interface Member {
   readonly tags: ReadonlyMap<string, string>;
 }
 
-/** What the tag of a node says that has done all for this phase. */
+/** Returns the tag value of a node that has completed this phase. */
 export function doneMark({ phase, next }: AuthorityExchange): string {
   return `${phase}-${fingerprintOf(next).slice(0, MARK_LETTERS)}`;
 }
 
 export interface ExchangeProgress {
-  /** Nodes that live, and have not done yet what the phase needs. */
+  /** The live nodes that have not completed the phase yet. */
   readonly waitingFor: readonly NodeId[];
-  /** Nodes that are down. Whoever is away until the former authority is dropped needs a token to come back. */
+  /** The nodes that are down. A node that stays down until the old CA is dropped needs a token to rejoin. */
   readonly away: readonly NodeId[];
 }
 
-/** `exchange`: undefined once it is over, when each node takes its tag back. `isRemoved`: nobody waits for such a node, though it may still gossip. */
+/**
+ * Reports which nodes the rotation is waiting for. `exchange` is undefined once the rotation is over, at which point
+ * each node removes its tag. Nodes for which `isRemoved` is true are ignored, even if they still gossip.
+ */
 export function exchangeProgress(
   exchange: AuthorityExchange | undefined,
   members: readonly Member[],
   isRemoved: (node: NodeId) => boolean,
 ): ExchangeProgress {
   const mark = exchange && doneMark(exchange);
-  // Agents of Serf have no certificates.
+  // Serf agents have no certificates.
   const nodes = members.filter(({ name, tags }) => tags.has(TAG_ROLE) && !isRemoved(name as NodeId));
   const idsOf = (some: readonly Member[]): NodeId[] => some.map(({ name }) => name as NodeId).sort();
   return {
@@ -41,7 +44,7 @@ export function exchangeProgress(
   };
 }
 
-/** Which of `authorities`, in PEM, has signed a certificate; undefined for none of them. */
+/** Returns the CA among `authorities` (in PEM) that signed the certificate, or undefined if none did. */
 export function signerOf(certificate: string | X509Certificate, authorities: readonly string[]): string | undefined {
   const signed = typeof certificate === 'string' ? new X509Certificate(certificate) : certificate;
   return authorities.find((one) => {

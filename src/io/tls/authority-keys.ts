@@ -1,4 +1,4 @@
-/** The keys by which a voter gives certificates to others: one, and a second while an authority takes the place of another. */
+/** The CA keys with which a voter issues certificates. There is normally one, and a second during a CA rotation. */
 import type { Authority } from './authority.ts';
 import type { IdentityFolder } from './identity-folder.ts';
 
@@ -7,14 +7,14 @@ export class AuthorityKeys {
   #signing: Authority | undefined;
   #next: Authority | undefined;
 
-  /** `folder`: undefined for a node that keeps its identity in memory alone. */
+  /** `folder` is undefined for a node that keeps its identity only in memory. */
   constructor(folder: IdentityFolder | undefined, signing: Authority | undefined, next?: Authority) {
     this.#folder = folder;
     this.#signing = signing;
     this.#next = next;
   }
 
-  /** Undefined on a node that is no voter. */
+  /** The CA that currently signs certificates, or undefined if this node is not a voter. */
   get signing(): Authority | undefined {
     return this.#signing;
   }
@@ -23,20 +23,23 @@ export class AuthorityKeys {
     return this.#next;
   }
 
-  /** Throws IdentityFolderError. */
+  /** Stores the next CA. Throws `IdentityFolderError`. */
   prepare(next: Authority): void {
     this.#folder?.keepNextAuthority(next);
     this.#next = next;
   }
 
-  /** Signs from now on. Throws IdentityFolderError. */
+  /** Makes `authority` the signing CA. Throws `IdentityFolderError`. */
   signBy(authority: Authority): void {
     this.#folder?.keepAuthority(authority);
     this.#signing = authority;
     this.#next = undefined;
   }
 
-  /** The former authority counts for nobody any more: certificates need not lead to it. Throws IdentityFolderError. */
+  /**
+   * Drops the bridge once no node trusts the old CA, because certificates no longer need to chain to it. Throws
+   * `IdentityFolderError`.
+   */
   endBridge(): void {
     if (this.#signing?.bridge === undefined) return;
     const { certificate, key } = this.#signing;

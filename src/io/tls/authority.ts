@@ -1,4 +1,7 @@
-/** The cluster's certificate authority: makes itself, and signs certificates of nodes and users. Node.js reads certificates, but cannot write them. */
+/**
+ * Creates the cluster's certificate authority (CA), and signs node and user certificates. Node.js can parse
+ * certificates, but cannot create them.
+ */
 import {
   createHash,
   createPrivateKey,
@@ -16,19 +19,20 @@ import { bitString, integer, octets, oid, pem, sequence, setOf, tagged, taggedBy
 import { CLIENT_AUTH, SERVER_AUTH } from './trust-anchors.ts';
 
 const DAY_MS = 86_400_000;
-/** Of a certificate for a node or a user. */
+/** The lifetime of a node or user certificate. */
 export const CERTIFICATE_LIFE_MS: number = 90 * DAY_MS;
 const AUTHORITY_LIFE_MS = 20 * 365 * DAY_MS;
-/** Certificates begin in the past: machines whose clocks are behind accept them at once. */
+/** Certificates are backdated by this amount, so that machines whose clocks are behind accept them immediately. */
 export const EARLY_START_MS: number = DAY_MS;
 /**
- * If the clock is ahead when a CA is created, voters can replace their own certificates once it is corrected, but not the CA. This is less than
- * the life of a certificate, so that a voter whose clock is behind by as much still issues valid ones.
+ * The CA certificate is backdated further. If the clock is ahead when a CA is created, voters can replace their own
+ * certificates once it is corrected, but they cannot replace the CA. The value is less than a certificate's lifetime,
+ * so that a voter whose clock is behind by this much still issues valid certificates.
  */
 const AUTHORITY_EARLY_START_MS = 60 * DAY_MS;
 const HOSTS_MAX = 64;
 const DNS_NAME = /^(?=.{1,253}$)[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,62})(?:\.[A-Za-z0-9_-]{1,63})*$/;
-/** Clients on the same machine use these. */
+/** The hosts that clients on the same machine connect to. */
 const LOCAL_HOSTS = ['localhost', '127.0.0.1', '::1'];
 
 const ECDSA_WITH_SHA256 = '1.2.840.10045.4.3.2';
@@ -42,36 +46,36 @@ const EXTENSION = {
   extendedKeyUsage: '2.5.29.37',
 };
 
-/** What its holder signs with. In PEM. */
+/** A CA's certificate and signing key, in PEM. */
 export interface Authority {
   readonly certificate: string;
   readonly key: string;
   /**
-   * While it takes the place of another authority: certificates that lead from it to that one, so that who believes only the former one believes what this one
-   * signs, too.
+   * During a CA rotation, the certificates that chain this CA to the old one. With them, a peer that trusts only the
+   * old CA also accepts certificates signed by this one.
    */
   readonly bridge?: string;
 }
 
 export interface KeyPair {
-  /** PKCS#8 in PEM. */
+  /** The private key, as PEM-encoded PKCS#8. */
   readonly privateKey: string;
-  /** SubjectPublicKeyInfo in DER. */
+  /** The public key, as a DER-encoded SubjectPublicKeyInfo. */
   readonly publicKey: Uint8Array;
 }
 
 export interface CertificateRequest {
   readonly identity: Identity;
-  /** SubjectPublicKeyInfo in DER. */
+  /** The public key, as a DER-encoded SubjectPublicKeyInfo. */
   readonly publicKey: Uint8Array;
-  /** Host names and addresses at which clients reach a node. */
+  /** The host names and IP addresses at which clients reach the node. */
   readonly hosts?: readonly string[];
-  /** Milliseconds since 1970. */
+  /** The current time, in Unix milliseconds. */
   readonly now: number;
   readonly lifeMs?: number;
 }
 
-/** The request for a certificate cannot be granted to anybody: its key or a host is not valid. */
+/** The certificate request has an invalid key or host, so it cannot be granted to any caller. */
 export class BadCertificateRequestError extends FunkError {
   readonly code = 'FUNK_BAD_CERTIFICATE_REQUEST';
 }
@@ -85,15 +89,15 @@ export function newKeyPair(): KeyPair {
   return { privateKey, publicKey: new Uint8Array(publicKey) };
 }
 
-/** 16 hexadecimal digits. */
+/** Generates a trust domain of 16 hex digits. */
 export function newDomain(): string {
   return randomBytes(8).toString('hex');
 }
 
-/** `former`: the one whose place it is to take. */
+/** Creates a CA. `former` is the CA that the new one will replace, if any. */
 export function createAuthority(domain: string, now: number, former?: Authority): Authority {
   const { privateKey, publicKey } = newKeyPair();
-  // While one authority takes the place of another both have the same domain, and verifiers find the right one by its name.
+  // During a rotation, both CAs have the same domain. The random suffix lets verifiers find the right one by name.
   const name = commonName(`funknode ${domain} ${randomBytes(4).toString('hex')}`);
   const content = {
     issuer: name,
@@ -102,9 +106,9 @@ export function createAuthority(domain: string, now: number, former?: Authority)
     startsAt: now - AUTHORITY_EARLY_START_MS,
     endsAt: now + AUTHORITY_LIFE_MS,
     extensions: [
-      // Without a limit to the length of the chain: the next authority is signed by this one, too.
+      // There is no path length constraint, because this CA also signs the next one.
       extension(EXTENSION.basicConstraints, sequence(yes()), true),
-      // keyCertSign and cRLSign: bits 5 and 6.
+      // Bits 5 and 6 are keyCertSign and cRLSign.
       extension(EXTENSION.keyUsage, bitString(Uint8Array.of(0b0000_0110), 1), true),
       extension(EXTENSION.subjectKeyId, octets(keyIdOf(publicKey))),
     ],
@@ -118,7 +122,8 @@ export function createAuthority(domain: string, now: number, former?: Authority)
 }
 
 /**
- * The certificate in PEM, followed by that of the authority, and by its bridge. OpenSSL takes the first issuer that it finds, so the bridge comes first.
+ * Returns the certificate in PEM, followed by the CA's bridge and the CA certificate. The bridge comes first because
+ * OpenSSL uses the first issuer that it finds.
  * @throws {BadCertificateRequestError}
  */
 export function issueCertificate(authority: Authority, request: CertificateRequest): string {
@@ -131,7 +136,7 @@ export function issueCertificate(authority: Authority, request: CertificateReque
   const issuer = new X509Certificate(authority.certificate);
   const isNode = identity.kind === 'node';
   const names = isNode ? [...new Set([...LOCAL_HOSTS, ...hosts])].map(hostName) : [];
-  // Kind 6 of a general name: a URI.
+  // GeneralName tag 6 is a URI.
   const uri = taggedBytes(6, utf8(identityUri(identity)));
   const certificate = signed(authority.key, {
     issuer: commonName(commonNameOf(issuer)),
@@ -141,7 +146,7 @@ export function issueCertificate(authority: Authority, request: CertificateReque
     endsAt: now + lifeMs,
     extensions: [
       extension(EXTENSION.basicConstraints, sequence(), true),
-      // digitalSignature: bit 0.
+      // Bit 0 is digitalSignature.
       extension(EXTENSION.keyUsage, bitString(Uint8Array.of(0b1000_0000), 7), true),
       extension(
         EXTENSION.extendedKeyUsage,
@@ -164,11 +169,11 @@ interface Content {
   readonly extensions: readonly Uint8Array[];
 }
 
-/** RFC 5280 §4.1. */
+/** Encodes and signs a certificate (RFC 5280 §4.1). */
 function signed(key: string, { issuer, subject, publicKey, startsAt, endsAt, extensions }: Content): string {
   const algorithm = sequence(oid(ECDSA_WITH_SHA256));
   const serial = randomBytes(16);
-  // Neither negative nor with a zero in front.
+  // The serial number must not be negative or have a leading zero byte.
   serial[0] = ((serial[0] as number) & 0x7f) | 0x40;
   const content = sequence(
     tagged(0, integer(Uint8Array.of(2))),
@@ -188,7 +193,10 @@ function extension(id: string, content: Uint8Array, isCritical = false): Uint8Ar
   return sequence(oid(id), ...(isCritical ? [yes()] : []), octets(content));
 }
 
-/** RFC 5280 §4.2.1.1 requires it in every certificate that is not self-signed, and strict verifiers enforce that. */
+/**
+ * RFC 5280 §4.2.1.1 requires this extension in every certificate that is not self-signed, and strict verifiers enforce
+ * that.
+ */
 function authorityKeyId(issuer: X509Certificate): Uint8Array {
   return extension(EXTENSION.authorityKeyId, sequence(taggedBytes(0, keyIdOf(publicKeyOf(issuer)))));
 }
@@ -201,7 +209,7 @@ function commonNameOf(certificate: X509Certificate): string {
   return /^CN=(.*)$/m.exec(certificate.subject)?.[1] ?? '';
 }
 
-/** RFC 5280 §4.2.1.2 lets each authority choose how it makes these. */
+/** Computes a key identifier. RFC 5280 §4.2.1.2 lets each CA choose its own method. */
 function keyIdOf(publicKey: Uint8Array): Uint8Array {
   return new Uint8Array(createHash('sha256').update(publicKey).digest().subarray(0, 20));
 }
@@ -210,7 +218,7 @@ function publicKeyOf(certificate: X509Certificate): Uint8Array {
   return new Uint8Array(certificate.publicKey.export({ type: 'spki', format: 'der' }));
 }
 
-/** Kinds of general names: 2 is a DNS name, 7 an address. */
+/** Encodes a host as a GeneralName. Tag 2 is a DNS name, and tag 7 is an IP address. */
 function hostName(host: string): Uint8Array {
   const address = addressOfHost(host);
   if (address !== undefined) return taggedBytes(7, address);
@@ -218,7 +226,10 @@ function hostName(host: string): Uint8Array {
   return taggedBytes(2, utf8(host));
 }
 
-/** Only keys of the curve that {@link newKeyPair} uses: others may be weak, or too slow for every connection. */
+/**
+ * Accepts only keys on the curve that {@link newKeyPair} uses. Other keys may be weak, or too slow to use on every
+ * connection.
+ */
 function checkPublicKey(der: Uint8Array): void {
   try {
     const key = createPublicKey({ key: Buffer.from(der), format: 'der', type: 'spki' });

@@ -1,19 +1,24 @@
-/** What a node needs to give certificates to others. */
+/** The state that a node needs in order to issue certificates. */
 import type { NodeId } from '../../model/ids.ts';
 import type { Authority } from './authority.ts';
 
 export interface CertificateIssuer {
-  /** Undefined on a node that has no key of the authority: only voters have it. */
+  /** The signing CA, or undefined on a node without the CA key. Only voters have the key. */
   readonly authority: Authority | undefined;
-  /** The one that takes its place. */
+  /** The CA that will replace `authority`. */
   readonly nextAuthority?: Authority | undefined;
-  /** Keeps a new authority, to take the place of the present one, and a new key for gossip if wanted. Resolves with the `gossipKey` of the exchange. */
+  /**
+   * Stores a new CA that will replace the current one and, if requested, a new gossip key. Resolves with the rotation's
+   * `gossipKey`.
+   */
   prepareAuthority?(next: Authority, options: { readonly withGossipKey: boolean }): Promise<string>;
-  /** Of the certificates; 90 days unless given. */
+  /** The lifetime of issued certificates. Default: 90 days. */
   readonly lifeMs?: number | undefined;
   readonly clusterName: string;
-  /** Those that the node uses at present, the primary first. */
+  /** The gossip keys that the node currently uses, with the primary key first. */
   readonly gossipKeys: readonly Uint8Array[];
-  /** An operator has taken the node out of the cluster: its certificate is not renewed. */
+  /**
+   * Returns true if an operator has removed the node from the cluster, in which case its certificate is not renewed.
+   */
   isRemoved(node: NodeId): boolean;
 }

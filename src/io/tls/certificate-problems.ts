@@ -1,4 +1,7 @@
-/** Explains why nodes that have the same CA file would reject a node's certificate, which cuts the node off from its cluster. */
+/**
+ * Explains why nodes with the same CA file would reject a node's certificate, which would cut the node off from its
+ * cluster.
+ */
 import { X509Certificate } from 'node:crypto';
 import { Duplex } from 'node:stream';
 import { connect, createServer, type TLSSocket } from 'node:tls';
@@ -11,7 +14,10 @@ interface Files {
   readonly certFile: string;
 }
 
-/** Resolves with the cause and the remedy, or with undefined if the certificate is usable. `now` is in milliseconds since 1970. */
+/**
+ * Resolves with the cause and the remedy, or with undefined if the certificate is usable. `now` is in Unix
+ * milliseconds.
+ */
 export async function certificateProblem(
   material: TlsMaterial,
   { caFile, certFile }: Files,
@@ -39,7 +45,10 @@ export async function certificateProblem(
   return `${subject} fails verification against ${caFile} (${code}): ${remedy}`;
 }
 
-/** Connects the certificate to itself in memory, so that OpenSSL applies all its rules in both directions. Resolves with its error code. */
+/**
+ * Performs an in-memory handshake with the certificate on both ends, so that OpenSSL applies all its rules in both
+ * directions. Resolves with the error code if the handshake fails.
+ */
 function handshakeFailure(material: TlsMaterial): Promise<string | undefined> {
   const { servername, checkServerIdentity, ...context } = clusterTls(material);
   const [near, far] = connectedPair();

@@ -1,19 +1,20 @@
-/** How long a certificate still lasts. */
+/** Computes how long a certificate remains valid. */
 import { X509Certificate } from 'node:crypto';
 import type { TlsMaterial } from './tls-identity.ts';
 
 export interface CertificateTime {
-  /** In milliseconds since 1970. */
+  /** The time at which the certificate expires, in Unix milliseconds. */
   readonly endsAt: number;
-  /** Negative once it has ended. */
+  /** The time until the certificate expires. It is negative if the certificate has already expired. */
   readonly leftMs: number;
   /**
-   * Less than a quarter of its life is left: something keeps it from being renewed. Nodes do that at half, cert-manager when a third is left.
+   * Whether less than a quarter of the lifetime remains, which means that something is preventing renewal. Nodes renew
+   * when half remains, and cert-manager when a third remains.
    */
   readonly isOverdue: boolean;
 }
 
-/** `now`: milliseconds since 1970. */
+/** `now` is in Unix milliseconds. */
 export function certificateTime({ certificate }: Pick<TlsMaterial, 'certificate'>, now: number): CertificateTime {
   const { validFrom, validTo } = new X509Certificate(certificate);
   const [startsAt, endsAt] = [Date.parse(validFrom), Date.parse(validTo)];

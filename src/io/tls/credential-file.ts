@@ -1,6 +1,6 @@
 /**
- * The credentials of a person for secured clusters: one file for each cluster in `~/.config/funkctl`, where `funkctl` finds them by itself. A node that
- * secures a cluster writes the first.
+ * Stores a user's credentials for secured clusters, with one file per cluster in `~/.config/funkctl`, where `funkctl`
+ * finds them automatically. The node that secures a cluster writes the first credential.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -15,7 +15,7 @@ import { configDirectory } from '../platform/user.ts';
 export interface Credential extends TlsMaterial {
   readonly clusterName: string;
   readonly user: string;
-  /** Management addresses of nodes, `host:port`; the first is tried first. */
+  /** The nodes' management addresses, as `host:port`. They are tried in order. */
   readonly endpoints: readonly string[];
 }
 
@@ -23,21 +23,22 @@ export interface StoredCredential extends Credential {
   readonly path: string;
 }
 
-/** The file holds no credential, or cannot be read or written. The message names it. */
+/** The file does not contain a credential, or cannot be read or written. The message names the file. */
 export class CredentialFileError extends FunkError {
   readonly code = 'FUNK_CREDENTIAL_FILE';
 }
 
 const BYTES_MAX: number = 256 * 1024;
 
-/** `$XDG_CONFIG_HOME/funkctl`, else `~/.config/funkctl`. */
+/** Returns `$XDG_CONFIG_HOME/funkctl`, or `~/.config/funkctl` if that variable is not set. */
 export function credentialsFolder(environment: NodeJS.ProcessEnv = process.env): string {
   return join(configDirectory(environment), 'funkctl');
 }
 
 /**
- * Writes the credential into `folder`, and returns the path of the file. It takes the place of an older one for the same cluster; that of another user is
- * kept at {@link keptPath}. One for another cluster of the same name stays.
+ * Writes the credential to `folder` and returns the file's path. It replaces an existing credential for the same
+ * cluster. If that credential belongs to another user, it is preserved at {@link keptPath}. A credential for a
+ * different cluster with the same name is left in place.
  */
 export function storeCredential(credential: Credential, folder: string = credentialsFolder()): string {
   const { clusterName, domain, user } = credential;
@@ -50,12 +51,15 @@ export function storeCredential(credential: Credential, folder: string = credent
   return path;
 }
 
-/** Nobody looks for credentials there. To use it again, give it the name that it had. */
+/**
+ * Returns the path at which a replaced credential is preserved. Files at this path are never loaded automatically. To
+ * use one again, restore its original name.
+ */
 export function keptPath({ path, user }: StoredCredential): string {
   return `${path}.${encodeURIComponent(user)}`;
 }
 
-/** The file is complete at any time, and nobody else can read it. */
+/** Writes a credential file atomically. Only the current user can read it. */
 export function writeCredential(credential: Credential, path: string): void {
   const { clusterName, user, domain, endpoints, certificate, key, authorities } = credential;
   const content = JSON.stringify({ clusterName, user, domain, endpoints, certificate, key, authorities }, null, 2);
@@ -67,7 +71,7 @@ export function writeCredential(credential: Credential, path: string): void {
   }
 }
 
-/** Throws {@link CredentialFileError}. */
+/** Reads a credential file. Throws {@link CredentialFileError}. */
 export function readCredential(path: string): StoredCredential {
   checkCall({ path: text }, path);
   const content = readUserFile(path, { bytesMax: BYTES_MAX });
@@ -77,7 +81,10 @@ export function readCredential(path: string): StoredCredential {
   return { ...found, path };
 }
 
-/** Those in `folder`, by file name. `damaged`: a message for each file that holds none. */
+/**
+ * Reads the credentials in `folder`, sorted by file name. `damaged` has one message for each file that does not contain
+ * a valid credential.
+ */
 export function readCredentials(folder: string = credentialsFolder()): {
   readonly credentials: readonly StoredCredential[];
   readonly damaged: readonly string[];

@@ -1,4 +1,4 @@
-/** The identity of a running node, whose certificate is replaced while its ports stay open. */
+/** The identity of a running node. Its certificate can be replaced while its ports stay open. */
 import { Listeners } from '../../base/listeners.ts';
 import { removalOf, type ShutOutNode } from '../../model/auth.ts';
 import type { Identity } from '../../model/identity.ts';
@@ -39,7 +39,7 @@ export class CurrentIdentity implements TlsIdentity {
     return removalOf(identity, this.#shutOut);
   }
 
-  /** Connections of these nodes end. */
+  /** Sets the nodes that are denied access. Their connections are closed. */
   shutOut(nodes: readonly ShutOutNode[]): void {
     const isSame = (one: ShutOutNode, i: number): boolean =>
       one.node === this.#shutOut[i]?.node && one.before === this.#shutOut[i]?.before;

@@ -1,4 +1,7 @@
-/** Writes ASN.1 values in DER (X.690), as far as certificates need them. Each function returns a whole value: its tag, its length, its content. */
+/**
+ * Encodes the subset of ASN.1 that certificates need in DER (X.690). Each function returns a complete value, consisting
+ * of tag, length and content.
+ */
 import { concatBytes, utf8 } from '../../base/bytes.ts';
 
 const TAG = {
@@ -13,7 +16,7 @@ const TAG = {
 };
 const CONSTRUCTED_CONTEXT = 0xa0;
 const PLAIN_CONTEXT = 0x80;
-/** X.509 writes years from 2050 on with four digits. */
+/** X.509 encodes years from 2050 onward with four digits. */
 const FOUR_DIGIT_YEAR = 2050;
 
 function value(tag: number, ...content: readonly Uint8Array[]): Uint8Array {
@@ -35,7 +38,7 @@ export function octets(bytes: Uint8Array): Uint8Array {
   return value(TAG.octets, bytes);
 }
 
-/** `unusedBits`: at the end of the last byte. */
+/** `unusedBits` is the number of padding bits at the end of the last byte. */
 export function bitString(bytes: Uint8Array, unusedBits = 0): Uint8Array {
   return value(TAG.bits, Uint8Array.of(unusedBits), bytes);
 }
@@ -48,13 +51,13 @@ export function yes(): Uint8Array {
   return value(TAG.boolean, Uint8Array.of(0xff));
 }
 
-/** Not negative, the highest byte first, without a zero in front. */
+/** Encodes a non-negative integer. `bytes` must be big-endian, without leading zeros. */
 export function integer(bytes: Uint8Array): Uint8Array {
   const isNegative = (bytes[0] ?? 0) >= 0x80;
   return value(TAG.integer, isNegative ? Uint8Array.of(0) : new Uint8Array(0), bytes);
 }
 
-/** Such as `2.5.29.17`. */
+/** Encodes an object identifier, such as `2.5.29.17`. */
 export function oid(dotted: string): Uint8Array {
   const [first = 0, second = 0, ...rest] = dotted.split('.').map(Number);
   const bytes = [first * 40 + second];
@@ -66,24 +69,24 @@ export function oid(dotted: string): Uint8Array {
   return value(TAG.oid, Uint8Array.from(bytes));
 }
 
-/** `atMs`: since 1970; whole seconds count. */
+/** Encodes a time given in Unix milliseconds, truncated to whole seconds. */
 export function time(atMs: number): Uint8Array {
   const at = new Date(atMs);
   const digits = `${at.toISOString().replace(/[-:T]|\.\d+/g, '')}`;
   return at.getUTCFullYear() < FOUR_DIGIT_YEAR ? value(0x17, utf8(digits.slice(2))) : value(0x18, utf8(digits));
 }
 
-/** A value in a tag of its place. */
+/** Encodes a constructed value with the context-specific tag number `place`. */
 export function tagged(place: number, ...content: readonly Uint8Array[]): Uint8Array {
   return value(CONSTRUCTED_CONTEXT + place, ...content);
 }
 
-/** Bytes whose tag tells only their place. */
+/** Encodes a primitive value with the context-specific tag number `place`. */
 export function taggedBytes(place: number, bytes: Uint8Array): Uint8Array {
   return value(PLAIN_CONTEXT + place, bytes);
 }
 
-/** The text form of RFC 7468. */
+/** Converts DER to the textual encoding of RFC 7468. */
 export function pem(label: string, der: Uint8Array): string {
   const lines =
     Buffer.from(der)

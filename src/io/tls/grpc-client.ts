@@ -1,13 +1,16 @@
-/** Clients of gRPC to nodes of the cluster. Apart from `secure-connect.ts`, so that a node loads the package only when it asks another one. */
+/**
+ * Creates gRPC clients for cluster nodes. This is separate from `secure-connect.ts` so that a node loads the gRPC
+ * package only when it calls another node.
+ */
 import * as grpc from '@grpc/grpc-js';
 import type { SecureContext } from 'node:tls';
 import type { SecureConnect } from './secure-connect.ts';
 import { SERVER_NAME } from './secure-options.ts';
 
-// Disables its log on stderr; whoever connects handles the errors.
+// Disable gRPC's logging to stderr, because callers handle the errors.
 grpc.setLogVerbosity(grpc.logVerbosity.NONE);
 
-/** `target`: as gRPC has it, such as `dns:///10.0.0.1:7948`. Connects at the first call. */
+/** Creates a client that connects on its first call. `target` uses gRPC's syntax, such as `dns:///10.0.0.1:7948`. */
 export function grpcClient(connect: SecureConnect, target: string, options: grpc.ChannelOptions): grpc.Client {
   const secured = connect.options();
   if (secured === undefined) return new grpc.Client(target, grpc.credentials.createInsecure(), options);

@@ -1,12 +1,14 @@
 /**
- * What a node keeps of its identity, in the folder `tls/` of its data directory, readable by its user alone:
+ * Stores a node's identity in the `tls/` subdirectory of its data directory, which only the node's user can read:
  *
- *   node.pem          its certificate, that of the authority, and its key
- *   authorities.pem   certificates of all authorities that it believes; other programs can use the file, too
- *   authority.pem     of voters alone: certificate and key by which they give certificates to others
- *   next-authority.pem  the same for the one that takes its place
- *   gossip-keys.json  in the form of Serf; changes of the keys are saved there
- *   UNFINISHED        the node has secured its cluster, and users are not enforced yet
+ * ```
+ * node.pem            the node's certificate, the CA certificate, and the node's key
+ * authorities.pem     all trusted CA certificates; other programs can also use this file
+ * authority.pem       the CA certificate and key for issuing certificates (voters only)
+ * next-authority.pem  the certificate and key of the CA that will replace it
+ * gossip-keys.json    the gossip keys in Serf's format; key changes are saved here
+ * UNFINISHED          present if the node has secured its cluster, but authentication is not enforced yet
+ * ```
  */
 import { X509Certificate } from 'node:crypto';
 import { chmodSync, existsSync, readFileSync, rmSync } from 'node:fs';
@@ -39,13 +41,13 @@ const KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]+-----END [A-Z ]*PRIVATE KEY-
 export interface KeptIdentity {
   readonly identity: Identity;
   readonly material: TlsMaterial;
-  /** Of voters alone. */
+  /** The signing CA. Only voters have it. */
   readonly authority: Authority | undefined;
-  /** The one that takes its place. */
+  /** The CA that will replace `authority`. */
   readonly nextAuthority?: Authority | undefined;
 }
 
-/** A file is missing, damaged, or cannot be read or written. The message names it. */
+/** An identity file is missing or damaged, or cannot be read or written. The message names the file. */
 export class IdentityFolderError extends FunkError {
   readonly code = 'FUNK_IDENTITY_FOLDER';
   readonly exitCode = 78;
@@ -58,17 +60,20 @@ export class IdentityFolder {
     this.path = join(dataDir, FOLDER);
   }
 
-  /** For the option `keyring-file`. */
+  /** The path to use for the `keyring-file` option. */
   get gossipKeysFile(): string {
     return join(this.path, GOSSIP_KEYS);
   }
 
-  /** Certificates by which other programs can check those of the cluster. */
+  /** The path of the CA certificates, with which other programs can verify the cluster's certificates. */
   get authoritiesFile(): string {
     return join(this.path, AUTHORITIES);
   }
 
-  /** Undefined when the node has none yet. @throws {IdentityFolderError} */
+  /**
+   * Returns undefined if the node has no identity yet.
+   * @throws {IdentityFolderError}
+   */
   read(): KeptIdentity | undefined {
     this.#completeCreation();
     if (!existsSync(this.path)) return undefined;
@@ -84,7 +89,7 @@ export class IdentityFolder {
     return { identity, material: { certificate, key, authorities, domain }, authority, nextAuthority };
   }
 
-  /** The node has secured its cluster, and users are not enforced yet. */
+  /** Whether the node has secured its cluster, but authentication is not enforced yet. */
   get isUnfinished(): boolean {
     return existsSync(join(this.path, UNFINISHED));
   }
@@ -93,7 +98,10 @@ export class IdentityFolder {
     removeDurablySync(join(this.path, UNFINISHED));
   }
 
-  /** All files together, in place of those of before. `isUnfinished`: by a node that secures its cluster. @throws {IdentityFolderError} */
+  /**
+   * Writes all files atomically, replacing any existing ones. A node that is securing its cluster sets `isUnfinished`.
+   * @throws {IdentityFolderError}
+   */
   create(
     { material, authority }: Omit<KeptIdentity, 'identity'>,
     gossipKeys: readonly Uint8Array[],
@@ -108,9 +116,9 @@ export class IdentityFolder {
       if (authority !== undefined) write(AUTHORITY, authorityText(authority));
       if (gossipKeys.length > 0) write(GOSSIP_KEYS, keyringText(gossipKeys));
       if (isUnfinished) write(UNFINISHED, '');
-      // Written last, so that a draft with this file is complete.
+      // Write this file last, so that a draft that contains it is known to be complete.
       write(NODE, material.certificate + material.key);
-      // If `tls` is missing, `tls.old` may be the operator's own copy, which must stay.
+      // If `tls` is missing, `tls.old` may be the operator's own copy, which must be kept.
       const former = existsSync(this.path) ? `${this.path}.old` : undefined;
       if (former !== undefined) {
         rmSync(former, { recursive: true, force: true });
@@ -124,33 +132,51 @@ export class IdentityFolder {
     }
   }
 
-  /** After a renewal. @throws {IdentityFolderError} */
+  /**
+   * Saves a renewed certificate and its key.
+   * @throws {IdentityFolderError}
+   */
   renew({ certificate, key }: TlsMaterial): void {
     this.#replace(NODE, certificate + key);
   }
 
-  /** Those that the node believes from now on. @throws {IdentityFolderError} */
+  /**
+   * Replaces the trusted CA certificates.
+   * @throws {IdentityFolderError}
+   */
   believe(authorities: readonly string[]): void {
     this.#replace(AUTHORITIES, authorities.join(''));
   }
 
-  /** The primary first. @throws {IdentityFolderError} */
+  /**
+   * Saves the gossip keys. The primary key must be first.
+   * @throws {IdentityFolderError}
+   */
   keepGossipKeys(keys: readonly Uint8Array[]): void {
     this.#replace(GOSSIP_KEYS, keyringText(keys));
   }
 
-  /** By which a voter signs. @throws {IdentityFolderError} */
+  /**
+   * Saves the CA with which this voter signs certificates.
+   * @throws {IdentityFolderError}
+   */
   keepAuthority(authority: Authority): void {
     this.#replace(AUTHORITY, authorityText(authority));
     removeDurablySync(join(this.path, NEXT_AUTHORITY));
   }
 
-  /** That will take its place. @throws {IdentityFolderError} */
+  /**
+   * Saves the CA that will replace the signing CA.
+   * @throws {IdentityFolderError}
+   */
   keepNextAuthority(authority: Authority): void {
     this.#replace(NEXT_AUTHORITY, authorityText(authority));
   }
 
-  /** Takes the rights of others away from files that have secrets. A sentence for each that had given some. */
+  /**
+   * Revokes other users' access to the files that contain secrets. Returns a warning for each file that was accessible
+   * to them.
+   */
   closeToOthers(): string[] {
     return [NODE, AUTHORITY, NEXT_AUTHORITY, GOSSIP_KEYS].flatMap((name) => {
       const path = join(this.path, name);
@@ -169,7 +195,10 @@ export class IdentityFolder {
     return `${this.path}.tmp`;
   }
 
-  /** After a crash between the two renames of {@link create}, only the draft exists. Without it the node would start unsecured. */
+  /**
+   * Completes an interrupted {@link create}. After a crash between its two renames, only the draft exists, and without
+   * it the node would start unsecured.
+   */
   #completeCreation(): void {
     if (existsSync(this.path) || !existsSync(join(this.#draft, NODE))) return;
     try {
@@ -187,7 +216,7 @@ export class IdentityFolder {
     return authority;
   }
 
-  /** The file is complete at any time. */
+  /** Replaces a file atomically. */
   #replace(name: string, text: string): void {
     const path = join(this.path, name);
     try {
@@ -217,12 +246,12 @@ export class IdentityFolder {
   }
 }
 
-/** Also what a voter tells another one. */
+/** Serializes a CA for storage, and for sending it to another voter. */
 export function authorityText({ certificate, bridge = '', key }: Authority): string {
   return bridge + certificate + key;
 }
 
-/** Undefined when the text is not that of an authority. */
+/** Parses a serialized CA. Returns undefined if the text does not contain one. */
 export function authorityIn(text: string): Authority | undefined {
   const [certificates, key] = [certificatesIn(text), KEY.exec(text)?.[0]];
   const certificate = certificates.at(-1);
@@ -231,12 +260,12 @@ export function authorityIn(text: string): Authority | undefined {
   return { certificate, key, ...(bridge !== '' && { bridge }) };
 }
 
-/** Each of them in PEM. */
+/** Extracts the individual PEM certificates from a text. */
 export function certificatesIn(text: string): readonly string[] {
   return text.match(CERTIFICATE) ?? [];
 }
 
-/** Whom a certificate in PEM names; undefined if it is none of a cluster. */
+/** Returns the identity in a PEM certificate, or undefined if it is not a cluster certificate. */
 export function identityOf(certificate: string): Identity | undefined {
   try {
     const [, uri = ''] = /URI:([^,]+)/.exec(new X509Certificate(certificate).subjectAltName ?? '') ?? [];

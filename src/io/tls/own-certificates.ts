@@ -1,4 +1,7 @@
-/** Certificates by an authority of the user's own, in files that another program renews, such as cert-manager: changes are used for new connections. */
+/**
+ * Loads certificates from the user's own CA, stored in files that another program such as cert-manager renews. Changes
+ * apply to new connections.
+ */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { unwatchFile, watchFile } from 'node:fs';
 import { createSecureContext } from 'node:tls';
@@ -12,7 +15,7 @@ import type { TlsMaterial } from './tls-identity.ts';
 export { OwnCertificateError };
 
 const LOOK_EVERY_MS = 5_000;
-/** Certificate and key are written one after the other. */
+/** The debounce delay after a change, because the certificate and the key are not written at the same time. */
 const CALM_MS = 300;
 
 export interface OwnCertificateFiles {
@@ -23,11 +26,11 @@ export interface OwnCertificateFiles {
 
 export interface OwnCertificatesOptions {
   readonly logger: Logger;
-  /** Milliseconds since 1970. */
+  /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
-  /** 5 s unless given. */
+  /** The interval at which the files are polled. Default: 5 s. */
   readonly lookEveryMs?: number;
-  /** Called when the watched files have changed and are refused. */
+  /** Called when the watched files have changed but are rejected. */
   readonly onReloadFailed?: (() => void) | undefined;
 }
 
@@ -48,11 +51,14 @@ export class OwnCertificates implements Disposable {
     this.identity = new CurrentIdentity(material);
     const interval = options.lookEveryMs ?? LOOK_EVERY_MS;
     for (const path of Object.values(files)) watchFile(path, { interval, persistent: false }, this.#onTouched);
-    // A watch does not see what has changed between the reading of the files and its first look.
+    // The watcher misses changes that occur between reading the files and its first poll.
     this.#onTouched();
   }
 
-  /** Rejects with {@link OwnCertificateError}. A certificate that other nodes would reject is only logged: a single node can serve with it. */
+  /**
+   * Rejects with {@link OwnCertificateError}. If other nodes would reject the certificate, that is only logged, because
+   * a single node can still serve with it.
+   */
   static async open(files: OwnCertificateFiles, options: OwnCertificatesOptions): Promise<OwnCertificates> {
     const material = load(files, options.now(), { isReload: false });
     const problem = await whyRefused(material, files, options.now());
@@ -66,9 +72,12 @@ export class OwnCertificates implements Disposable {
     for (const path of Object.values(this.#files)) unwatchFile(path, this.#onTouched);
   }
 
-  /** At once; else changes are noticed within seconds. Resolves with why the files are not used; undefined if they are. */
+  /**
+   * Reloads the files immediately, instead of waiting a few seconds for the watcher. Resolves with the reason why the
+   * files were rejected, or with undefined if they are in use.
+   */
   readAgain(): Promise<string | undefined> {
-    // One at a time, so that older files cannot replace newer ones.
+    // Reloads run one at a time, so that older files cannot replace newer ones.
     this.#reading = this.#reading.then(() => this.#read());
     return this.#reading;
   }
@@ -85,9 +94,11 @@ export class OwnCertificates implements Disposable {
       const isSame = material.certificate === certificate && material.key === key;
       if (isSame && material.authorities.join() === authorities.join()) return undefined;
       const { validFrom, validTo } = new X509Certificate(material.certificate);
-      // The files will not change again when a certificate from a CA whose clock is ahead becomes valid.
+      // Retry on a timer, because the files will not change again when a certificate from a CA whose clock is ahead
+      // becomes valid.
       if (now() < Date.parse(validFrom)) this.#retryLater();
-      // If the present certificate fails the check, too, the other nodes may trust more than this one knows.
+      // If the current certificate also fails the check, the other nodes may trust CAs that this node does not know
+      // about.
       const problem = await whyRefused(material, this.#files, now());
       if (problem !== undefined && (await whyRefused(this.identity.material, this.#files, now())) === undefined)
         throw new OwnCertificateError(problem);
@@ -99,7 +110,7 @@ export class OwnCertificates implements Disposable {
         logger.log('error', 'security', { text: `other nodes will reject this node, because ${problem}` });
       return undefined;
     } catch (error) {
-      // The key may be newer than its certificate, which will follow.
+      // The key may have been updated before its certificate, which will follow.
       const reason = errorMessage(error);
       logger.log('warn', 'security', {
         text: `failed to reload the certificates, so the previous ones remain in use: ${reason}`,
@@ -125,7 +136,7 @@ function load({ caFile, certFile, keyFile }: OwnCertificateFiles, now: number, r
   if (now > Date.parse(own.validTo))
     throw new OwnCertificateError(`the certificate in ${certFile} expired on ${own.validTo}: renew it`);
   try {
-    // OpenSSL refuses weak keys and digests only here.
+    // OpenSSL rejects weak keys and digests only at this point.
     createSecureContext({ cert: certificate, key });
   } catch (cause) {
     const reason = errorMessage(cause);
@@ -137,7 +148,7 @@ function load({ caFile, certFile, keyFile }: OwnCertificateFiles, now: number, r
 }
 
 async function whyRefused(material: TlsMaterial, files: OwnCertificateFiles, now: number): Promise<string | undefined> {
-  // With `--tls`, only the management port presents it, and no CA is named.
+  // With `--tls`, only the management port presents the certificate, and no CA is specified.
   return files.caFile === files.certFile ? undefined : await certificateProblem(material, files, now);
 }
 

@@ -1,4 +1,7 @@
-/** Reads certificates and keys from the PEM files that a user supplies. OpenSSL would skip a damaged certificate without an error. */
+/**
+ * Reads certificates and keys from the PEM files that a user supplies. OpenSSL would skip a damaged certificate without
+ * an error.
+ */
 import { X509Certificate } from 'node:crypto';
 import { FunkError } from '../../base/errors.ts';
 import { PEM_BYTES_MAX, readUserFile } from '../user-file.ts';
@@ -6,13 +9,13 @@ import { PEM_BYTES_MAX, readUserFile } from '../user-file.ts';
 const BEGINNING = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/g;
 const CERTIFICATE = /-----BEGIN ((?:TRUSTED |X509 )?CERTIFICATE)-----[^-]+-----END \1-----/g;
 
-/** A file cannot be read, or does not match the others. The message names it. */
+/** A certificate or key file cannot be read, or does not match the others. The message names the file. */
 export class OwnCertificateError extends FunkError {
   readonly code = 'FUNK_OWN_CERTIFICATE';
 }
 
 export interface PemReading {
-  /** The node is running, and reads the file again. */
+  /** Whether a running node is reloading the file. */
   readonly isReload: boolean;
 }
 
@@ -24,7 +27,10 @@ export function readPem(path: string, { isReload }: PemReading): string {
   return text.replaceAll('\ufeff', '');
 }
 
-/** Returns each certificate of the file in PEM, and at least one. @throws {OwnCertificateError} */
+/**
+ * Returns each certificate in the file as PEM. There is always at least one.
+ * @throws {OwnCertificateError}
+ */
 export function readCertificates(path: string, reading: PemReading): readonly [string, ...string[]] {
   const text = readPem(path, reading);
   const count = text.match(BEGINNING)?.length ?? 0;

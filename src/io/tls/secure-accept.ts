@@ -1,6 +1,7 @@
 /**
- * Accepts connections on every port of a secured node: TLS 1.3, recognized by its first byte, with the certificate of whoever connects if it has one. Others
- * are passed on as they are while the identity allows it, and refused after that.
+ * Accepts connections on every port of a secured node. A TLS 1.3 connection is recognized by its first byte, and the
+ * client may present a certificate. Plaintext connections are passed through as long as the identity allows them, and
+ * are rejected after that.
  */
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -10,17 +11,23 @@ import { peerOf } from './secure-names.ts';
 import type { TlsIdentity, TlsMaterial } from './tls-identity.ts';
 import { trustAnchors } from './trust-anchors.ts';
 
-/** The first byte of a TLS connection: a record with a handshake, RFC 8446 5.1. No message of gossip and no method of HTTP begins with it. */
+/**
+ * The first byte of a TLS connection, which marks a handshake record (RFC 8446 5.1). No gossip message or HTTP method
+ * starts with this byte.
+ */
 const HANDSHAKE = 0x16;
-/** For the first byte, and again for the handshake. */
+/** The timeout for the first byte and, separately, for the handshake. */
 const HANDSHAKE_MS = 5_000;
-/** In the answer to a request of HTTP without TLS. */
+/** The text in the response to a plaintext HTTP request. */
 export const SPEAKS_TLS = 'this port speaks TLS';
-/** A node that was removed at its own request still gets the answer. */
+/**
+ * The delay before a removed node's connection is closed, so that a node that requested its own removal still receives
+ * the response.
+ */
 const LAST_ANSWER_MS = 500;
-/** Also finds out when the clock of the machine was set. */
+/** Limiting the timer's duration also detects changes to the system clock. */
 const TIMER_MS_MAX = 3_600_000;
-/** To browsers and `curl` that use `http://`. */
+/** The response to browsers and `curl` when they use `http://`. */
 const ANSWER: string = [
   'HTTP/1.1 400 Bad Request',
   'Content-Type: text/plain; charset=utf-8',
@@ -30,16 +37,19 @@ const ANSWER: string = [
 ].join('\r\n');
 
 export interface SecureAcceptOptions {
-  /** Undefined: all connections are passed on as they come. */
+  /** The node's identity. If it is undefined, all connections are passed through unchanged. */
   readonly identity: TlsIdentity | undefined;
-  /** For TLS to choose from, such as `h2`; the first that the client offers, too. */
+  /** The ALPN protocols, such as `h2`. The first one that the client also offers is chosen. */
   readonly protocols: readonly string[];
   readonly accept: (socket: Socket) => void;
-  /** For connections without TLS, if they are handled differently. */
+  /** Handles plaintext connections, if they need different treatment. */
   readonly acceptPlain?: (socket: Socket) => void;
-  /** Connections go on when the certificate ends with which they began; without it they are closed then, and clients come again with the next one. */
+  /**
+   * Keeps connections open after the certificate that they were established with expires. By default they are closed at
+   * that time, and clients reconnect with their next certificate.
+   */
   readonly outlastsCertificates?: true;
-  /** A connection was closed before it was accepted. `from`: `host:port` */
+  /** Called when a connection is closed before it was accepted. `from` has the form `host:port`. */
   readonly onRefused?: (from: string, reason: string) => void;
 }
 
@@ -48,11 +58,14 @@ const GIVEN_UP: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE', 'ERR_TLS_H
 export class SecureAccept implements Disposable {
   readonly #options: SecureAcceptOptions;
   readonly #server: Server | undefined;
-  /** Connections that are not accepted yet, by both addresses: the server gives another object for the same connection. */
+  /**
+   * The connections that have not been accepted yet. They are keyed by their remote and local addresses, because the
+   * TLS server emits a different socket object for the same connection.
+   */
   readonly #waiting: Map<string, Socket> = new Map();
-  /** Connections without TLS that were accepted while that was allowed. */
+  /** The plaintext connections that were accepted while they were allowed. */
   readonly #plain: Set<Socket> = new Set();
-  /** Open connections with a valid certificate. */
+  /** The open connections that presented a valid certificate. */
   readonly #proven: Set<TLSSocket> = new Set();
   #authorities: readonly string[] = [];
   readonly #unsubscribe: (() => void) | undefined;
@@ -66,7 +79,8 @@ export class SecureAccept implements Disposable {
       ...contextOptions(identity.material),
       ALPNProtocols: [...protocols],
       requestCert: true,
-      // Who shows nothing, or nothing valid, may still have a token or a password: the servers decide.
+      // A client without a valid certificate may still have a token or a password, so the servers decide whether to
+      // admit it.
       rejectUnauthorized: false,
       handshakeTimeout: HANDSHAKE_MS,
     });
@@ -82,7 +96,7 @@ export class SecureAccept implements Disposable {
     });
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
       socket.destroy();
-      // The other side gave up, or either is too busy: between nodes that is no fault of the protocol.
+      // The peer gave up, or one side is overloaded. Between nodes, that is not a protocol error.
       if (GIVEN_UP.has(error.code ?? '')) return;
       options.onRefused?.(peerOf(socket, undefined).address, `the TLS handshake failed: ${error.message}`);
     });
@@ -93,7 +107,10 @@ export class SecureAccept implements Disposable {
     });
   }
 
-  /** Closes the connections of nodes that were removed meanwhile, and of all who have proven themselves by an authority that counts no more. */
+  /**
+   * Closes the connections of nodes that have been removed, and of peers that authenticated through a CA that is no
+   * longer trusted.
+   */
   #endDisproven(identity: TlsIdentity): void {
     const { authorities, domain } = identity.material;
     const isFewer = domain !== undefined && this.#authorities.some((one) => !authorities.includes(one));
@@ -108,7 +125,7 @@ export class SecureAccept implements Disposable {
     }
   }
 
-  /** A connection that a listening socket has accepted. */
+  /** Handles a connection that a listening socket has accepted. */
   take(socket: Socket): void {
     const { identity, accept, acceptPlain = accept } = this.#options;
     if (identity === undefined) {
@@ -143,7 +160,7 @@ export class SecureAccept implements Disposable {
     });
   }
 
-  /** Closes connections that are not accepted yet, and takes no more part in changes of the identity. */
+  /** Closes the connections that have not been accepted yet, and unsubscribes from identity changes. */
   [Symbol.dispose](): void {
     this.#unsubscribe?.();
     for (const socket of this.#waiting.values()) socket.destroy();
@@ -157,7 +174,10 @@ export class SecureAccept implements Disposable {
   }
 }
 
-/** Calls `seen` in the turn in which they come. They stay on the connection, for whoever reads it from then on. */
+/**
+ * Calls `seen` with the first bytes, in the event loop turn in which they arrive. The bytes remain on the socket for
+ * the next reader.
+ */
 export function atFirstBytes(socket: Socket, seen: (bytes: Buffer) => void): void {
   socket.once('data', (bytes: Buffer) => {
     socket.unshift(bytes);
@@ -169,7 +189,7 @@ export function isHandshake(bytes: Buffer): boolean {
   return bytes[0] === HANDSHAKE;
 }
 
-/** In milliseconds since 1970. */
+/** Closes the socket at `endsAt`, which is in Unix milliseconds. */
 function closeAt(socket: Socket, endsAt: number): void {
   const leftMs = endsAt - Date.now();
   const wait = (): void => (leftMs > TIMER_MS_MAX ? closeAt(socket, endsAt) : void socket.destroy());
@@ -187,7 +207,7 @@ function contextOptions({ certificate, key, authorities }: TlsMaterial): SecureC
     key,
     ca: trustAnchors(authorities),
     minVersion: 'TLSv1.3',
-    // A resumed session would outlive the certificate that began it.
+    // A resumed session could outlive the certificate that established it.
     secureOptions: constants.SSL_OP_NO_TICKET,
   };
 }

@@ -1,6 +1,6 @@
 /**
- * Connects to nodes of the cluster: by TLS when the node has an identity. The other side must show the certificate of a node of this cluster; its address and
- * host name do not matter, for nodes move.
+ * Connects to cluster nodes, using TLS if this node has an identity. The peer must present a node certificate from this
+ * cluster. Its address and host name are not checked, because nodes can move.
  */
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecured, type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls';
@@ -16,17 +16,20 @@ export class SecureConnect {
     this.#identity = identity;
   }
 
-  /** New connections use TLS. */
+  /** Whether new connections use TLS. */
   get isSecured(): boolean {
     return this.#identity !== undefined && this.#identity.plain !== 'sent';
   }
 
-  /** Changes when new connections are made differently: a client of gRPC that was made before keeps what it had. */
+  /**
+   * A value that changes whenever the settings for new connections change. An existing gRPC client keeps the settings
+   * that it was created with.
+   */
   get version(): unknown {
     return this.isSecured ? this.#identity?.material : undefined;
   }
 
-  /** For `node:tls` and `node:http2`. Undefined: connect without TLS. */
+  /** Returns the options for `node:tls` and `node:http2`, or undefined if connections should not use TLS. */
   options(): ConnectionOptions | undefined {
     const material = this.isSecured ? this.#identity?.material : undefined;
     if (material === undefined) return undefined;
@@ -35,7 +38,10 @@ export class SecureConnect {
     return { secureContext: this.#made.context, servername, checkServerIdentity };
   }
 
-  /** Connects to an address; what is written before waits until the other side has proven itself. `protocol`: of HTTP/2 `h2`. */
+  /**
+   * Connects to an address. Writes are buffered until the peer has been authenticated. `protocol` is the ALPN protocol,
+   * such as `h2` for HTTP/2.
+   */
   socket({ host, port }: Endpoint, protocol: string): Socket {
     const secured = this.options();
     if (secured === undefined) return connect({ host, port, noDelay: true });

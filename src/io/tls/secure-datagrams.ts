@@ -1,12 +1,12 @@
 /**
- * Proves that a short datagram comes from a member of the cluster: a checksum behind it, by a key for gossip. Its content is no secret: liveness probes and their
- * echoes, which are random bytes.
+ * Authenticates short datagrams as coming from a cluster member, by appending an HMAC computed with a gossip key. The
+ * content is not secret, because liveness probes and their echoes consist of random bytes.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { TlsIdentity } from './tls-identity.ts';
 
 const CHECKSUM_BYTES = 16;
-/** Keeps these checksums apart from what else is made of the same keys. */
+/** A domain separator, which keeps these HMACs distinct from other uses of the same keys. */
 const PURPOSE = 'funknode liveness';
 const NOTHING: Uint8Array = new Uint8Array(0);
 
@@ -14,13 +14,16 @@ export class SecureDatagrams {
   readonly #identity: Pick<TlsIdentity, 'plain'>;
   readonly #keys: () => readonly Uint8Array[];
 
-  /** `keys`: those for gossip, the one to use first. Without keys nothing is sent or accepted but what needs none. */
+  /**
+   * `keys` returns the gossip keys, with the primary key first. Without keys, only unauthenticated datagrams can be
+   * sent or accepted.
+   */
   constructor(identity: Pick<TlsIdentity, 'plain'>, keys: () => readonly Uint8Array[]) {
     this.#identity = identity;
     this.#keys = keys;
   }
 
-  /** The datagram as it is sent. */
+  /** Returns the datagram to send. */
   seal(bytes: Uint8Array): Uint8Array {
     const [key] = this.#keys();
     if (this.#identity.plain === 'sent' || key === undefined) return bytes;
@@ -30,7 +33,7 @@ export class SecureDatagrams {
     return sealed;
   }
 
-  /** What was sealed; empty when no member has sent it. */
+  /** Returns the payload of a received datagram, or an empty array if the datagram does not come from a member. */
   open(received: Uint8Array): Uint8Array {
     const end = received.length - CHECKSUM_BYTES;
     if (end > 0) {

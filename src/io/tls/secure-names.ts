@@ -1,4 +1,7 @@
-/** Reads from a certificate whom it names. The connection has checked who signed it, and that it has not ended. */
+/**
+ * Extracts the identity from a certificate. The TLS connection has already verified the issuer and checked that the
+ * certificate has not expired.
+ */
 import type { Socket } from 'node:net';
 import { type PeerCertificate, TLSSocket } from 'node:tls';
 import type { Peer } from '../../model/access.ts';
@@ -8,16 +11,20 @@ import { isNodeId, type NodeId } from '../../model/ids.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 import { SERVER_AUTH } from './trust-anchors.ts';
 
-/** One name of Node's list, such as `DNS:n1.example, URI:spiffe://…`. Node writes a name with a comma or a quote in it as a JSON text. */
+/**
+ * Matches one name in Node.js's list, such as `DNS:n1.example, URI:spiffe://…`. Node.js formats a name that contains a
+ * comma or a quote as a JSON string.
+ */
 const ALT_NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/y;
-/** Of identities by an authority of the user's own. */
+/** The domain of identities that are issued by the user's own CA. */
 const NO_DOMAIN = '';
 
 type Named = Pick<PeerCertificate, 'subject' | 'subjectaltname' | 'ext_key_usage'>;
 
 /**
- * Undefined when the certificate names nobody of the cluster, or several. `domain`: that of the cluster. An authority of the user's own has none: there a
- * certificate for servers is that of a node, and one for clients alone is that of the user in its common name.
+ * Returns the cluster identity in a certificate, or undefined if there is none or more than one. `domain` is the
+ * cluster's trust domain. With the user's own CA there is no domain. In that case, a server certificate identifies a
+ * node, and a client-only certificate identifies the user in its common name.
  */
 export function identityIn(certificate: Named, domain: string | undefined): Identity | undefined {
   if (domain === undefined) return ownIdentity(certificate);
@@ -28,30 +35,36 @@ export function identityIn(certificate: Named, domain: string | undefined): Iden
   return named.length === 1 && identity?.domain === domain ? identity : undefined;
 }
 
-/** `identity`: of the node that has accepted the connection. */
+/** Returns the peer of a connection. `identity` belongs to the node that accepted the connection. */
 export function peerOf(socket: Socket, identity: TlsIdentity | undefined): Peer {
   const { remoteAddress = '?', remotePort = 0 } = socket;
   const address = formatEndpoint({ host: remoteAddress.replace(/^::ffff:(?=\d+\.)/i, ''), port: remotePort });
-  // A connection that is gone has no certificate.
+  // A destroyed socket has no certificate.
   const isProven = identity !== undefined && socket instanceof TLSSocket && socket.authorized && !socket.destroyed;
   return { address, ...(isProven ? provenBy(socket.getPeerCertificate(), identity) : { identity: undefined }) };
 }
 
-/** Whom a valid certificate proves to a node with this `identity`. */
+/**
+ * Returns the peer identity that a valid certificate establishes, from the perspective of the node with this
+ * `identity`.
+ */
 export function provenBy(certificate: Named, identity: TlsIdentity): Omit<Peer, 'address'> {
   const named = identityIn(certificate, identity.material.domain);
   const removed = named && identity.removalOf?.(named);
   return removed === undefined ? { identity: named } : { identity: undefined, removed };
 }
 
-/** What the certificate of a node proves of it; undefined for any other, and without one. */
+/**
+ * Returns what a node's certificate proves about the node. Returns undefined if the peer has another kind of
+ * certificate or none.
+ */
 export function nodeProof({ identity }: Peer): NodeProof | undefined {
   if (identity?.kind !== 'node') return undefined;
   return { role: identity.role, nodeId: identity.domain === NO_DOMAIN ? undefined : identity.nodeId };
 }
 
 function ownIdentity({ subject, ext_key_usage: usages }: Named): Identity | undefined {
-  // A certificate may have several; its text type has one.
+  // A certificate may have several common names, although the declared type allows only one.
   const name: string | readonly string[] | undefined = subject.CN;
   const commonName = typeof name === 'string' ? name : '';
   if (usages === undefined || usages.includes(SERVER_AUTH)) {

@@ -1,19 +1,28 @@
-/** Settings for `node:tls`, `node:https` and `node:http2` by which nodes of a cluster, and programs of its users, know each other. */
+/**
+ * Options for `node:tls`, `node:https` and `node:http2` with which a cluster's nodes and client programs authenticate
+ * each other.
+ */
 import type { ConnectionOptions, PeerCertificate } from 'node:tls';
 import { identityIn } from './secure-names.ts';
 import type { TlsMaterial } from './tls-identity.ts';
 import { trustAnchors } from './trust-anchors.ts';
 
-/** Told to the server. An IP address is not allowed there, and nodes have many names. */
+/**
+ * The server name (SNI) that clients send. It is fixed because IP addresses are not allowed in SNI, and nodes have many
+ * names.
+ */
 export const SERVER_NAME = 'funknode';
 
-/** Who connects, and whom it believes: the material of a node, or what a user has. */
+/** A client's certificate and key, and the CAs that it trusts. They can belong to a node or to a user. */
 export type ClientMaterial = Pick<TlsMaterial, 'authorities'> & Partial<TlsMaterial>;
 
-/** For servers and clients alike: each takes what it needs. Clients accept every node of the cluster, whatever its address. */
+/**
+ * TLS options that work for both servers and clients, each of which uses the fields that it needs. Clients accept any
+ * node of the cluster, regardless of its address.
+ */
 export interface ClusterTls
   extends Required<Pick<ConnectionOptions, 'minVersion' | 'servername' | 'checkServerIdentity'>> {
-  /** In PEM, as the others. */
+  /** The trusted CA certificates. Like `cert` and `key`, they are in PEM. */
   readonly ca: string[];
   readonly cert?: string;
   readonly key?: string;
@@ -31,7 +40,7 @@ export function clusterTls({ certificate: cert, key, authorities, domain }: Clie
 }
 
 function problemOf(certificate: PeerCertificate, domain: string | undefined): Error | undefined {
-  // An authority of the user's own says by its signature alone who is a server.
+  // With the user's own CA, the signature alone establishes that the peer is a legitimate server.
   if (domain === undefined || identityIn(certificate, domain)?.kind === 'node') return undefined;
   return new Error('the certificate does not belong to a node of this cluster');
 }

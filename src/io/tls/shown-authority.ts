@@ -1,4 +1,7 @@
-/** Looks at what a node shows by TLS before anything is sent: whoever has a token finds the authority by its fingerprint there. */
+/**
+ * Inspects the certificate chain that a node presents, before any data is sent. A client with a token finds the CA in
+ * that chain by its fingerprint.
+ */
 import type { X509Certificate } from 'node:crypto';
 import { connect, type TLSSocket } from 'node:tls';
 import { FunkError } from '../../base/errors.ts';
@@ -16,10 +19,10 @@ const CAUSES: Readonly<Record<string, string>> = {
   ENOTFOUND: 'host not found (ENOTFOUND)',
 };
 
-/** No node of the cluster could be reached there. Nothing was sent, and a later attempt may succeed. */
+/** No cluster node could be reached at the address. Nothing was sent, and a later attempt may succeed. */
 export class NodeNotReachedError extends FunkError {
   readonly code = 'FUNK_NODE_NOT_REACHED';
-  /** Somebody has accepted the connection, and is no secured node. */
+  /** Whether a server accepted the connection, but is not a secured node. */
   readonly hasAnswered: boolean;
 
   constructor(
@@ -34,10 +37,13 @@ export class NodeNotReachedError extends FunkError {
   }
 }
 
-/** Somebody answers who is not of the cluster that the token is for, or whose certificate is not valid by the clock of this machine. Nothing was sent. */
+/**
+ * The server does not belong to the cluster that the token was issued for, or its certificate is not valid according to
+ * this machine's clock. Nothing was sent.
+ */
 export class WrongAuthorityError extends FunkError {
   readonly code = 'FUNK_WRONG_AUTHORITY';
-  /** Another attempt may succeed, once a clock is set. */
+  /** Whether a wrong clock caused the error. If so, another attempt may succeed once the clock is corrected. */
   readonly isByClock: boolean;
 
   constructor(
@@ -53,23 +59,26 @@ export class WrongAuthorityError extends FunkError {
 }
 
 export interface ShownAuthority {
-  /** In PEM. */
+  /** The CA certificate, in PEM. */
   readonly certificate: string;
-  /** That of the node's identity. */
+  /** The trust domain in the node's identity. */
   readonly domain: string;
 }
 
 export interface WantedAuthority {
-  /** Of a token. */
+  /** The CA fingerprint from a token. */
   readonly fingerprint: string;
-  /** Milliseconds since 1970. */
+  /** The current time, in Unix milliseconds. */
   readonly now: number;
   readonly signal?: AbortSignal;
-  /** Of the cluster, where it is known already. */
+  /** The cluster's trust domain, if it is already known. */
   readonly domain?: string;
 }
 
-/** Rejects with {@link NodeNotReachedError}, {@link WrongAuthorityError}, or the reason of the signal. */
+/**
+ * Fetches the CA with the given fingerprint from a node. Rejects with {@link NodeNotReachedError},
+ * {@link WrongAuthorityError}, or the signal's abort reason.
+ */
 export async function shownAuthority(
   at: Endpoint,
   { fingerprint, now, signal, domain }: WantedAuthority,
@@ -96,7 +105,10 @@ export async function shownAuthority(
   return { certificate: authority.toString(), domain: named };
 }
 
-/** `own`: the certificate of the node at `where`. Undefined if it is valid by the clock of this machine. */
+/**
+ * Returns an error message if `own`, the certificate of the node at `where`, is not valid according to this machine's
+ * clock. Otherwise returns undefined.
+ */
 export function clockProblem(own: X509Certificate, where: string, now: number): string | undefined {
   const [from, to] = [Date.parse(own.validFrom), Date.parse(own.validTo)];
   if (now >= from && now <= to) return undefined;
@@ -108,13 +120,16 @@ export function clockProblem(own: X509Certificate, where: string, now: number): 
 }
 
 export interface ShownNode {
-  /** Of the cluster that the node says it is of; undefined if its certificate names none. */
+  /** The trust domain of the cluster that the node claims to belong to, or undefined if its certificate names none. */
   readonly domain: string | undefined;
-  /** In PEM, its own first. */
+  /** The certificate chain in PEM, starting with the node's own certificate. */
   readonly chain: readonly string[];
 }
 
-/** What a node says of itself, not checked. Rejects as {@link shownAuthority} does. */
+/**
+ * Fetches the identity that a node claims, without verifying it. Rejects with the same errors as
+ * {@link shownAuthority}.
+ */
 export async function shownNode(at: Endpoint, signal?: AbortSignal): Promise<ShownNode> {
   const chain = await shownChain(at, signal);
   return { domain: domainNamedIn(chain[0]), chain: chain.map(String) };
@@ -124,7 +139,10 @@ function domainNamedIn(certificate: X509Certificate | undefined): string | undef
   return /spiffe:\/\/([0-9a-f]{16})\//.exec(certificate?.subjectAltName ?? '')?.[1];
 }
 
-/** Not checked yet: the next connection believes only the authority that was found in it. */
+/**
+ * Fetches a node's certificate chain without verifying it. The next connection trusts only the CA that was found in the
+ * chain.
+ */
 function shownChain(at: Endpoint, signal: AbortSignal | undefined): Promise<readonly X509Certificate[]> {
   signal?.throwIfAborted();
   const where = formatEndpoint(at);
@@ -155,7 +173,7 @@ function shownChain(at: Endpoint, signal: AbortSignal | undefined): Promise<read
     });
     socket.once('secureConnect', () => {
       resolve(chainFrom(socket.getPeerX509Certificate()));
-      // A reset would reach the other side in the middle of its handshake, and it would log that.
+      // Close gracefully, because a reset would reach the peer in the middle of its handshake and be logged there.
       socket.end();
       socket.unref();
       timer.unref();
@@ -171,15 +189,18 @@ function shownChain(at: Endpoint, signal: AbortSignal | undefined): Promise<read
   });
 }
 
-/** The certificate of the other side, and those that lead from it to an authority: it may send any others with them. */
+/**
+ * Returns the peer's certificate and the certificates that chain it to a CA. The peer may also have sent unrelated
+ * certificates.
+ */
 function issuersIn(chain: readonly X509Certificate[]): readonly X509Certificate[] {
   const found = chain.slice(0, 1);
-  // What is found is looked at, too.
+  // The loop also visits the certificates that it appends.
   for (const one of found) found.push(...chain.filter((other) => !found.includes(other) && one.checkIssued(other)));
   return found;
 }
 
-/** As the other side has sent them, its own first. */
+/** Returns the certificates in the order in which the peer sent them, starting with its own. */
 function chainFrom(first: X509Certificate | undefined): readonly X509Certificate[] {
   const chain: X509Certificate[] = [];
   for (let next = first; next !== undefined && chain.length < CHAIN_MAX; next = next.issuerCertificate)

@@ -1,4 +1,6 @@
-/** What a node shows to others by TLS, and whom it believes. One for all its ports. */
+/**
+ * The certificate that a node presents over TLS, and the CAs that it trusts. All of its ports use the same material.
+ */
 import type { Identity } from '../../model/identity.ts';
 import type { Removal } from '../../model/removal.ts';
 
@@ -14,17 +16,27 @@ export interface TlsMaterial {
 }
 
 /**
- * What becomes of connections without TLS while a running cluster is secured, one round after the other:
- * `sent`: the node opens plain connections, and accepts both kinds; `accepted`: it opens secured ones, and accepts both; `refused`: secured ones alone.
+ * The treatment of plaintext connections. While a running cluster is being secured, nodes go through these modes in
+ * turn:
+ *
+ * - `sent`: The node opens plaintext connections, and accepts both kinds.
+ * - `accepted`: The node opens TLS connections, and accepts both kinds.
+ * - `refused`: The node opens and accepts only TLS connections.
  */
 export type PlainConnections = 'sent' | 'accepted' | 'refused';
 
 export interface TlsIdentity {
-  /** Another object after each renewal. */
+  /** The current TLS material. Each renewal replaces the object. */
   readonly material: TlsMaterial;
   readonly plain: PlainConnections;
-  /** If its node was removed, and has not joined again: the certificate counts for nothing, though it is valid. */
+  /**
+   * Returns the removal if the identity's node was removed and has not rejoined. Its certificate is then not accepted,
+   * even though it is valid.
+   */
   removalOf?(identity: Identity): Removal | undefined;
-  /** Called when either has changed. Open connections stay. Returns the function that ends this. */
+  /**
+   * Calls `listener` when `material` or `plain` changes. Existing connections stay open. Returns a function that
+   * removes the listener.
+   */
   onChange(listener: () => void): () => void;
 }

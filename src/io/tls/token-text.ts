@@ -1,21 +1,24 @@
 /**
- * The text of a token, as people copy it: `fnk1-FINGERPRINT-ID-SECRET` in lower case. The fingerprint is that of the cluster's authority, so its bearer
- * knows whom it talks to before it shows the secret.
+ * The text form of a token, which users copy: `fnk1-FINGERPRINT-ID-SECRET`, in lowercase. The fingerprint identifies
+ * the cluster's CA, so that the bearer can authenticate the server before revealing the secret.
  */
 import { createHash, randomBytes, timingSafeEqual, X509Certificate } from 'node:crypto';
 
 const PREFIX = 'fnk1';
-/** RFC 4648 §6, in lower case. */
+/** The base32 alphabet of RFC 4648 §6, in lowercase. */
 const ALPHABET = 'abcdefghijklmnopqrstuvwxyz234567';
 const ID_BYTES = 5;
 const SECRET_BYTES = 16;
-/** In the last part, after the secret: tells a mistyped token from one that the cluster does not know. */
+/**
+ * The size of the checksum that follows the secret in the last part. It distinguishes a mistyped token from one that
+ * the cluster does not know.
+ */
 const CHECK_BYTES = 2;
 const FINGERPRINT_BYTES = 16;
 const FORM = /^fnk1-([a-z2-7]{26})-([a-z2-7]{8})-([a-z2-7]{29})$/;
 
 export interface TokenParts {
-  /** See {@link fingerprintOf}. */
+  /** The CA's fingerprint. See {@link fingerprintOf}. */
   readonly fingerprint: string;
   /** The `id` of the `AccessToken` in the store. */
   readonly id: string;
@@ -27,11 +30,11 @@ export interface NewToken {
   readonly id: string;
   /** The `secretHash` of the `AccessToken` in the store. */
   readonly secretHash: string;
-  /** Its fingerprint. */
+  /** The CA's fingerprint. */
   readonly authority: string;
 }
 
-/** `authority`: its certificate in PEM. */
+/** Generates a token. `authority` is the CA certificate in PEM. */
 export function newToken(authority: string): NewToken {
   const id = encode(randomBytes(ID_BYTES));
   const secret = randomBytes(SECRET_BYTES);
@@ -48,7 +51,10 @@ export function tokenText({ fingerprint, id, secret }: TokenParts): string {
   return `${PREFIX}-${fingerprint}-${id}-${encode(Buffer.concat([secret, checkOf(fingerprint, id, secret)]))}`;
 }
 
-/** A text says what is wrong, to print after the name of an option; it never quotes the token. */
+/**
+ * Parses a token. If it is invalid, returns a message to print after the option's name. The message never includes the
+ * token.
+ */
 export function parseToken(text: string): TokenParts | string {
   const [, fingerprint, id, last] = FORM.exec(text.trim().toLowerCase()) ?? [];
   if (fingerprint === undefined || id === undefined || last === undefined) {
@@ -63,7 +69,7 @@ export function parseToken(text: string): TokenParts | string {
   return { fingerprint, id, secret };
 }
 
-/** The first 128 bits of the SHA-256 of a certificate, in base32. */
+/** Returns the first 128 bits of a certificate's SHA-256 hash, in base32. */
 export function fingerprintOf(certificate: string | X509Certificate): string {
   const { raw } = typeof certificate === 'string' ? new X509Certificate(certificate) : certificate;
   return encode(createHash('sha256').update(raw).digest().subarray(0, FINGERPRINT_BYTES));
@@ -73,7 +79,7 @@ export function hashOfSecret(secret: Uint8Array): string {
   return createHash('sha256').update(secret).digest('hex');
 }
 
-/** Takes the same time wherever the two differ. */
+/** Checks a secret against its hash in constant time. */
 export function isRightSecret(secret: Uint8Array, secretHash: string): boolean {
   const [given, kept] = [Buffer.from(hashOfSecret(secret)), Buffer.from(secretHash)];
   return given.length === kept.length && timingSafeEqual(given, kept);
@@ -95,7 +101,10 @@ function encode(bytes: Uint8Array): string {
   return count === 0 ? text : text + ALPHABET.charAt((bits << (5 - count)) & 31);
 }
 
-/** Of letters that are in the alphabet. Bits after the last whole byte are dropped. */
+/**
+ * Decodes base32 text, which must contain only characters from the alphabet. Bits after the last whole byte are
+ * dropped.
+ */
 function decode(text: string): Buffer {
   const bytes: number[] = [];
   let bits = 0;

@@ -18,7 +18,7 @@ export class EndpointUnusableError extends FunkError {
   readonly code: BindErrorCode;
   readonly exitCode = 78;
   readonly endpoint: Endpoint;
-  /** The system's error code: EADDRINUSE, EADDRNOTAVAIL, EACCES. */
+  /** The system error code, such as EADDRINUSE, EADDRNOTAVAIL or EACCES. */
   readonly reason: string;
 
   /** `name` is the option that sets the address. */

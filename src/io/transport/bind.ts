@@ -1,6 +1,6 @@
 /**
- * Binds the ports of a node. If a port from an option is in use, that is an error; a default port is replaced by any free one. Free ports are found
- * by binding them, not by probing.
+ * Binds a node's ports. If an explicitly configured port is in use, that is an error. If a default port is in use, any
+ * free port is used instead. Free ports are found by binding them, not by probing.
  */
 import type { Endpoint } from '../../model/endpoint.ts';
 import { EndpointUnusableError } from './bind-error.ts';
@@ -8,7 +8,7 @@ import { TcpStreams, type StreamEvents, type StreamOptions } from './tcp-streams
 import { UdpSocket } from './udp-socket.ts';
 import { isPortUnavailable } from '../platform/ports.ts';
 
-/** Attempts to find a port that is free for both UDP and TCP. */
+/** The maximum number of attempts to find a port that is free for both UDP and TCP. */
 const PAIR_TRIES = 20;
 
 export interface WantedEndpoint {
@@ -16,7 +16,7 @@ export interface WantedEndpoint {
   readonly isPortSet: boolean;
 }
 
-/** Binds by `open` at the wanted port, or at any free one if that was a default and is in use. */
+/** Calls `open` to bind the requested port. If that is a default port and it is in use, binds any free port instead. */
 export async function bindAny<T>(name: string, wanted: WantedEndpoint, open: (at: Endpoint) => Promise<T>): Promise<T> {
   try {
     return await open(wanted.bind);
@@ -36,7 +36,7 @@ export interface GossipSockets {
   readonly udp: UdpSocket;
 }
 
-/** Gossip uses the same port for UDP and TCP. */
+/** Binds the gossip sockets, which use the same port for UDP and TCP. */
 export async function bindGossip(
   wanted: WantedEndpoint,
   events: StreamEvents,
@@ -55,7 +55,10 @@ export async function bindGossip(
   return await bindAny('serf-endpoint', wanted, (at) => pairAt(at, openPair));
 }
 
-/** Moves both to another address, again with one port. Rejects with {@link EndpointUnusableError}; a retry continues where it stopped. */
+/**
+ * Moves both sockets to another address, again with a shared port. Rejects with {@link EndpointUnusableError}. A retry
+ * continues where the failed attempt stopped.
+ */
 export async function moveGossip({ tcp, udp }: GossipSockets, wanted: WantedEndpoint): Promise<void> {
   await bindAny('serf-endpoint', wanted, (at) =>
     pairAt(at, async (tried) => {
@@ -65,7 +68,7 @@ export async function moveGossip({ tcp, udp }: GossipSockets, wanted: WantedEndp
   );
 }
 
-/** The port that the kernel chose for TCP may be in use for UDP: try another. */
+/** Retries with another port if the one that the kernel chose for TCP is in use for UDP. */
 async function pairAt<T>(at: Endpoint, open: (at: Endpoint) => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries++) {
     try {

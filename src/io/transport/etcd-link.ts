@@ -1,6 +1,6 @@
 /**
- * Executes the requests of the core to a standalone etcd. `etcd-members.ts` chooses the member. Failed requests are not retried here, since the
- * core knows what is safe to repeat.
+ * Sends the core's requests to a standalone etcd. `etcd-members.ts` chooses the member. Failed requests are not retried
+ * here, because only the core knows which ones are safe to retry.
  */
 import * as grpc from '@grpc/grpc-js';
 import { assert, unreachable } from '../../base/assert.ts';
@@ -12,16 +12,16 @@ import { LEASE_EXISTS, NO_PERMISSION } from '../etcd-client/etcd-failures.ts';
 import { callEtcd, type EtcdPath, type RequestFor, type ResponseFor, RPC, watchEtcd } from '../etcd-client/etcd-rpc.ts';
 import { bytesOf, eventsOf, leaseAnswer, rangeAnswer, txnAnswer, txnRequest } from './etcd-wire.ts';
 
-/** Time limit of short requests: several members can be tried within the shortest lease (2 s). */
+/** The timeouts for short requests. They allow several members to be tried within the shortest lease (2 s). */
 const BRIEF: Patience = { hedgeMs: 250, limitMs: 1_800 };
-/** Time limit of writes of up to 1 MB, which a majority of the members must store. */
+/** The timeouts for writes of up to 1 MB, which a majority of the members must store. */
 const WRITE: Patience = { hedgeMs: 400, limitMs: 1_500 };
-/** Time limit of other requests. */
+/** The timeouts for paged reads. */
 const PAGE: Patience = { hedgeMs: 2_000, limitMs: 10_000 };
-/** Time limit at the start for members to report their cluster id. */
+/** The time that members have to report their cluster ID at startup. */
 const INTRODUCTION_MS = 2_000;
 const ADMIT_EVERY_MS = 2_000;
-/** A watch that has lasted this long is restarted at once. */
+/** A watch that fails after running for at least this long is restarted immediately. */
 const LIVED_MS = 1_000;
 
 export interface EtcdLinkOptions extends EtcdCertificateFiles {
@@ -33,7 +33,7 @@ type Failure = Extract<EtcdAnswer, { kind: 'failed' }>;
 
 interface Watch {
   readonly range: KeyRange;
-  /** Changes below this revision were delivered. */
+  /** The revision below which all changes have been delivered. */
   nextRevision: number;
   readonly member: EtcdMember;
   readonly cancel: () => void;
@@ -46,16 +46,16 @@ export class EtcdLink {
   readonly #members: EtcdMembers;
   readonly #watches: Map<number, Watch> = new Map();
   readonly #calls: Set<grpc.Call> = new Set();
-  /** Requests that wait for the check of the cluster id; undefined after it. */
+  /** The requests that are waiting for the cluster ID check, or undefined if no check is in progress. */
   #waiting: EtcdEffect[] | undefined;
   #isIntroduced = false;
   readonly #strangers: Set<string> = new Set();
   readonly #logger: Logger;
-  /** The endpoints belong to different etcd clusters: no request is sent. */
+  /** The error message if the endpoints belong to different etcd clusters, in which case no requests are sent. */
   #disagreement: string | undefined;
   #isClosed = false;
 
-  /** Rejects when a certificate file is unreadable. Does not connect yet. */
+  /** Creates the link without connecting yet. Rejects if a certificate file is unreadable. */
   static async open(options: EtcdLinkOptions, post: (input: EtcdInput) => void, logger: Logger): Promise<EtcdLink> {
     const isSecure = options.endpoints.some((endpoint) => endpoint.startsWith('https:'));
     const certificates = isSecure ? await EtcdCertificates.open(options, logger) : undefined;
@@ -112,7 +112,10 @@ export class EtcdLink {
     this.#certificates?.[Symbol.dispose]();
   }
 
-  /** Endpoints of different etcd clusters would split our cluster: first, the cluster ids of all reachable members are compared. */
+  /**
+   * Compares the cluster IDs of all reachable members before the first request. Endpoints from different etcd clusters
+   * would split the funknode cluster.
+   */
   #introduce(range: KeyRange): void {
     this.#isIntroduced = true;
     if (this.#members.all.length === 1) return;
@@ -127,12 +130,12 @@ export class EtcdLink {
       for (const member of stores.keys()) this.#members.admit(member);
       this.#admitLater(range, [...known.keys()][0]);
       for (const request of waiting) this.perform(request);
-      // Without answers there is nothing to compare yet.
+      // If no member responded, there is nothing to compare yet.
       if (stores.size === 0) this.#isIntroduced = false;
     });
   }
 
-  /** Members that were unreachable at the start are checked before they are used. */
+  /** Keeps checking members that were unreachable at startup, so that they are verified before they are used. */
   #admitLater(range: KeyRange, ours: number | undefined): void {
     const admitted = this.#members.all.filter(({ isAdmitted }) => isAdmitted).length;
     if (admitted === 0 || admitted === this.#members.all.length) return;
@@ -156,7 +159,9 @@ export class EtcdLink {
     this.#logger.log('error', 'etcd', { text });
   }
 
-  /** The cluster ids of unchecked members; undefined when this node may not read them. */
+  /**
+   * Requests the cluster IDs of the unverified members. An ID is undefined if this node is not permitted to read it.
+   */
   #askStores(range: KeyRange, onDone: (stores: Map<EtcdMember, number | undefined>) => void): void {
     const asked = this.#members.all.filter(({ isAdmitted }) => !isAdmitted);
     const stores = new Map<EtcdMember, number | undefined>();
@@ -183,7 +188,7 @@ export class EtcdLink {
       patienceFor(question),
       (member, deadline, onEnd) => this.#askMember(member, question, deadline, onEnd),
       (answer) => {
-        // Another request was executed already, without an answer.
+        // An earlier attempt has already granted the lease, but its response was not received.
         if (question.kind === 'grant' && answer.kind === 'failed' && LEASE_EXISTS.test(answer.reason))
           this.#ask({ kind: 'keepAlive', lease: question.lease }, onAnswer);
         else onAnswer(answer.kind === 'failed' ? this.#explained(answer, placeOf(question)) : answer);
@@ -221,7 +226,7 @@ export class EtcdLink {
         return;
       case 'range': {
         const { range, limit, revision, isPage } = question;
-        // Without a sort option: etcd returns keys in order, and would otherwise sort the whole range.
+        // Omit the sort option. etcd returns keys in order anyway, and the option would make it sort the whole range.
         const request = { ...bytesOf(range), limit, revision: revision ?? 0 };
         this.#call(isPage === true ? bulk : brief, deadline, RPC.range, request, rangeAnswer, onEnd);
         return;
@@ -231,7 +236,7 @@ export class EtcdLink {
     }
   }
 
-  /** The message names the user and the key, for whoever sets the permissions. */
+  /** Adds the user and the key to a permission error, to help the administrator who grants permissions. */
   #explained(failure: Failure, what: string): Failure {
     if (!NO_PERMISSION.test(failure.reason)) return failure;
     const user = this.#certificates?.user;
@@ -256,7 +261,7 @@ export class EtcdLink {
     this.#calls.add(call);
   }
 
-  // Watches use the current member, and continue at their last revision.
+  // Watches use the current member, and resume from their last revision.
 
   #watch(watch: number, range: KeyRange, nextRevision: number): void {
     const member = this.#members.current;
@@ -277,11 +282,14 @@ export class EtcdLink {
     this.#watches.set(watch, one);
   }
 
-  /** A member that has just answered is used for the watch. If there is none, or watches fail at once, the core retries after a pause. */
+  /**
+   * Restarts the watch on a member that has just responded. If there is none, or if the watch failed immediately, the
+   * core retries after a back-off.
+   */
   #onWatchBroken(watch: number, one: Watch): void {
     const hasLived = performance.now() - one.openedAt >= LIVED_MS;
     this.#ask({ kind: 'range', range: one.range, limit: 1 }, (answer) => {
-      // It may have been restarted or cancelled meanwhile.
+      // The watch may have been restarted or canceled in the meantime.
       if (this.#watches.get(watch) !== one || this.#isClosed) return;
       if (answer.kind === 'range' && hasLived) this.#watch(watch, one.range, one.nextRevision);
       else this.#endWatch(watch, false);
@@ -308,7 +316,7 @@ function patienceFor(question: EtcdRequest): Patience {
   return question.kind === 'range' && question.isPage === true ? PAGE : BRIEF;
 }
 
-/** Describes a request for messages. */
+/** Describes a request for use in error messages. */
 function placeOf(question: EtcdRequest): string {
   if (question.kind === 'range') return `read ${rangeText(question.range)}`;
   const keys = question.kind === 'txn' ? question.puts.map(({ key }) => key) : [];

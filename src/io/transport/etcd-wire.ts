@@ -1,4 +1,4 @@
-/** Converts messages of etcd's v3 API. */
+/** Converts messages to and from etcd's v3 API. */
 import type {
   EtcdAnswer,
   EtcdEvent,
@@ -55,7 +55,7 @@ export function leaseAnswer({ TTL }: { readonly TTL: number }): EtcdAnswer {
   return { kind: 'lease', ttlSeconds: TTL };
 }
 
-/** Cluster ids of etcd have 64 bits; the precision of a number is enough to compare them. */
+/** etcd cluster IDs are 64-bit integers, but a JavaScript number is precise enough to compare them. */
 function headOf(header: ResponseHeader | undefined): { readonly revision: number; readonly store: number } {
   return { revision: header?.revision ?? 0, store: Number(header?.clusterId ?? 0) };
 }

@@ -1,20 +1,23 @@
 /**
- * Where a node gossips, asked at its Raft endpoint: people who know etcd name nodes by that one. The answer is no secret, since mDNS tells it too, and
- * whoever gossips there has to prove itself; so nobody needs a certificate to ask.
+ * Looks up a node's gossip address through its Raft endpoint, because etcd users are used to identifying nodes by that
+ * endpoint. The request needs no certificate. The address is not secret, since mDNS also advertises it, and any peer
+ * that gossips there must authenticate.
  */
 import type { ClientHttp2Session } from 'node:http2';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { PORT_NAMES, portKindAt } from './port-kind.ts';
 
-/** Takes an empty message and answers `host:port`. */
+/** The method accepts an empty message and responds with `host:port`. */
 export const GOSSIP_ADDRESS_PATH = '/funk.v1.Peer/GossipAddress';
 const PATIENCE_MS = 3_000;
-/** Before each message of gRPC: whether it is compressed, and its length. */
+/** The size of the prefix of each gRPC message, which holds the compression flag and the length. */
 const PREFIX_BYTES = 5;
 const ANSWER_BYTES_MAX = 512;
 const CAUSES: Readonly<Record<string, string>> = { ECONNREFUSED: 'connection refused', ETIMEDOUT: 'no response' };
 
-/** Rejects with an error that says what is there instead. */
+/**
+ * Resolves with the node's gossip address. Rejects with an error that describes what was found at the endpoint instead.
+ */
 export async function gossipAddressAt(raft: Endpoint): Promise<Endpoint> {
   const plain = await ask(raft, 'http');
   if (plain.address !== undefined) return plain.address;
@@ -47,7 +50,7 @@ function answerOf(session: ClientHttp2Session): Promise<Answer> {
   return new Promise((resolve) => {
     let cause = 'no response';
     const onError = ({ message }: Error): void => {
-      // The error of the call quotes that of the connection.
+      // The call's error message includes the connection's error.
       const known = Object.keys(CAUSES).find((code) => message.includes(code));
       cause = known === undefined ? message : (CAUSES[known] as string);
     };

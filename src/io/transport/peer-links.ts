@@ -1,6 +1,7 @@
 /**
- * Connections between nodes: one long-lived gRPC stream in each direction, since opening a call costs more than a thousand messages on it. It
- * carries frames, whose content is defined in wire/peer. Frames may be lost: a full or broken link drops them.
+ * Manages the connections between nodes. There is one long-lived gRPC stream in each direction, because opening a call
+ * costs more than sending a thousand messages on it. The streams carry frames, whose content is defined in wire/peer.
+ * Frames may be lost, because a full or broken link drops them.
  */
 import { BytePool } from '../../base/byte-pool.ts';
 import { plainBytes } from '../../base/bytes.ts';
@@ -22,23 +23,29 @@ import { PeerStream } from './peer-stream.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
-/** A link without an echo for this long after a frame is dead, whatever TCP says: 2 E (raft.md, stack of redialling). */
+/**
+ * A link is considered dead, regardless of its TCP state, if no echo arrives for this long after a frame. The value is
+ * two election timeouts (2 E in raft.md).
+ */
 const SILENT_MS = 500;
-/** Shortest time between two attempts to reconnect. */
+/** The minimum interval between reconnection attempts. */
 const REDIAL_MS = 1_000;
 /** Unused links are closed after this time. */
 const UNUSED_MS = 30_000;
 const SWEEP_MS = 250;
-/** Shortest time between two echoes of the receiver: well below `SILENT_MS`. */
+/** The minimum interval between the receiver's echoes. It is well below `SILENT_MS`. */
 const ECHO_MS = 250;
-/** Queued frames per link; further ones are dropped. */
+/** The maximum number of bytes queued per link. Further frames are dropped. */
 const QUEUED_BYTES_MAX = 8 * 1024 * 1024;
 const LINKS_MAX = 4_096;
-/** A frame that may wait leaves with the next one to that peer, or after this time. */
+/** A deferrable frame is sent with the next frame to the same peer, or after this delay. */
 const WAIT_MS = 2;
-/** Larger frames are sent alone, since merging copies them. */
+/** Larger frames are sent on their own, because batching copies them. */
 const GATHERED_FRAME_BYTES_MAX = 4_096;
-/** Streams per connection: a peer opens one, and another when it reconnects before the first has ended. */
+/**
+ * The maximum number of streams per connection. A peer opens one, and opens another if it reconnects before the first
+ * has closed.
+ */
 const STREAMS_MAX = 16;
 const ECHO: Buffer = Buffer.from([1]);
 const NO_FRAME: Uint8Array = new Uint8Array(0);
@@ -48,12 +55,12 @@ interface Link {
   readonly endpoint: Endpoint;
   readonly stream: PeerStream;
   isBroken: boolean;
-  /** When the first frame without an echo was sent; undefined when all have one. */
+  /** The time at which the oldest frame without an echo was sent, or undefined if all frames have been echoed. */
   unansweredSince: number | undefined;
   usedAt: number;
-  /** Frames of this turn, sent together at its end, and those before them that may wait. */
+  /** The frames that are sent together at the end of this turn, including deferred frames from earlier turns. */
   gathered: Uint8Array[];
-  /** The end of this turn sends them. */
+  /** Whether the gathered frames will be sent at the end of this turn. */
   isFlushDue: boolean;
 }
 
@@ -64,12 +71,12 @@ interface Incoming {
 }
 
 export interface PeerLinkEvents {
-  /** `sender`: what its certificate proves; undefined without TLS. */
+  /** Receives a frame. `sender` is what the sender's certificate proves, or undefined without TLS. */
   frame(bytes: Uint8Array, sender?: NodeProof): void;
   unreachable(peer: MemberId): void;
-  /** Receives unexpected errors, each of which has ended one incoming stream or connection. */
+  /** Receives unexpected errors, each of which has terminated one incoming stream or connection. */
   readonly reportFailure?: ReportFailure;
-  /** Where this node gossips, for who knows its Raft endpoint only. */
+  /** Returns this node's gossip address, for callers that know only its Raft endpoint. */
   readonly gossipAddress?: () => Endpoint;
 }
 
@@ -89,7 +96,7 @@ export class PeerLinks implements AsyncDisposable {
   readonly #pool: BytePool = new BytePool();
   #due: Link[] = [];
   #sweeper: NodeJS.Timeout | undefined;
-  /** Runs while frames wait. */
+  /** The timer that runs while deferred frames are waiting. */
   #waiter: NodeJS.Timeout | undefined;
   #isClosed = false;
   readonly #stats: PeerStats = {
@@ -105,7 +112,7 @@ export class PeerLinks implements AsyncDisposable {
     connectionsMalformed: 0,
   };
 
-  /** `identity`: for links by TLS. */
+  /** If `identity` is given, it is used to secure the links with TLS. */
   constructor(events: PeerLinkEvents, now: () => number, identity?: TlsIdentity) {
     this.#events = events;
     this.#now = now;
@@ -115,7 +122,7 @@ export class PeerLinks implements AsyncDisposable {
     let authority = identity && authorityOf(identity);
     this.#unsubscribe = identity?.onChange(() => {
       const { isSecured } = this.#connect;
-      // The next frame to each peer opens a link of the other kind.
+      // The next frame to each peer opens a new link with the new TLS setting.
       if (isSecured !== wasSecured) this.#dropAll();
       else if (authorityOf(identity) !== authority) this.#renewAll();
       [wasSecured, authority] = [isSecured, authorityOf(identity)];
@@ -146,14 +153,14 @@ export class PeerLinks implements AsyncDisposable {
     };
   }
 
-  /** Binds; resolves with what was bound. Rejects with the system's error. */
+  /** Starts listening, and resolves with the bound address. Rejects with the system error. */
   async listen(at: Endpoint, admit?: AdmitConnection): Promise<Endpoint> {
     const listener = new TcpListener({
       admit,
       tls: {
         identity: this.#identity,
         protocols: ['h2'],
-        // Nodes renew theirs; a new link would delay Raft.
+        // Nodes renew their certificates, and reconnecting would delay Raft.
         outlastsCertificates: true,
       },
       requiresHttp2: true,
@@ -171,19 +178,25 @@ export class PeerLinks implements AsyncDisposable {
     return listener.local;
   }
 
-  /** The listen address; undefined when it does not listen. */
+  /** The listen address, or undefined if the server is not listening. */
   get local(): Endpoint | undefined {
     return this.#listener?.local;
   }
 
-  /** Listens at another address, and reconnects to all peers. Rejects with the error of the system: then it listens nowhere. */
+  /**
+   * Listens at another address, and reconnects to all peers. If it rejects with a system error, the server is no longer
+   * listening at all.
+   */
   async moveTo(at: Endpoint): Promise<void> {
     this.#dropAll();
     this.#listener?.destroyAll();
     await this.#listener?.moveTo(at);
   }
 
-  /** The frame leaves with {@link flush}; one for `soon` with the next frame to that peer, or a little later. Frames to one peer keep their order. */
+  /**
+   * Queues a frame until the next {@link flush}. With `soon`, the frame is sent with the next frame to that peer, or
+   * after a short delay. Frames to the same peer stay in order.
+   */
   gather(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: 'now' | 'soon' = 'now'): void {
     const link = this.#linkTo(to, endpoint);
     if (link === undefined || link.stream.waitingBytes > QUEUED_BYTES_MAX) {
@@ -206,13 +219,13 @@ export class PeerLinks implements AsyncDisposable {
     }
   }
 
-  /** For a single frame. */
+  /** Queues a single frame and flushes. */
   send(to: MemberId, endpoint: Endpoint, bytes: Uint8Array, when: 'now' | 'soon' = 'now'): void {
     this.gather(to, endpoint, bytes, when);
     this.flush();
   }
 
-  /** Sends what was gathered, one message to each peer. */
+  /** Sends the gathered frames, in one message per peer. */
   flush(): void {
     if (this.#due.length === 0) return;
     const due = this.#due;
@@ -239,10 +252,10 @@ export class PeerLinks implements AsyncDisposable {
     await closed;
   }
 
-  /** A connection broke the protocol, at its beginning or later. */
+  /** Records a protocol violation on a connection, whether at its start or later. */
   #onMalformed(): void {
     this.#malformed += 1;
-    // Not a frame: the core drops and reports it.
+    // Pass on an invalid frame, which the core drops and reports.
     this.#events.frame(NO_FRAME);
   }
 
@@ -269,7 +282,10 @@ export class PeerLinks implements AsyncDisposable {
     return link;
   }
 
-  /** The former authority is about to count no more, and what was opened by its certificates ends then: each link gives way to another one once that stands. */
+  /**
+   * Replaces every link, switching over once the new one is established. The old CA is about to lose trust, at which
+   * point connections that were opened with its certificates are closed.
+   */
   #renewAll(): void {
     for (const [peer, link] of this.#links) {
       const next = this.#dial(peer, link.endpoint, () => {
@@ -320,7 +336,7 @@ export class PeerLinks implements AsyncDisposable {
     link.stream.close();
   }
 
-  /** A node without links needs no timer. */
+  /** Starts the sweep timer on demand, because a node without links does not need it. */
   #keepSweeping(): void {
     if (this.#sweeper !== undefined || this.#isClosed) return;
     this.#sweeper = setInterval(() => this.#sweep(), SWEEP_MS);
@@ -385,7 +401,7 @@ export class PeerLinks implements AsyncDisposable {
   }
 }
 
-/** The last certificate of the chain that the node shows. */
+/** Returns the last certificate in the chain that the node presents. */
 function authorityOf({ material: { certificate } }: TlsIdentity): string {
   return certificate.slice(certificate.lastIndexOf('-----BEGIN'));
 }

@@ -1,6 +1,7 @@
 /**
- * The sending side of a connection between nodes: one call of gRPC that takes messages for as long as it lives, on HTTP/2 of our own. A message costs
- * less processor time than with `@grpc/grpc-js`, above all on a node that sends few.
+ * The sending side of a connection between nodes. It is a single client-streaming gRPC call on our own HTTP/2
+ * implementation. A message costs less CPU time than with `@grpc/grpc-js`, especially on a node that sends few
+ * messages.
  */
 import type { Duplex } from 'node:stream';
 import { FrameReader, type FrameSink } from '../grpc/http2/frame-reader.ts';
@@ -21,26 +22,29 @@ import type { Unsent } from '../grpc/unsent.ts';
 
 const STREAM = 1;
 const SETTING_BYTES = 6;
-/** `:method POST` and `:scheme http` in the static table of HPACK, RFC 7541 appendix A. */
+/** `:method POST` and `:scheme http` from the HPACK static table (RFC 7541 appendix A). */
 const POST_HTTP: Buffer = Buffer.from([0x83, 0x86]);
 
 export interface PeerStreamEvents {
-  /** The peer has answered something. */
+  /** Called when the peer has sent a response. */
   answered(): void;
-  /** Nothing more is sent: refused, ended by the peer, or the connection is gone. Called once. */
+  /**
+   * Called once when nothing more can be sent, because the peer rejected or ended the stream, or the connection was
+   * lost.
+   */
   ended(): void;
 }
 
 export interface PeerStreamOptions {
   readonly path: string;
-  /** `host:port` */
+  /** The peer's address, as `host:port`. */
   readonly authority: string;
 }
 
 export class PeerStream implements FrameSink, Outgoing {
   readonly id: number = STREAM;
   sendWindow: number = DEFAULT_WINDOW;
-  /** That of a reply, which the sender would write otherwise. */
+  /** Always true, so that the sender does not write response headers. */
   hasHead = true;
   unsent: Unsent | undefined = undefined;
   readonly #socket: Duplex;
@@ -49,7 +53,7 @@ export class PeerStream implements FrameSink, Outgoing {
   readonly #frames: FrameReader = new FrameReader(this);
   #isOver = false;
 
-  /** Writes from the start; `socket` may still be connecting. */
+  /** Starts writing immediately. `socket` may still be connecting. */
   constructor(socket: Duplex, options: PeerStreamOptions, events: PeerStreamEvents) {
     this.#socket = socket;
     this.#events = events;
@@ -60,7 +64,7 @@ export class PeerStream implements FrameSink, Outgoing {
     socket.write(opening(options));
   }
 
-  /** Bytes that the network has not taken. */
+  /** The number of bytes that have not been handed to the network yet. */
   get waitingBytes(): number {
     return this.#sender.unsentBytes + this.#socket.writableLength;
   }
@@ -104,11 +108,11 @@ export class PeerStream implements FrameSink, Outgoing {
   }
 
   onSent(): void {
-    // The stream has no last message.
+    // The stream has no final message.
   }
 
   onDrained(): void {
-    // Whoever sends looks at `waitingBytes`.
+    // Callers check `waitingBytes` instead.
   }
 
   #receive(bytes: Buffer): void {
@@ -170,7 +174,10 @@ export class PeerStream implements FrameSink, Outgoing {
   }
 }
 
-/** All that the call says before its first message. The peer may answer as much as the protocol allows, so its window never needs to be opened again. */
+/**
+ * Encodes everything that precedes the call's first message. It grants the peer the largest window that the protocol
+ * allows, so the window never needs to be updated.
+ */
 function opening({ path, authority }: PeerStreamOptions): Buffer {
   const setting = Buffer.alloc(2 * SETTING_BYTES);
   setting.writeUInt16BE(SETTING.enablePush, 0);
@@ -193,12 +200,12 @@ function opening({ path, authority }: PeerStreamOptions): Buffer {
   ]);
 }
 
-/** Literally, so that neither side keeps a table. */
+/** Encodes a header field as a literal, so that neither side needs a dynamic table. */
 function field(name: string, value: string): Buffer {
   return Buffer.concat([Buffer.from([0]), text(name), text(value)]);
 }
 
-/** A length up to 126 takes one byte; more begins with 127 (RFC 7541 5.1). */
+/** Encodes a string. A length of up to 126 takes one byte, and longer lengths start with 127 (RFC 7541 5.1). */
 function text(value: string): Buffer {
   const bytes = Buffer.from(value, 'latin1');
   const length: number[] = bytes.length < 127 ? [bytes.length] : [127];

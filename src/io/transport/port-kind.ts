@@ -1,6 +1,6 @@
 /**
- * Identifies what listens at an address that did not answer as expected: the ports of a node are similar, and often confused. It sends harmless
- * requests only.
+ * Identifies what is listening at an address that did not respond as expected. A node's port numbers are similar, and
+ * users often confuse them. Only harmless requests are sent.
  */
 import type { ClientHttp2Session } from 'node:http2';
 import { connect, type Socket } from 'node:net';
@@ -9,21 +9,27 @@ import { checkCall, fields, text, wholeNumber } from '../../base/arguments.ts';
 import { SPEAKS_TLS } from '../tls/secure-accept.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
-/** `gRPC` and `HTTP`: another program. */
+/** The kind of service on a port. `gRPC` and `HTTP` mean that the port belongs to another program. */
 export type PortKind = 'gossip' | 'raft' | 'management' | 'http' | 'etcd' | 'gRPC' | 'HTTP';
 
-/** Time limit of each request. */
+/** The timeout for each request. */
 const PATIENCE_MS = 1_000;
 const UNIMPLEMENTED = 12;
-/** The requests hold no secret, and the answers decide nothing but words for people. */
+/**
+ * Certificates are not verified, because the requests contain no secrets and the responses only affect the wording of
+ * messages.
+ */
 const UNCHECKED = { rejectUnauthorized: false };
 /** An empty gRPC message. */
 const EMPTY_MESSAGE: Buffer = Buffer.alloc(5);
-/** A TCP ping of memberlist to any node: type 0, then `{ SeqNo: 1, Node: '' }` in msgpack. The answer has type 2. */
+/**
+ * A memberlist TCP ping that any node accepts: type 0, followed by `{ SeqNo: 1, Node: '' }` in msgpack. The response
+ * has type 2.
+ */
 const PING: Buffer = Buffer.concat([Buffer.from([0, 0x82]), Buffer.from('\xa5SeqNo\x01\xa4Node\xa0', 'latin1')]);
 const ACK = 2;
 
-/** Names for messages, after "is". */
+/** Descriptions for use in messages, following the word "is". */
 export const PORT_NAMES: Readonly<Record<PortKind, string>> = {
   gossip: 'a gossip port',
   raft: 'the Raft port of a funknode',
@@ -34,7 +40,10 @@ export const PORT_NAMES: Readonly<Record<PortKind, string>> = {
   HTTP: 'an HTTP port of another program',
 };
 
-/** Undefined when nothing answers, or something unknown. Never rejects. */
+/**
+ * Identifies the service at an address. Resolves with undefined if nothing responds or the service is not recognized.
+ * Network failures never cause a rejection.
+ */
 export async function portKindAt(at: Endpoint): Promise<PortKind | undefined> {
   checkCall({ at: fields({ host: text, port: wholeNumber(1, 65_535) }) }, at);
   return (await grpcKind(at, 'http')) ?? (await httpKind(at)) ?? (await gossipKind(at));
@@ -43,7 +52,7 @@ export async function portKindAt(at: Endpoint): Promise<PortKind | undefined> {
 async function grpcKind(at: Endpoint, scheme: 'http' | 'https'): Promise<PortKind | undefined> {
   const http2 = await import('node:http2');
   const session = http2.connect(`${scheme}://${formatEndpoint(at)}`, UNCHECKED);
-  // Another protocol fails the session, and with it the calls.
+  // If the port speaks another protocol, the session fails, and so do its calls.
   session.on('error', () => undefined);
   try {
     const asNode = await grpcStatus(session, '/funk.v1.Node/GetStatus');
@@ -58,7 +67,7 @@ async function grpcKind(at: Endpoint, scheme: 'http' | 'https'): Promise<PortKin
   }
 }
 
-/** The gRPC status of a call with an empty message; undefined without an answer. */
+/** Returns the gRPC status of a call with an empty message, or undefined if there is no response. */
 function grpcStatus(session: ClientHttp2Session, path: string): Promise<number | undefined> {
   return new Promise((resolve) => {
     if (session.destroyed) {
@@ -105,7 +114,10 @@ async function gossipKind(at: Endpoint): Promise<PortKind | undefined> {
   return (await firstWords(at, PING))[0] === ACK ? 'gossip' : undefined;
 }
 
-/** The data that arrives until the connection is closed or the time is over; empty without an answer. */
+/**
+ * Sends a request, and returns the data that arrives until the connection closes or times out. The result is empty if
+ * there is no response.
+ */
 function firstWords(
   { host, port }: Endpoint,
   said: Uint8Array,

@@ -1,25 +1,31 @@
-/** Asks the kernel of another machine whether a process holds a port there, for both UDP and TCP. */
+/**
+ * Probes whether a process holds a port on another machine, by checking whether that machine's kernel refuses both UDP
+ * and TCP.
+ */
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
 import { isIPv6Address } from '../../base/ip-family.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 
-/** A refusal takes one round trip. Longer than those of nearly all networks; what comes later counts as silence. */
+/**
+ * The timeout for a refusal, which takes one round trip. It exceeds the round-trip time of nearly all networks. A later
+ * refusal counts as no response.
+ */
 const ANSWER_MS = 300;
 
 interface Question {
   readonly to: Endpoint;
-  /** A ping, which a process that is there answers to our own port. */
+  /** A ping. If a process is listening, it responds to this node's own port. */
   readonly bytes: Uint8Array;
 }
 
-/** True only if both are refused. `from` is the local address. Never rejects. */
+/** Resolves with true only if both UDP and TCP are refused. `from` is the local address. Never rejects. */
 export async function isPortRefused({ to, bytes }: Question, from: string): Promise<boolean> {
-  // One after the other: a process that lives gets no connection without a message.
+  // Probe UDP first, so that a live process never receives a TCP connection without a message.
   return (await isDatagramRefused(to, bytes, from)) && (await isConnectionRefused(to, from));
 }
 
-/** Only a connected socket is told of a refusal (ICMP port unreachable). */
+/** Connects the socket, because only a connected socket is notified of a refusal (ICMP port unreachable). */
 async function isDatagramRefused(to: Endpoint, bytes: Uint8Array, from: string): Promise<boolean> {
   const socket = createSocket({ type: isIPv6Address(to.host) ? 'udp6' : 'udp4' });
   const isRefused = await new Promise<boolean>((resolve) => {

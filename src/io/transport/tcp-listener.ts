@@ -13,7 +13,7 @@ import { type BindErrorCode, EndpointUnusableError } from './bind-error.ts';
 export interface TcpListenerOptions {
   /** Called for each new connection. */
   readonly accept: (socket: Socket) => void;
-  /** Limits connections; without it all are accepted. */
+  /** Limits the number of connections. By default, all are accepted. */
   readonly admit?: AdmitConnection | undefined;
   /** Without it, or without an identity, the port does not use TLS. */
   readonly tls?: Pick<SecureAcceptOptions, 'identity' | 'protocols' | 'outlastsCertificates'>;
@@ -38,7 +38,7 @@ export class TcpListener {
   readonly #server: Server;
   readonly #secure: SecureAccept;
   readonly #sockets: Set<Socket> = new Set();
-  /** Connections that have sent nothing yet: gRPC does not know them and does not end them. */
+  /** The connections that have not sent anything yet. gRPC does not know about them, so it does not close them. */
   readonly #silent: Set<Socket> = new Set();
   #local: Endpoint = { host: '', port: 0 };
   #accepted = 0;
@@ -68,12 +68,12 @@ export class TcpListener {
     return this.#sockets.size;
   }
 
-  /** Connections taken since the start. */
+  /** The number of connections accepted since startup. */
   get accepted(): number {
     return this.#accepted;
   }
 
-  /** Connections refused because there were too many. */
+  /** The number of connections refused because the limit was reached. */
   get refused(): number {
     return this.#refused;
   }
@@ -88,10 +88,12 @@ export class TcpListener {
     }
   }
 
-  /** Listens on another address and keeps open connections. After a failure it does not listen, but can be moved again. */
+  /**
+   * Listens on another address and keeps open connections. After a failure it does not listen, but can be moved again.
+   */
   async moveTo({ host, port }: Endpoint): Promise<void> {
     const server = this.#server;
-    // The port is free immediately; the event `close` would wait for open connections.
+    // The port is released immediately. Do not wait for the `close` event, which waits for open connections.
     if (server.listening) server.close();
     try {
       await once(server.listen({ host, port, exclusive: true }), 'listening');
@@ -103,7 +105,7 @@ export class TcpListener {
     this.#local = { host, port: (server.address() as AddressInfo | null)?.port ?? port };
   }
 
-  /** A connection to this port, or one of another port that is meant for this server. */
+  /** Accepts a connection to this port, or a connection to another port that is intended for this server. */
   take(socket: Socket): void {
     if (this.#options.admit?.(socket) === false) {
       this.#refused += 1;
@@ -114,18 +116,18 @@ export class TcpListener {
     this.#secure.take(socket);
   }
 
-  /** Accepts no more connections; resolves when the open ones have ended and `connections` is 0. */
+  /** Stops accepting connections. Resolves when the open ones have closed and `connections` is 0. */
   async close(): Promise<void> {
     await new Promise<void>((resolve) => {
       this.#server.close(() => resolve());
       this.#secure[Symbol.dispose]();
       for (const socket of this.#silent) socket.destroy();
     });
-    // The server closes when the last socket is destroyed; the socket's own `close` event comes later.
+    // The server closes when the last socket is destroyed, but the socket's own `close` event is emitted later.
     await Promise.all([...this.#sockets].map(closeOf));
   }
 
-  /** Ends every connection now. */
+  /** Closes every connection immediately. */
   destroyAll(): void {
     for (const socket of this.#sockets) socket.destroy();
   }

@@ -1,4 +1,4 @@
-/** TCP connections of gossip, one for each exchange. The core handles their content. */
+/** Manages gossip's TCP connections, one per exchange. The core handles their content. */
 import { connect, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { plainBytes } from '../../base/bytes.ts';
@@ -9,12 +9,12 @@ import { TcpListener } from './tcp-listener.ts';
 import { PORT_NAMES, portKindAt } from './port-kind.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
-/** TCP timeout of memberlist (LAN profile): an exchange without progress ends after it. */
+/** memberlist's TCP timeout (LAN profile). An exchange that makes no progress for this long is aborted. */
 const IDLE_MS = 10_000;
 const OPENED_MAX = 256;
-/** Addresses that are diagnosed at a time. */
+/** The maximum number of addresses that are diagnosed concurrently. */
 const PORTS_ASKED_MAX = 8;
-/** Messages for error codes of failed connections. */
+/** The messages for the error codes of failed connections. */
 const CAUSES: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ECONNRESET: 'connection reset',
@@ -27,16 +27,16 @@ export interface StreamEvents {
   accepted(stream: StreamId, from: Endpoint): void;
   opened(stream: StreamId): void;
   bytes(stream: StreamId, bytes: Uint8Array): void;
-  /** Once per stream, unless we closed it ourselves. */
+  /** Called once per stream, unless this node closed the stream itself. */
   closed(stream: StreamId, error: string | undefined): void;
 }
 
 export interface StreamOptions {
-  /** Limits connections; without it all are accepted. */
+  /** Limits the number of connections. By default, all are accepted. */
   readonly admit?: AdmitConnection | undefined;
-  /** The advertised host; default: the listen address. */
+  /** Returns the advertised host. Default: the listen address. */
   readonly toldHost?: (() => string) | undefined;
-  /** Takes connections that begin with TLS: a secured node serves those who want to join here, too. */
+  /** Handles connections that start with a TLS handshake. A secured node also serves joining nodes on this port. */
   readonly onSecured?: ((socket: Socket) => void) | undefined;
 }
 
@@ -44,7 +44,7 @@ export class TcpStreams implements AsyncDisposable {
   readonly #listener: TcpListener;
   readonly #events: StreamEvents;
   readonly #sockets: Map<StreamId, Socket> = new Map();
-  /** Accepted, and silent so far: gossip does not know them. */
+  /** Accepted connections that have not sent anything yet. The gossip core does not know about them. */
   readonly #undecided: Set<Socket> = new Set();
   readonly #held: WeakSet<Socket> = new WeakSet();
   #accepted = 0;
@@ -60,7 +60,7 @@ export class TcpStreams implements AsyncDisposable {
     this.#listener = new TcpListener({ admit: options.admit, accept: (socket) => this.#onConnection(socket) });
   }
 
-  /** Rejects with the error of the system (`EADDRINUSE`, ...). */
+  /** Rejects with a system error such as `EADDRINUSE`. */
   static async listen(at: Endpoint, events: StreamEvents, options: StreamOptions = {}): Promise<TcpStreams> {
     const streams = new TcpStreams(events, options);
     await streams.#listener.listen(at);
@@ -71,7 +71,10 @@ export class TcpStreams implements AsyncDisposable {
     return this.#listener.local;
   }
 
-  /** Listens at another address; open streams go on if they can. Rejects with the error of the system: then it listens nowhere. */
+  /**
+   * Listens at another address. Open streams continue if they can. If it rejects with a system error, the server is no
+   * longer listening at all.
+   */
   async moveTo(at: Endpoint): Promise<void> {
     await this.#listener.moveTo(at);
   }
@@ -83,7 +86,7 @@ export class TcpStreams implements AsyncDisposable {
     }
     const own = this.#toldHost();
     if (isLoopback(own) && !isHere(to.host)) {
-      // That node would spread a wrong address for us and then declare us failed.
+      // The remote node would gossip an unreachable address for this node, and then declare it failed.
       const reason = `this node uses ${own}, which other machines cannot reach: set a different --interface`;
       setImmediate(() => this.#events.closed(stream, reason));
       return;
@@ -99,7 +102,7 @@ export class TcpStreams implements AsyncDisposable {
     this.#sockets.get(stream)?.write(bytes);
   }
 
-  /** Nothing more is to come: its silence is no failure. */
+  /** Keeps a stream open without an idle timeout, because no more data is expected on it. */
   hold(stream: StreamId): void {
     const socket = this.#sockets.get(stream);
     if (socket === undefined) return;
@@ -158,7 +161,7 @@ export class TcpStreams implements AsyncDisposable {
     this.#events.accepted(stream, { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 });
   }
 
-  /** `to`: the address that we connected to; undefined for incoming connections. */
+  /** `to` is the remote address of an outgoing connection, and undefined for an incoming one. */
   #adopt(stream: StreamId, socket: Socket, to?: Endpoint): void {
     this.#sockets.set(stream, socket);
     let failure: string | undefined;
@@ -188,7 +191,10 @@ export class TcpStreams implements AsyncDisposable {
     socket.once('close', onClosed);
   }
 
-  /** The peer has accepted and closed the connection without an answer: probably another port of a node. */
+  /**
+   * Diagnoses a peer that accepted the connection and closed it without responding. The address is probably one of a
+   * node's other ports.
+   */
   async #askPort(
     stream: StreamId,
     socket: Socket,
@@ -209,7 +215,7 @@ export class TcpStreams implements AsyncDisposable {
   }
 }
 
-/** Whether this is an address of this machine. */
+/** Returns true if the host is an address of this machine. */
 function isHere(host: string): boolean {
   const own = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
   return isLoopback(host) || own.some(({ address }) => address === host);

@@ -1,11 +1,11 @@
-/** A UDP socket. Sending never throws: packets that cannot be sent are lost. */
+/** A UDP socket. Sending never throws, and packets that cannot be sent are dropped. */
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv6Address } from '../../base/ip-family.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { DatagramPort } from '../../model/ports/datagram-port.ts';
 import type { SecureDatagrams } from '../tls/secure-datagrams.ts';
 
-/** The same value as in Serf; the kernel may allow less. */
+/** Serf uses the same value. The kernel may allow less. */
 const RECEIVE_BUFFER_BYTES = 2 * 1024 * 1024;
 
 type OnDatagram = (bytes: Uint8Array, from: Endpoint) => void;
@@ -26,7 +26,10 @@ export class UdpSocket implements DatagramPort {
     this.#listen(socket);
   }
 
-  /** Rejects with the system's error (`EADDRINUSE`, ...). `secure`: a datagram that no member has sent arrives empty. */
+  /**
+   * Rejects with a system error such as `EADDRINUSE`. With `secure`, a datagram that does not come from a member is
+   * delivered empty.
+   */
   static async bind(at: Endpoint, onDatagram: OnDatagram, secure?: SecureDatagrams): Promise<UdpSocket> {
     const socket = await boundSocket(at);
     return new UdpSocket(socket, { host: at.host, port: socket.address().port }, onDatagram, secure);
@@ -36,7 +39,7 @@ export class UdpSocket implements DatagramPort {
     return this.#local;
   }
 
-  /** Binds to another address. Rejects with the error of the system: then nothing has changed. */
+  /** Binds to another address. If it rejects with a system error, nothing has changed. */
   async moveTo(at: Endpoint): Promise<void> {
     const [socket, before] = [await boundSocket(at), this.#socket];
     if (this.#isClosed) {
@@ -90,7 +93,7 @@ async function boundSocket(at: Endpoint): Promise<Socket> {
   try {
     socket.setRecvBufferSize(RECEIVE_BUFFER_BYTES);
   } catch {
-    // Keep the default of the kernel.
+    // Keep the kernel's default size.
   }
   return socket;
 }

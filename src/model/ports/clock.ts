@@ -1,10 +1,12 @@
 import type { MonotonicMs } from '../../base/machine.ts';
 
 export interface Clock {
-  /** Milliseconds with a fraction; never goes back; equal origin in all threads of a process. */
+  /**
+   * Returns fractional milliseconds. The value never decreases, and has the same origin in all threads of a process.
+   */
   monotonic(): MonotonicMs;
-  /** Unix milliseconds; may step either way. */
+  /** Returns Unix milliseconds. The value may jump in either direction. */
   wall(): number;
-  /** Calls `turn` once, at or after `at`. Replaces the previous call; Infinity cancels it. */
+  /** Calls `turn` once, at or after `at`. Each call replaces the previous one, and Infinity cancels it. */
   wakeAt(at: MonotonicMs, turn: () => void): void;
 }

@@ -1,38 +1,45 @@
 /**
- * The file operations of the write-ahead log. Synchronous, because the log has a thread of its own (raft.md 12.2). Every method throws
- * `DiskFailedError` with the operation, the path and the errno. The simulated disk distinguishes visible from durable data.
+ * The file operations that the write-ahead log uses. They are synchronous, because the log has its own thread (raft.md
+ * 12.2). On failure, methods throw `DiskFailedError` with the operation, the path and the errno. The simulated disk
+ * distinguishes visible data from durable data.
  */
 export interface DiskPort {
-  /** Names in the folder, sorted. */
+  /** Returns the sorted names of the directory's entries. */
   list(folder: string): readonly string[];
   exists(path: string): boolean;
-  /** Does nothing if the folder exists. Its parent must exist. */
+  /** Creates a directory, unless it already exists. Its parent must exist. */
   makeFolder(path: string): void;
   openToRead(path: string): DiskFile;
-  /** Creates an empty file, or empties an existing one. */
+  /** Creates an empty file, or truncates an existing one. */
   create(path: string): DiskFile;
-  /** Renames a file, replacing `to`, or a folder. Durable only after {@link syncFolder} of both parent folders. */
+  /**
+   * Renames a file, replacing `to`, or renames a directory. The rename is durable only after {@link syncFolder} has
+   * been called on both parent directories.
+   */
   rename(from: string, to: string): void;
   remove(path: string): void;
-  /** Removes an empty folder. */
+  /** Removes an empty directory. */
   removeFolder(path: string): void;
-  /** Free space on the device of the folder; undefined if it is not known. Never throws. */
+  /** Returns the free space on the directory's device, or undefined if it is unknown. Never throws. */
   freeBytes(folder: string): number | undefined;
-  /** Whether both folders are on one device. Never throws. */
+  /** Returns true if both directories are on the same device. Never throws. */
   isOneDevice(folder: string, other: string): boolean;
-  /** Makes creations, renames and removals in the folder durable. */
+  /** Makes the creations, renames and removals in the directory durable. */
   syncFolder(path: string): void;
 }
 
 export interface DiskFile {
-  /** For messages; set it after renaming an open file. */
+  /** The path to use in messages. Update it after renaming an open file. */
   path: string;
   size(): number;
-  /** Returns how many bytes were read; fewer than requested only at the end of the file. */
+  /** Returns the number of bytes read, which is less than requested only at the end of the file. */
   read(into: Uint8Array, at: number): number;
-  /** Returns how many bytes were written. Fewer than given means a failed write. */
+  /** Returns the number of bytes written. A short count means that the write failed. */
   write(bytes: Uint8Array, at: number): number;
-  /** `fdatasync`. After a failure it is unknown what is durable, and a second call may report success wrongly (raft.md 11.6). */
+  /**
+   * Calls `fdatasync`. After a failure, it is unknown which data is durable, and a second call may falsely report
+   * success (raft.md 11.6).
+   */
   sync(): void;
   close(): void;
 }

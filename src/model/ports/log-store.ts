@@ -3,30 +3,40 @@ import type { ClusterId } from '../ids.ts';
 import type { DiskSpace } from '../disk-space.ts';
 
 /**
- * The persistent log of a voter. Batches are written in `batchSeq` order, one at a time, each ended by one successful `fdatasync`. A failed write or
- * sync is final: the node must stop (raft.md 11.6).
+ * A voter's persistent log. Batches are written one at a time in `batchSeq` order, and each is completed by one
+ * successful `fdatasync`. A failed write or sync is fatal, and the node must stop (raft.md 11.6).
  */
 export interface LogStore extends AsyncDisposable {
   /** The state found when the store was opened. */
   readonly recovered: RecoveredLog;
-  /** The cluster this directory belongs to; undefined while it belongs to none. */
+  /** The cluster that this directory belongs to, or undefined if it does not belong to one yet. */
   readonly clusterId: ClusterId | undefined;
   /**
-   * Reports when disk space becomes short and when there is enough again; at once if it is short at the call, and again when there is space for
-   * a snapshot that was refused. One listener. Batches without space wait until there is enough.
+   * Sets the single listener that is notified when disk space becomes low and when it is sufficient again. The listener
+   * is called immediately if space is already low, and also when there is space for a snapshot that was rejected.
+   * Batches that do not fit wait until there is enough space.
    */
   onDiskSpace(listener: (diskSpace: DiskSpace) => void): void;
-  /** Reports the first failure, also if no call is waiting. Nothing is written after it. One listener. */
+  /**
+   * Sets the single listener that is notified of the first failure, even if no call is pending. Nothing is written
+   * after a failure.
+   */
   onFailure(listener: (error: Error) => void): void;
-  /** Makes the cluster id durable. Only once per data directory. */
+  /** Makes the cluster ID durable. The ID can be set only once per data directory. */
   identify(clusterId: ClusterId): Promise<void>;
-  /** Resolves when the batch is durable; rejects once, with the first failure, for this and all later batches. */
+  /**
+   * Resolves when the batch is durable. After a failure, this batch and all later ones are rejected with the first
+   * error.
+   */
   persist(batch: PersistBatch): Promise<void>;
   /**
-   * Writes a snapshot and its reference, then deletes entries before `keepFrom` and old snapshots. The log takes the memory of `bytes`, here and below: the
-   * caller must not use it again.
+   * Writes a snapshot and a reference to it, and then deletes old snapshots and the entries before `keepFrom`. This
+   * method and `installSnapshot` take ownership of `bytes`, so the caller must not use that memory again.
    */
   saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array, keepFrom: number): Promise<void>;
-  /** Replaces the whole log by a snapshot received from a leader (raft.md 10.4). Both reject with `StorageFullError` when nothing changed. */
+  /**
+   * Replaces the whole log with a snapshot received from a leader (raft.md 10.4). If this method or `saveSnapshot`
+   * rejects with `StorageFullError`, nothing has changed.
+   */
   installSnapshot(meta: SnapshotMeta, bytes: Uint8Array): Promise<void>;
 }

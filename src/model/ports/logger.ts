@@ -1,9 +1,11 @@
-/** From the most to the least detailed. */
+/** The log levels, from most to least verbose. */
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error';
 
-/** The logger of a node. One structured line per call; must never throw or block. Fields never contain secrets. */
+/**
+ * A node's logger. Each call produces one structured line, and must never throw or block. Fields never contain secrets.
+ */
 export interface Logger {
   log(level: LogLevel, event: string, fields: Readonly<Record<string, unknown>>): void;
-  /** A logger whose lines name the part of the node that they come from. */
+  /** Returns a logger whose lines name the component of the node that they come from. */
   child(room: string): Logger;
 }

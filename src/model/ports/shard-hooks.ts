@@ -1,4 +1,4 @@
-/** The hooks of an application for gained and lost shards. Public; `shard-hook-calls.ts` calls them. */
+/** The public hooks that notify an application when it gains or loses shards. `shard-hook-calls.ts` calls them. */
 import { FunkError } from '../../base/errors.ts';
 import type { LogIndex, ShardId } from '../ids.ts';
 import type { FormerOwner, OwnerPair, ReleaseEnd } from '../shard-map.ts';
@@ -6,29 +6,38 @@ import type { FormerOwner, OwnerPair, ReleaseEnd } from '../shard-map.ts';
 /** A shard that must be released. */
 export interface ReleasedShard {
   readonly shard: ShardId;
-  /** The fencing token under which it was served here. */
+  /** The fencing token under which this node served the shard. */
   readonly epoch: LogIndex;
-  /** Its next owner: node id and start of the process. Undefined if none is known. */
+  /** The shard's next owner, identified by its node ID and boot number, or undefined if that is unknown. */
   readonly to: OwnerPair | undefined;
 }
 
-/** One release of shards, until the hook has settled or the release is void. */
+/** A release of shards. It remains in progress until the hook settles or the release is canceled. */
 export interface ShardRelease {
-  /** Log index of the proposal that moves the shards: identifies this release. */
+  /** The log index of the proposal that moves the shards. It identifies this release. */
   readonly version: LogIndex;
   readonly shards: readonly ReleasedShard[];
-  /** By `now()` of the node. After it the release cannot be acknowledged, and this node loses its lease. */
+  /**
+   * The deadline, on the clock of the node's `now()`. After it has passed, the release cannot be acknowledged, and this
+   * node loses its lease.
+   */
   readonly deadlineMs: number;
   /**
-   * Aborted with a {@link HookOverError} when the release is void; its `reason` says why. `resumed`: the shards stay here, and `onAcquire` is called for
-   * them again. `superseded`: another release follows. `lost`: the shards have other owners already. `stopped`: the node has stopped.
+   * Aborted with a {@link HookOverError} when the release is canceled. The error's `reason` is one of the following:
+   *
+   * - `resumed`: The shards remain on this node, and `onAcquire` is called for them again.
+   * - `superseded`: Another release follows.
+   * - `lost`: The shards already have other owners.
+   * - `stopped`: The node has stopped.
    */
   readonly signal: AbortSignal;
   /**
-   * Passes `state` to the next owner's `onAcquire`, best effort. It is sent after the hook has resolved, and only before the deadline. The bytes are not
-   * copied: do not change them afterwards. The last call for a shard counts.
+   * Passes `state` to the next owner's `onAcquire` on a best-effort basis. The state is sent after the hook resolves,
+   * provided that the deadline has not passed. The bytes are copied, so you can reuse the buffer. If you call this more
+   * than once for a shard, the last call wins.
    *
-   * @throws {HandOverRefusedError} above 1 MiB for a shard or 16 MiB in all, or for a shard that is not of this release: nothing was kept.
+   * @throws {HandOverRefusedError} if the state exceeds 1 MiB for one shard or 16 MiB in total, or if the shard is not
+   * part of this release. The state is then discarded.
    */
   handOver(shard: ShardId, state: Uint8Array): void;
 }
@@ -36,23 +45,24 @@ export interface ShardRelease {
 /** A shard that this node has gained. */
 export interface AcquiredShard {
   readonly shard: ShardId;
-  /** Its previous owner and fencing token; undefined if there was none, or it is not known here. */
+  /** The shard's previous owner and fencing token, or undefined if there was none or this node does not know them. */
   readonly from: FormerOwner | undefined;
   /**
-   * What that owner handed over when it released the shard; undefined if it died, handed over nothing, or the state was lost. Never the state of an older
-   * ownership. For a resumed shard it is what was handed over here.
+   * The state that the previous owner handed over when it released the shard. It is undefined if that owner died or
+   * handed over nothing, or if the state was lost. It never comes from an earlier ownership. For a resumed shard, it is
+   * the state that this node handed over.
    */
   readonly state: Uint8Array | undefined;
 }
 
-/** Shards that start here together. */
+/** A set of shards that this node gains at the same time. */
 export interface ShardAcquisition {
-  /** The fencing token of all of them. */
+  /** The fencing token for all of these shards. */
   readonly epoch: LogIndex;
   readonly shards: readonly AcquiredShard[];
-  /** They were to be released, and stay here under the same epoch. */
+  /** Whether the shards were about to be released, but remain on this node under the same epoch. */
   readonly isResumed: boolean;
-  /** Aborted with a {@link HookOverError} when this node has lost all of them, or has stopped. */
+  /** Aborted with a {@link HookOverError} when this node has lost all of these shards, or has stopped. */
   readonly signal: AbortSignal;
 }
 
@@ -77,7 +87,7 @@ export interface ShardHooks {
 
 export type HookEnd = ReleaseEnd | 'stopped';
 
-/** Why the signal of a hook was aborted. */
+/** The reason with which a hook's signal is aborted. */
 export class HookOverError extends FunkError {
   readonly code = 'FUNK_HOOK_OVER';
   readonly reason: HookEnd;
@@ -88,12 +98,12 @@ export class HookOverError extends FunkError {
   }
 }
 
-/** The state to hand over is too large, or its shard is not of this release. It was ignored. */
+/** The state to hand over is too large, or its shard is not part of this release. The state was ignored. */
 export class HandOverRefusedError extends FunkError {
   readonly code = 'FUNK_HAND_OVER_REFUSED';
 }
 
-/** The calls in the form that is sent between threads. */
+/** The hook calls, in the form in which they are sent between threads. */
 export interface ReleaseCall {
   readonly version: LogIndex;
   readonly shards: readonly ReleasedShard[];

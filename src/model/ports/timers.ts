@@ -1,15 +1,18 @@
-/** Timers and their clock. A node normally uses those of the process; a node of a test cluster uses the cluster's, which fake timers do not affect. */
+/**
+ * Timers and their clock. A node normally uses the process's timers. A node in a test cluster uses the cluster's
+ * timers, which are not affected by fake timers.
+ */
 export interface Timers {
-  /** Monotonic milliseconds from an arbitrary origin. */
+  /** Returns monotonic milliseconds from an arbitrary origin. */
   now(): number;
-  /** Like `setTimeout`. */
+  /** Works like `setTimeout`. */
   after(ms: number, callback: () => void): Timer;
-  /** Like `setImmediate`. */
+  /** Works like `setImmediate`. */
   soon(callback: () => void): Timer;
 }
 
 export interface Timer {
   cancel(): void;
-  /** Sets whether the timer keeps the process alive, which a new one does. */
+  /** Sets whether the timer keeps the process alive. By default, it does. */
   keepAlive(isWanted: boolean): void;
 }

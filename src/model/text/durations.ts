@@ -5,7 +5,7 @@ const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 
-/** From the largest unit to the smallest, which is the order that a combination must follow. */
+/** The units from largest to smallest, which is the order in which they must be combined. */
 const UNITS: ReadonlyMap<string, number> = new Map([
   ['d', DAY_MS],
   ['h', HOUR_MS],
@@ -15,8 +15,8 @@ const UNITS: ReadonlyMap<string, number> = new Map([
 ]);
 
 /**
- * Returns the milliseconds of `150ms`, `1.5s`, `2h30m` or `89d 23h`, or undefined if the text is not a duration. A
- * number without a unit is accepted only if `bareUnitMs` gives its unit.
+ * Parses a duration such as `150ms`, `1.5s`, `2h30m` or `89d 23h` into milliseconds. Returns undefined if the text is
+ * not a duration. A number without a unit is accepted only if `bareUnitMs` specifies its unit.
  */
 export function parseDuration(text: string, bareUnitMs?: number): number | undefined {
   const trimmed = text.trim();
@@ -35,7 +35,7 @@ export function parseDuration(text: string, bareUnitMs?: number): number | undef
   return withoutFloatError(totalMs);
 }
 
-/** In floating point, 16.1 * 1000 is not a whole number. Returns undefined on overflow. */
+/** Removes floating-point error, such as in 16.1 * 1000, which is not an integer. Returns undefined on overflow. */
 function withoutFloatError(ms: number): number | undefined {
   return Number.isFinite(ms) ? Number(ms.toPrecision(15)) : undefined;
 }
@@ -65,7 +65,7 @@ export function formatShortDuration(ms: number): string {
   return significantTerms(ms)[0];
 }
 
-/** Leaves out leading zeros, but never the seconds. */
+/** Omits leading units that are zero, but never the seconds. */
 function significantTerms(ms: number): readonly [string, ...string[]] {
   const [days, hours, minutes, seconds] = splitIntoUnits(ms);
   if (days > 0) return [`${days}d`, `${hours}h`, `${minutes}m`, `${seconds}s`];

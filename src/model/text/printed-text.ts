@@ -1,18 +1,35 @@
-/** Makes text from users and other machines safe to print: on a terminal, in a log line, and in a command that somebody may paste into a shell. */
+/**
+ * Makes text from users and other machines safe to print on a terminal, in a log line, or in a command that a user may
+ * paste into a shell.
+ */
 
-/** C0 and C1 controls, line and paragraph separators, and the bidirectional overrides that reorder what a reader sees. */
+/**
+ * C0 and C1 controls, line and paragraph separators, and the bidirectional overrides that reorder what a reader sees.
+ */
 const CONTROL = /[\u0000-\u001f\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/g;
 /** The characters of {@link CONTROL} that `JSON.stringify` does not escape. */
 const CONTROL_IN_JSON = /[\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/g;
-/** No shell treats these words specially. zsh expands a leading `=`; PowerShell interprets commas and a leading `@` or `-`. */
+/**
+ * Matches words that no shell treats specially. zsh expands a leading `=`, and PowerShell interprets commas and a
+ * leading `@` or `-`.
+ */
 const PLAIN_WORD = /^[\w%+:./][\w@%+=:./-]*$/;
-/** What some shell interprets between double quotes. PowerShell also ends a string at a typographic quote. */
+/**
+ * The characters that at least one shell interprets inside double quotes. PowerShell also ends a string at a
+ * typographic quote.
+ */
 const SPECIAL_IN_DOUBLE_QUOTES = /["$`!%\u201c-\u201e]|\\\\|\\$/;
-/** What ends single quotes, and the operators of cmd.exe, for which single quotes are ordinary characters. */
+/**
+ * The characters that end a single-quoted string, and the operators of cmd.exe, which treats single quotes as ordinary
+ * characters.
+ */
 const SPECIAL_IN_SINGLE_QUOTES = /['\u2018-\u201b"&|<>^]/;
 const ESCAPED_IN_DOLLAR_QUOTES = /['\u2018-\u201b"&|<>^%\\]/g;
 
-/** Escapes control characters, so that the text stays on one line and cannot move the cursor. Applying it twice changes nothing more. */
+/**
+ * Escapes control characters, so that the text stays on one line and cannot move the cursor. The function is
+ * idempotent.
+ */
 export function printable(text: string): string {
   return text.replace(CONTROL, (character) =>
     character <= '\xff' ? `\\x${hex(character.charCodeAt(0), 2)}` : unicodeEscape(character),
@@ -41,9 +58,10 @@ export function printableJson(json: string): string {
 }
 
 /**
- * Quotes text as one word of a command. The reader's shell is unknown, because a message may come from a node on another operating system, so this prefers
- * double quotes, which POSIX shells, fish, cmd.exe and PowerShell all read alike. Other text gets single quotes or, as a last resort, `$'…'` (bash, zsh,
- * POSIX.1-2024). A shell without that syntax reads different text, but no operator. The result is printable.
+ * Quotes text as a single shell word. The reader's shell is unknown, because a message may come from a node on another
+ * operating system. This function therefore prefers double quotes, which POSIX shells, fish, cmd.exe and PowerShell all
+ * interpret the same way. Other text gets single quotes or, as a last resort, `$'…'` (bash, zsh, POSIX.1-2024). A shell
+ * without that syntax sees different text, but no operators. The result is printable.
  */
 export function shellWord(text: string): string {
   if (PLAIN_WORD.test(text)) return text;
@@ -55,8 +73,9 @@ export function shellWord(text: string): string {
 }
 
 /**
- * Like {@link shellWord}, for the last argument of a command: a name that starts with `-` follows `--`, so that it is not parsed as an option.
- * PowerShell drops an unquoted `--` from the arguments of a script, and npm installs programs as scripts.
+ * Works like {@link shellWord}, for a command's last argument. A name that starts with `-` is preceded by `--`, so that
+ * it is not parsed as an option. The `--` is quoted because PowerShell drops an unquoted one from a script's arguments,
+ * and npm installs programs as scripts.
  */
 export function shellOperand(text: string): string {
   return text.startsWith('-') ? `"--" ${shellWord(text)}` : shellWord(text);

@@ -1,4 +1,4 @@
-/** What a node waits for, in the words of its log and of `funkctl`. */
+/** Describes what a node is waiting for, in its log and in `funkctl`. */
 import { formatLongDuration } from './durations.ts';
 
 interface Wait {
@@ -7,7 +7,10 @@ interface Wait {
   readonly advice: string;
 }
 
-/** `waiting for a quorum of voters: n2, n3 (3 s); start one of them`, without the time unless `forMs` is given. */
+/**
+ * Returns a message such as `waiting for a quorum of voters: n2, n3 (3 s); start one of them`. The time is included
+ * only if `forMs` is given.
+ */
 export function waitingText({ reason, nodes, advice }: Wait, forMs?: number): string {
   const time = forMs === undefined ? '' : ` (${formatLongDuration(Math.round(forMs / 1_000) * 1_000)})`;
   return `${beginning(reason, nodes)}${time}; ${advice}`;
@@ -19,14 +22,14 @@ function beginning(reason: string, nodes: readonly string[]): string {
     case 'conflict':
       return 'another cluster has the same name, which requires manual intervention';
     case 'quorum':
-      // Missing voters have names.
+      // Missing voters are always named, so an empty list means that the node is waiting for etcd.
       return nodes.length === 0 ? 'waiting for etcd' : `waiting for a quorum of voters${whom}`;
     case 'members':
       return 'waiting';
     case 'leader':
       return `waiting for a leader${whom}`;
     default:
-      // A newer node may have other reasons.
+      // A newer node may report other reasons.
       return `waiting for ${reason}`;
   }
 }

@@ -1,4 +1,4 @@
-/** The node as an application uses it. A `NodeRunner` runs it, in this thread or in another. */
+/** The node's public API for applications. A `NodeRunner` runs the node, in this thread or in another one. */
 import type { Observable } from 'rxjs';
 import { checkCall, fields } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
@@ -45,14 +45,17 @@ import {
 } from './shard-api.ts';
 import { ThreadNode } from '../thread/thread-node.ts';
 
-/** For closing the sessions of the key-value store. Those that stay open expire after an hour. */
+/** The timeout for closing the key-value store's sessions. Sessions that stay open expire after an hour. */
 const SESSIONS_CLOSE_MS = 500;
-/** With other members, the sessions also close while the node leaves the cluster. */
+/**
+ * The shorter wait that applies if there are other members, because the sessions continue to close while the node
+ * leaves the cluster.
+ */
 const SESSIONS_HEAD_START_MS = 100;
 
-/** Callbacks of the application, all called in its thread. */
+/** The application's callbacks. They are all called in the application's thread. */
 export interface FunkNodeHooks extends ShardHooks {
-  /** Receives the node's log lines of all levels. Default: nothing is logged. */
+  /** Receives the node's log lines at all levels. Default: nothing is logged. */
   readonly logger?: Logger;
   /**
    * Returns the current settings for {@link FunkNode.reload} and `funkctl reload`. Default: only keys and certificates
@@ -62,7 +65,7 @@ export interface FunkNodeHooks extends ShardHooks {
 }
 
 /**
- * A node of a cluster: gossip, discovery, consensus, shard ownership and management in one process.
+ * A cluster node, which provides gossip, discovery, consensus, shard ownership and management in one process.
  *
  * ```ts
  * const node = new FunkNode({ zeroconf: true });
@@ -79,18 +82,21 @@ export class FunkNode implements AsyncDisposable {
 
   #config: NodeConfig;
   readonly #hooks: FunkNodeHooks;
-  /** Ends the wait for an address. */
+  /** Aborts the wait for a network address. */
   readonly #stopAsked: AbortController = new AbortController();
   readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
   #opening: Promise<NodeRunner> | undefined;
   #runner: NodeRunner | undefined;
   #streams: NodeStreams | undefined;
-  /** Cached: it never changes, and reading it from the node's thread takes tens of microseconds. */
+  /** The ID is cached because it never changes, and reading it from the node's thread takes tens of microseconds. */
   #id: NodeId | undefined;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
 
-  /** @throws {ConfigError} naming every setting that cannot be used. Nothing starts before `start`. */
+  /**
+   * Creates a node. Nothing runs until you call `start`.
+   * @throws {ConfigError} if any settings are invalid. The error lists all of them.
+   */
   constructor(settings: NodeOptions | NodeConfig = {}, hooks: FunkNodeHooks = {}) {
     checkCall({ settings: fields({}), hooks: HOOKS }, settings, hooks);
     this.#config = 'endpoints' in settings ? settings : resolveNodeConfig(settings);
@@ -98,9 +104,11 @@ export class FunkNode implements AsyncDisposable {
   }
 
   /**
-   * Opens the data directory, binds the ports and begins to gossip; `ready` waits until the node is Operational. On a machine without an
-   * address it waits for one, logs that, and stops waiting on `stop`. Rejects with an error that has a `code` and names what could not be opened;
-   * then everything is closed again. A node starts once.
+   * Opens the data directory, binds the ports, and starts gossip. Use `ready` to wait until the node is Operational. A
+   * node can be started only once.
+   *
+   * If the machine has no network address, this logs a message and waits until it gets one or `stop` is called. On
+   * failure, it closes everything and rejects with an error that has a `code` and names what could not be opened.
    */
   start(): Promise<void> {
     this.#starting ??= this.#start();
@@ -108,10 +116,12 @@ export class FunkNode implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the node is Operational, which means that its cluster has a leader, and when `onAcquire` has taken over its shards, if there is
-   * such a hook. Call it after `start`; it waits for that, too. Rejects with {@link NotReadyError}, which says what the node waits for, after
-   * `timeoutMs`; with the reason of the signal; with StoppedError when the node stops first. After 5 to 10 s it reports what it waits for,
-   * to the logger or else as a process warning.
+   * Resolves when the node is Operational, which means that its cluster has a leader, and the `onAcquire` hook, if any,
+   * has completed for the node's shards. Call it after calling `start`, which it also waits for. After 5 to 10 s, it
+   * reports what it is waiting for to the logger or, if there is none, as a process warning.
+   *
+   * After `timeoutMs`, it rejects with {@link NotReadyError}, which describes what the node is waiting for. It rejects
+   * with the abort reason if the signal is aborted, and with `StoppedError` if the node stops first.
    */
   async ready(options: ReadyOptions = {}): Promise<void> {
     const started = this.#starting?.then(() => this.handle);
@@ -120,9 +130,13 @@ export class FunkNode implements AsyncDisposable {
   }
 
   /**
-   * Leaves the cluster: moves its shards away, hands over leadership, leaves gossip; then closes everything. A voter keeps its vote unless a spare
-   * node takes it over, or the cluster must shrink to keep its quorum (see `minVoters`).
-   * It normally takes less than a second, and less than 1.6 s among workers on one machine or when all nodes stop together. Leaving takes 13 s at most, closing each part 8 s. Safe to call at any time, and again.
+   * Leaves the cluster gracefully. The node hands over its shards, transfers leadership, leaves gossip, and then closes
+   * everything. A voter keeps its vote unless a spare takes it over, or the cluster must shrink to keep its quorum (see
+   * `minVoters`).
+   *
+   * Stopping normally takes less than a second, and less than 1.6 s among workers on one machine or when all nodes stop
+   * together. Leaving takes at most 13 s, and closing each component takes at most 8 s. It is safe to call this method
+   * at any time, and more than once.
    */
   stop(): Promise<void> {
     this.#stopAsked.abort(new NotRunningError('the node was stopped before it had an address'));
@@ -131,8 +145,12 @@ export class FunkNode implements AsyncDisposable {
   }
 
   /**
-   * Reads the settings again by the hook `onReload`, and keys and certificates from their files. Resolves with what has changed, what needs a restart, and
-   * what was refused with the old value kept. Waits for `start`. Rejects with {@link NotRunningError}, and with what the hook throws, unless that is a ConfigError.
+   * Reloads the settings through the `onReload` hook, and reloads keys and certificates from their files. If the node
+   * is still starting, it waits for `start` to complete. Resolves with a report of what changed, what requires a
+   * restart, and what was rejected and keeps its old value.
+   *
+   * Rejects with {@link NotRunningError} if the node has not been started, or with the error that the hook throws,
+   * unless that is a `ConfigError`.
    */
   async reload(): Promise<ReloadReport> {
     await this.#starting;
@@ -147,14 +165,15 @@ export class FunkNode implements AsyncDisposable {
   }
 
   /**
-   * Tells the node that your program works, when `appCheck` is `heartbeat`. Call it at least once in each `appCheckInterval`, from where it stops when the
-   * program hangs. While none comes, the shards of this node are on others.
+   * Reports that your program is healthy, for use when `appCheck` is `heartbeat`. Call it at least once per
+   * `appCheckInterval`, from code that stops running if the program hangs. While heartbeats are missing, this node's
+   * shards are assigned to other nodes.
    */
   heartbeat(): void {
     this.#runner?.heartbeat();
   }
 
-  /** With problems, the settings stay as they are. */
+  /** Reads the settings. If they have problems, the current settings are returned unchanged. */
   async #readSettings(): Promise<{ readonly config: NodeConfig; readonly problems: readonly string[] }> {
     try {
       const settings = (await this.#hooks.onReload?.()) ?? this.#config;
@@ -169,44 +188,59 @@ export class FunkNode implements AsyncDisposable {
     await this.stop();
   }
 
-  /** All settings, defaults included; after `start` with the address that the node uses. */
+  /** All settings, including defaults. After `start`, they include the address that the node uses. */
   get config(): NodeConfig {
     return this.#config;
   }
 
-  /** The folder of this node's data; undefined in memory and before `start`. */
+  /** This node's data directory. It is undefined for in-memory storage and before `start`. */
   get dataDir(): string | undefined {
     return this.#runner?.dataDir;
   }
 
   /**
-   * In a secured cluster: the certificate of this node, and what checks those of others, for servers and clients of the application, such as
-   * `https.createServer(node.tls, …)` and `tls: () => node.tls ?? {}` of a router. Certificates are renewed: read it again for new connections.
-   * Undefined in any other cluster, and before `start`.
+   * TLS options for your application's own servers and clients in a secured cluster. They contain this node's
+   * certificate and the means to verify other nodes' certificates. For example, use `https.createServer(node.tls, …)`,
+   * or `tls: () => node.tls ?? {}` in a router's options.
+   *
+   * Certificates are renewed, so read this property again for new connections. It is undefined if the cluster is not
+   * secured, and before `start`.
    */
   get tls(): ClusterTls | undefined {
     const material = this.#runner?.material;
     return material && clusterTls(material);
   }
 
-  /** For servers and tools beside the node. @throws {NotRunningError} before `start`. */
+  /**
+   * The handle for servers and tools that run alongside the node.
+   * @throws {NotRunningError} before `start`.
+   */
   get handle(): NodeHandle {
     const handle = this.#runner?.handle;
     if (handle === undefined) throw new NotRunningError('the node has not been started');
     return handle;
   }
 
-  /** The state of the node and its cluster. @throws {NotRunningError} before `start`. */
+  /**
+   * Returns the state of the node and its cluster.
+   * @throws {NotRunningError} before `start`.
+   */
   view(): NodeView {
     return this.handle.view();
   }
 
-  /** Monotonic milliseconds: the clock of all instants in views and events. @throws {NotRunningError} before `start`. */
+  /**
+   * Returns the time in monotonic milliseconds. The points in time in views and events use this clock.
+   * @throws {NotRunningError} before `start`.
+   */
   now(): number {
     return this.handle.now();
   }
 
-  /** @throws {NotRunningError} before `start`. */
+  /**
+   * This node's ID.
+   * @throws {NotRunningError} before `start`.
+   */
   get id(): NodeId {
     this.#id ??= this.view().id;
     return this.#id;
@@ -216,7 +250,7 @@ export class FunkNode implements AsyncDisposable {
     return this.#config.clusterName;
   }
 
-  /** `Invalid` before `start`. */
+  /** The node's state. It is `Invalid` before `start`. */
   get state(): NodeState {
     return this.#runner?.handle === undefined ? 'Invalid' : this.view().state;
   }
@@ -225,45 +259,59 @@ export class FunkNode implements AsyncDisposable {
     return this.#runner?.handle === undefined ? 'Unknown' : this.view().role;
   }
 
-  /** Undefined while no leader is known. */
+  /** The leader, or undefined while no leader is known. */
   get leader(): NodeId | undefined {
     return this.#runner?.handle?.view().leader;
   }
 
-  /** Every gossip member, this node included, sorted by name. */
+  /** All gossip members, including this node, sorted by name. */
   get members(): readonly MemberView[] {
     return this.#runner?.handle?.view().members ?? [];
   }
 
-  /** Live endpoints of a name (`ep.` may be left out), by node. No promise that they answer. */
+  /**
+   * Returns the endpoints that live members publish under `name`, keyed by node. The `ep.` prefix is optional. The
+   * endpoints are not guaranteed to respond.
+   */
   endpoints(name: string): ReadonlyMap<string, Endpoint> {
     return liveEndpoints(this.members, name);
   }
 
-  /** Publishes `ep.<name>`, or withdraws it (undefined). Rejects with TagsTooLargeError, StoppedError: nothing changed. */
+  /**
+   * Publishes an endpoint as `ep.<name>`, or withdraws it if `endpoint` is undefined. If it rejects with
+   * `TagsTooLargeError` or `StoppedError`, nothing has changed.
+   */
   async setEndpoint(name: string, endpoint: Endpoint | undefined): Promise<void> {
     await this.handle.setTags(
       new Map([[endpointTag(name), endpoint === undefined ? undefined : formatEndpoint(endpoint)]]),
     );
   }
 
-  /** Sets and removes (undefined) tags together. Rejects with TagsTooLargeError, StoppedError: nothing changed. */
+  /**
+   * Sets several tags atomically. An undefined value removes the tag. If it rejects with `TagsTooLargeError` or
+   * `StoppedError`, nothing has changed.
+   */
   async setTags(tags: Readonly<Record<string, string | undefined>>): Promise<void> {
     await this.handle.setTags(new Map(Object.entries(tags)));
   }
 
   /**
-   * Whether this node serves `shard` at this instant, with the fencing token to pass to the storage that it writes to; undefined when it does not. A
-   * process may be paused right after the answer: only the token protects against that. `shardOfString` computes the shard of a key.
-   * @throws {InvalidArgumentError} when `shard` is no whole number from 0. A shard beyond the map has no owner.
+   * Checks whether this node is serving `shard` at this moment. If so, it returns the fencing token to pass to the
+   * storage that you write to. Otherwise, it returns undefined. The process may be paused right after the call, and
+   * only the token protects against that.
+   *
+   * Use `shardOfString` to compute a key's shard. A shard number beyond the map has no owner.
+   * @throws {InvalidArgumentError} if `shard` is not a non-negative integer.
    */
   owns(shard: number, of?: ShardNumbering): Ownership | undefined {
     return ownsOf(this.#runner?.handle, shard, of);
   }
 
   /**
-   * The node that owns the shard of a key by the active map; undefined before the first one. Text and bytes go by `shardOfString` and `shardOfBytes`,
-   * integers by `shardOfInteger`: a service that uses another function asks `shards.ownerOf`. @throws {ShardKeyError} for any other key.
+   * Returns the node that owns a key's shard according to the active map, or undefined if there is no map yet. Keys are
+   * mapped with `shardOfString`, `shardOfBytes` or `shardOfInteger`, depending on their type. If your service uses a
+   * different function, call `shards.ownerOf` instead.
+   * @throws {ShardKeyError} for any other kind of key.
    */
   ownerOf(key: ShardKey): NodeId | undefined {
     return ownerOfKey(this.#runner?.handle?.view().shardMap, key);
@@ -271,12 +319,13 @@ export class FunkNode implements AsyncDisposable {
 
   readonly shards: ShardReadings = shardReadings(() => this.#runner?.handle);
 
-  /** User events and queries; its calls throw {@link NotRunningError} before `start`. */
+  /** User events and queries. Its methods throw {@link NotRunningError} before `start`. */
   readonly gossip: NodeGossip = new NodeGossip(() => this.handle);
 
   /**
-   * The replicated key-value store, with the semantics of etcd; usable from any node. Writes are retried until their timeout and take effect once;
-   * reads are linearizable unless `consistency` says otherwise. Its calls throw {@link NotRunningError} before `start`.
+   * The replicated key-value store, which has etcd's semantics and can be used from any node. Writes are retried until
+   * they time out, and are never applied twice. Reads are linearizable unless `consistency` specifies otherwise. Its
+   * methods throw {@link NotRunningError} before `start`.
    */
   readonly kv: KvClient = new KvClient(
     askHandle(() => this.handle),
@@ -284,30 +333,44 @@ export class FunkNode implements AsyncDisposable {
     () => timersOf(this.#runner?.handle),
   );
 
-  /** The public streams; see `NodeStreams`. @throws {NotRunningError} before `start`. */
+  /**
+   * The node's event streams. See `NodeStreams`.
+   * @throws {NotRunningError} before `start`.
+   */
   get streams(): NodeStreams {
     this.#streams ??= nodeStreams(this.handle);
     return this.#streams;
   }
 
   /**
-   * Members, endpoints, leader and shard map of the cluster, read from this node; `openClusterReader` of `funknode/client` does the same without a node.
-   * A `non-member` keeps no shard map: its reader watches a member for that. Close the reader; it ends by itself when the node has stopped.
-   * Rejects with {@link NotRunningError} before `start`.
+   * Opens a reader for the cluster's members, endpoints, leader and shard map, as seen by this node.
+   * `openClusterReader` in `funknode/client` does the same without a node. A `non-member` has no shard map, so its
+   * reader watches a member to get it.
+   *
+   * Close the reader when you are done with it. It also closes automatically when the node stops. Rejects with
+   * {@link NotRunningError} before `start`.
    */
   async openReader(): Promise<ClusterReader> {
     const { handle } = this;
-    // Loaded on demand: the watch needs gRPC, which the application's thread does not load otherwise.
+    // The module is loaded lazily because the watch needs gRPC, which the application's thread would not load
+    // otherwise.
     const { readerOfNode } = await import('./node-reader.ts');
     return readerOfNode(handle, () => this.#runner?.material);
   }
 
-  /** All events in order, as one typed union; completes when the node has stopped. The same as `streams.events`. @throws {NotRunningError} before `start`. */
+  /**
+   * All events in order, as one typed union. The stream completes when the node stops. It is the same as
+   * `streams.events`.
+   * @throws {NotRunningError} before `start`.
+   */
   get events(): Observable<NodeEvent> {
     return this.streams.events;
   }
 
-  /** Events in order, from now on, also across `start`. Returns the function that ends it. */
+  /**
+   * Calls `listener` for all future events, in order. You can subscribe before `start`. Returns a function that
+   * unsubscribes.
+   */
   subscribe(listener: (event: NodeEvent) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -317,7 +380,7 @@ export class FunkNode implements AsyncDisposable {
     if (this.#stopping !== undefined) throw new NotRunningError('the node has been stopped; create a new one');
     for (let isStarted = false; !isStarted; ) {
       const wait = { signal: this.#stopAsked.signal, tell: (text: string) => this.#report('info', 'network', text) };
-      // A node of a test cluster uses no interface of this machine.
+      // A node in a test cluster does not use any of this machine's network interfaces.
       if (!(CREATE_RUNNER in this.#hooks)) this.#config = await withAddress(this.#config, wait);
       this.#stopAsked.signal.throwIfAborted();
       this.#opening = this.#makeRunner();
@@ -326,7 +389,10 @@ export class FunkNode implements AsyncDisposable {
     }
   }
 
-  /** False when the machine has lost the chosen address meanwhile: then the node waits for another one. */
+  /**
+   * Starts the runner. Returns false if the machine has lost the chosen address in the meantime, in which case the node
+   * waits for another one.
+   */
   async #startsOnAddress(runner: NodeRunner): Promise<boolean> {
     try {
       await runner.start();
@@ -338,7 +404,7 @@ export class FunkNode implements AsyncDisposable {
     }
   }
 
-  /** Without a logger it becomes a warning of the process: a start that waits must be visible. */
+  /** Logs a message, or emits a process warning if there is no logger, so that a stalled start is always visible. */
   #report(level: 'info' | 'warn', topic: string, text: string): void {
     const { logger } = this.#hooks;
     if (logger === undefined) process.emitWarning(text, 'FunknodeWarning');
@@ -358,7 +424,7 @@ export class FunkNode implements AsyncDisposable {
     const createRunner = (this.#hooks as { readonly [CREATE_RUNNER]?: CreateRunner })[CREATE_RUNNER];
     if (createRunner !== undefined) return createRunner(this.#config, hooks);
     if (this.#config.thread === 'caller') {
-      // Loaded only in the thread that runs it: the modules take some 20 MB.
+      // Load the modules only in the thread that runs the node, because they take about 20 MB.
       const { LocalNode } = await import('../local-node.ts');
       return new LocalNode(this.#config, hooks);
     }
@@ -375,7 +441,10 @@ export class FunkNode implements AsyncDisposable {
   }
 }
 
-/** Errors that the logger throws become uncaught exceptions of the application, as those of its listeners do; the node goes on. */
+/**
+ * Wraps a logger so that the node keeps running if it throws. As with listeners, the error becomes an uncaught
+ * exception in the application.
+ */
 function harmless(logger: Logger): Logger {
   return {
     log: (level, event, details) => callGuarded(() => logger.log(level, event, details)),

@@ -1,4 +1,4 @@
-/** Sends liveness probes without a node. */
+/** Sends liveness probes without running a node. */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { callback, text } from '../../base/arguments.ts';
@@ -22,13 +22,16 @@ export interface LivenessCheckerOptions {
   readonly retries?: number;
 }
 
-/** For a host name that has no address yet: such a peer does not answer. */
+/** A placeholder for a host name that has not been resolved yet. Such a peer counts as not responding. */
 const NOWHERE: Endpoint = { host: '0.0.0.0', port: 0 };
 
 /**
- * Probes peers with short UDP packets, several times a second. A peer counts as alive when it is added; `onDead` reports it when it has stopped
- * answering, `onAlive` when it answers again. Peers are endpoints of funknode or of
- * clusterfunk; nodes of a secured cluster answer their members alone. Several listeners may be added; one must not throw.
+ * Probes peers with short UDP packets, several times per second. A peer is considered alive when it is added. `onDead`
+ * reports when it stops responding, and `onAlive` reports when it responds again. You can add several listeners, and
+ * they must not throw.
+ *
+ * Peers can be funknode or clusterfunk liveness endpoints. Nodes in a secured cluster respond only to members of that
+ * cluster.
  */
 export class LivenessChecker implements AsyncDisposable {
   static {
@@ -43,12 +46,12 @@ export class LivenessChecker implements AsyncDisposable {
   readonly #runtime: LivenessRuntime;
   readonly #onDead: Set<(id: string) => void> = new Set();
   readonly #onAlive: Set<(id: string) => void> = new Set();
-  /** The endpoint of the newest `add` of each id. A lookup that ends after `remove` is ignored. */
+  /** The endpoint from the most recent `add` for each ID. A lookup that completes after `remove` is ignored. */
   readonly #wanted: Map<string, Endpoint> = new Map();
   readonly #retries: Map<string, NodeJS.Timeout> = new Map();
   #closed = false;
 
-  /** Throws {@link LivenessSettingsError} that names every setting out of range. */
+  /** Throws a {@link LivenessSettingsError} that lists every setting that is out of range. */
   constructor(options: LivenessCheckerOptions = {}) {
     const intervalMs = options.intervalMs ?? DEFAULT_LIVENESS_CONFIG.intervalMs;
     const config: LivenessConfig = {
@@ -68,9 +71,12 @@ export class LivenessChecker implements AsyncDisposable {
   }
 
   /**
-   * Checks `id` at `endpoint` from now on; a known id moves there. `id` is any name, used only in events. A host name is
-   * looked up; until it has an address the peer counts as not answering. Throws {@link LivenessSettingsError} when `endpoint` is
-   * no host and port, or more peers are watched than a checker can: nothing changed.
+   * Starts checking the peer `id` at `endpoint`. If the ID is already known, its endpoint is updated. `id` can be any
+   * name, and is used only in events. A host name is resolved, and the peer counts as not responding until it has an
+   * address.
+   *
+   * Throws {@link LivenessSettingsError}, without changing anything, if `endpoint` is not a host and port or the
+   * checker already has the maximum number of peers.
    */
   add(id: string, endpoint: Endpoint | string): void {
     const at = typeof endpoint === 'string' ? parseEndpoint(endpoint) : endpoint;
@@ -87,7 +93,7 @@ export class LivenessChecker implements AsyncDisposable {
     else this.#resolve(id, at);
   }
 
-  /** Stops checking `id`; does nothing when it is unknown. No event follows. */
+  /** Stops checking `id`, after which no more events are reported for it. Does nothing if the ID is unknown. */
   remove(id: string): void {
     this.#wanted.delete(id);
     this.#stopRetry(id);
@@ -101,19 +107,21 @@ export class LivenessChecker implements AsyncDisposable {
     this.#runtime.step({ kind: 'clear' });
   }
 
-  /** Calls `listener` with the id of each peer that stops answering. Returns the function that ends it. */
+  /** Calls `listener` with the ID of each peer that stops responding. Returns a function that removes the listener. */
   onDead(listener: (id: string) => void): () => void {
     this.#onDead.add(listener);
     return () => void this.#onDead.delete(listener);
   }
 
-  /** Calls `listener` with the id of each dead peer that answers again. Returns the function that ends it. */
+  /**
+   * Calls `listener` with the ID of each dead peer that responds again. Returns a function that removes the listener.
+   */
   onAlive(listener: (id: string) => void): () => void {
     this.#onAlive.add(listener);
     return () => void this.#onAlive.delete(listener);
   }
 
-  /** Ends everything; no event follows, and `add` does nothing any more. */
+  /** Stops the checker. No more events are reported, and later calls to `add` have no effect. */
   shutdown(): Promise<void> {
     if (this.#closed) return Promise.resolve();
     this.clear();
@@ -158,7 +166,7 @@ export class LivenessChecker implements AsyncDisposable {
         for (const listener of this.#onAlive) callGuarded(() => listener(event.id));
         break;
       case 'dropped':
-        // Counted in `stats`.
+        // Dropped packets are counted in `stats`.
         break;
     }
   }

@@ -1,4 +1,4 @@
-/** Answers liveness probes without a node. */
+/** Responds to liveness probes without running a node. */
 import { isIP } from 'node:net';
 import { checkCall, optional } from '../../base/arguments.ts';
 import { DEFAULT_LIVENESS_CONFIG } from '../../core/liveness/config.ts';
@@ -8,11 +8,12 @@ import { formatEndpoint, parseEndpoint, type Endpoint } from '../../model/endpoi
 import { LivenessRuntime } from './liveness-runtime.ts';
 
 /**
- * Returns every short UDP packet to its sender while this process runs. An echo shows that the machine and the event loop run; it says nothing
- * about the application. Answers the checkers of funknode and of clusterfunk.
+ * Echoes every short UDP packet back to its sender while this process runs. An echo shows that the machine and the
+ * event loop are running, but says nothing about the application. It works with both funknode's and clusterfunk's
+ * checkers.
  */
 export class LivenessEndpoint implements AsyncDisposable {
-  /** Where it listens; the port is the bound one. */
+  /** The address that the endpoint listens at, including the port that was actually bound. */
   readonly local: Endpoint;
   readonly #runtime: LivenessRuntime;
 
@@ -22,8 +23,8 @@ export class LivenessEndpoint implements AsyncDisposable {
   }
 
   /**
-   * Listens at `endpoint`: an IP address and a port, 0 for any free one. Rejects with {@link LivenessSettingsError} when
-   * it is neither or cannot be bound; then nothing is left open.
+   * Starts listening at `endpoint`, which must be an IP address and a port. Port 0 selects any free port. Rejects with
+   * {@link LivenessSettingsError}, leaving nothing open, if the endpoint is invalid or cannot be bound.
    */
   static async start(endpoint: Endpoint | string): Promise<LivenessEndpoint> {
     const at = typeof endpoint === 'string' ? parseEndpoint(endpoint) : endpoint;
@@ -39,7 +40,7 @@ export class LivenessEndpoint implements AsyncDisposable {
     }
   }
 
-  /** Stops answering; resolves when the port is free again. Calling it twice is harmless. */
+  /** Stops responding, and resolves when the port has been released. It is safe to call this more than once. */
   stop(): Promise<void> {
     return this.#runtime.close();
   }

@@ -1,4 +1,4 @@
-/** Sockets, clock and timer around a liveness core, for the checker and the endpoint. */
+/** Runs a liveness core with real sockets, a clock and a timer. Both the checker and the endpoint use it. */
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv6, type AddressInfo } from 'node:net';
 import { performance } from 'node:perf_hooks';
@@ -27,7 +27,7 @@ export class LivenessRuntime {
     return this.#core.stats;
   }
 
-  /** Binds the socket of this host's family; rejects with the system's error. */
+  /** Binds the socket for the host's address family. Rejects with the system error. */
   open(at: Endpoint): Promise<Endpoint> {
     const family = isIPv6(at.host) ? 'udp6' : 'udp4';
     const socket = this.#makeSocket(family);
@@ -68,7 +68,7 @@ export class LivenessRuntime {
     socket.on('message', (bytes, from) => {
       this.step({ kind: 'datagram', from: { host: from.address, port: from.port }, bytes: plainBytes(bytes) });
     });
-    // An unreachable peer counts as one that does not answer.
+    // An unreachable peer is treated as one that does not respond.
     socket.on('error', () => undefined);
     this.#sockets.set(family, socket);
     return socket;

@@ -1,4 +1,4 @@
-/** Checks of the arguments of `FunkNode`. */
+/** Argument validation for `FunkNode`. */
 import {
   type Check,
   callback,
@@ -17,7 +17,7 @@ import { endpointName } from '../../api/shared-checks.ts';
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { FunkNode } from './funk-node.ts';
 
-/** An endpoint that other nodes can parse and dial. */
+/** Accepts an endpoint that other nodes can parse and dial. */
 const published: Check = kind('{ host, port } with a host and a port from 1 to 65535', (value) => {
   if (!isObject(value) || typeof value['host'] !== 'string' || !Number.isInteger(value['port'])) return false;
   const endpoint = { host: value['host'], port: value['port'] as number };
@@ -35,7 +35,7 @@ export const HOOKS: Check = fields({
   servesBeforeAcquired: optional(yesOrNo),
 });
 
-/** The arguments of `FunkNode`, by method. */
+/** The argument checks for each `FunkNode` method. */
 export const NODE_ARGUMENTS: MethodChecks<FunkNode> = {
   rejecting: {
     ready: { options: optional(fields({ timeoutMs: optional(finiteMilliseconds), signal: optional(signal) })) },

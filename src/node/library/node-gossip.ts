@@ -1,4 +1,4 @@
-/** Serf's user events and queries (serf-wire.md 15, 16), for applications. */
+/** Gives applications access to Serf's user events and queries (serf-wire.md 15, 16). */
 import { callback, fields, optional, signal, text, textOrBytes, yesOrNo } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
 import { toOwnBytes } from '../../base/bytes.ts';
@@ -50,9 +50,11 @@ export class NodeGossip {
   }
 
   /**
-   * Sends an event to every member, this one included. Text is sent as UTF-8; name and payload have 512 bytes at most, as encoded. With `coalesce`
-   * (true unless given) receivers may drop it in favour of a newer one of the same name. Resolves when it is queued; rejects with
-   * RefusedError: nothing was sent.
+   * Sends an event to every member, including this one. A string payload is sent as UTF-8. The encoded name and payload
+   * must not exceed 512 bytes in total. With `coalesce`, which defaults to true, receivers may drop the event in favor
+   * of a newer one with the same name.
+   *
+   * Resolves when the event has been queued. If it rejects with `RefusedError`, nothing was sent.
    */
   async userEvent(
     name: string,
@@ -69,8 +71,9 @@ export class NodeGossip {
   }
 
   /**
-   * Sends a query to the members that pass the filters, this one included. Yields acks and responses as they come, and returns their counts when
-   * the time of the query is up. Leaving the loop ends the query. Throws RefusedError when nothing was sent.
+   * Sends a query to the members that match the filters, including this one. Yields acks and responses as they arrive,
+   * and returns their counts when the query times out. Exiting the loop ends the query. Throws `RefusedError` if the
+   * query could not be sent.
    *
    * ```ts
    * for await (const answer of node.gossip.query('load', '', { tags: new Map([['role', 'web']]) }))
@@ -86,7 +89,7 @@ export class NodeGossip {
     return askQuery(this.#handle(), { ...parameters, name, payload: toOwnBytes(payload) }, options);
   }
 
-  /** Calls `listener` for every user event from now on. Returns the function that ends it. */
+  /** Calls `listener` for every future user event. Returns a function that unsubscribes. */
   onEvent(listener: (event: UserEvent) => void): () => void {
     return this.#handle().subscribe((event) => {
       const userEvent = userEventIn(event);
@@ -94,7 +97,7 @@ export class NodeGossip {
     });
   }
 
-  /** Calls `listener` for every query from now on that is addressed to this node. Returns the function that ends it. */
+  /** Calls `listener` for every future query that is addressed to this node. Returns a function that unsubscribes. */
   onQuery(listener: (query: IncomingQuery) => void): () => void {
     const handle = this.#handle();
     return handle.subscribe((event) => {
@@ -104,21 +107,25 @@ export class NodeGossip {
   }
 
   /**
-   * User events to iterate over, from the first `next()` on. Ends when the node stops; throws the reason of an aborted `signal`. For a slow reader
-   * 10,000 events are kept, then the oldest are dropped.
+   * Iterates over the user events that arrive after the first call to `next()`. The iteration ends when the node stops,
+   * and throws the abort reason if `signal` is aborted. Up to 10,000 events are buffered for a slow consumer, after
+   * which the oldest are dropped.
    */
   userEvents(options: CallOptions = {}): AsyncGenerator<UserEvent, void, undefined> {
     return eventFeed(this.#handle, userEventIn, options);
   }
 
-  /** Queries addressed to this node, to iterate over and to answer; otherwise as {@link userEvents}. */
+  /**
+   * Iterates over the queries that are addressed to this node, so that you can respond to them. It otherwise works like
+   * {@link userEvents}.
+   */
   queries(options: CallOptions = {}): AsyncGenerator<IncomingQuery, void, undefined> {
     return eventFeed(this.#handle, incomingQuery, options);
   }
 
   /**
-   * The round trip between two members in milliseconds, estimated from network coordinates (Vivaldi); `to` is this node unless given.
-   * Rejects with RefusedError while the coordinate of one is not known, or when coordinates are disabled.
+   * Estimates the round-trip time between two members in milliseconds, using Vivaldi network coordinates. `to` defaults
+   * to this node. Rejects with `RefusedError` if either coordinate is not known yet, or if coordinates are disabled.
    */
   async roundTripMs(from: string, to?: string): Promise<number> {
     const outcome = await this.#handle().gossip({ kind: 'roundTrip', from, ...(to === undefined ? {} : { to }) });
@@ -128,13 +135,16 @@ export class NodeGossip {
     );
   }
 
-  /** The network coordinate of a member; undefined while it is not known, or when coordinates are disabled. */
+  /** Returns a member's network coordinate, or undefined if it is not known yet or coordinates are disabled. */
   async coordinate(node: string): Promise<NetworkCoordinate | undefined> {
     const outcome = await this.#handle().gossip({ kind: 'coordinate', node });
     return outcome.kind === 'coordinate' ? outcome.coordinate : undefined;
   }
 
-  /** Declares a failed member to have left, everywhere; with `prune` it is removed from the member list. A member that is alive refutes it. */
+  /**
+   * Marks a failed member as left throughout the cluster. With `prune`, it is also removed from the member list. A
+   * member that is still alive refutes this.
+   */
   async forceLeave(
     node: string,
     {

@@ -1,4 +1,7 @@
-/** The reader of a node: reads its view, and for a `non-member` the leader and shard map of a member. */
+/**
+ * A node's own cluster reader. It reads the node's view and, for a `non-member`, gets the leader and the shard map from
+ * a member.
+ */
 import { ClusterReader } from '../../client/cluster-reader.ts';
 import { NodeSource } from '../../servers/events/node-source.ts';
 import type { ClusterCredentials } from '../../client/client-options.ts';
@@ -8,7 +11,7 @@ import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/tags.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { SystemRandom } from '../../io/system-random.ts';
 
-/** `credentials`: what a secured node shows to others. */
+/** `credentials` returns the credentials that a secured node presents to other nodes. */
 export function readerOfNode(
   handle: NodeHandle,
   credentials: () => ClusterCredentials | undefined = () => undefined,
@@ -23,14 +26,14 @@ export function readerOfNode(
     },
     watched: () => (source instanceof NonMemberSource ? source.watched : undefined),
   });
-  // A stopped node does not change any more: the streams end.
+  // A stopped node never changes again, so end the streams.
   own.subscribe(() => {
     if (own.hasStopped) void reader.close();
   });
   return reader;
 }
 
-/** Members from this node's gossip; leader and shard map from a member that keeps them. */
+/** Takes the members from this node's gossip, and the leader and the shard map from a member that has them. */
 class NonMemberSource implements ClusterSource {
   readonly #own: NodeSource;
   readonly #watch: ClusterWatch;
@@ -74,7 +77,7 @@ class NonMemberSource implements ClusterSource {
   }
 }
 
-/** Of members that keep the shard map. */
+/** Returns the management addresses of the members that have the shard map. */
 function managementAddresses({ members }: ClusterState): string[] {
   return members.flatMap(({ status, tags }) => {
     const role = tags.get(TAG_ROLE);

@@ -1,4 +1,4 @@
-/** Waits until a node is ready, and says what it waits for when it is not. */
+/** Waits until a node is ready, and reports what it is waiting for in the meantime. */
 import { FunkError } from '../../base/errors.ts';
 import { StoppedError } from '../../api/handle-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -6,7 +6,7 @@ import { timersOf } from '../../api/timers-of.ts';
 import type { Timer } from '../../model/ports/timers.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
-/** The node was not ready in time; the message says what it waits for. The node goes on. */
+/** The node did not become ready in time. The message describes what it is waiting for. The node keeps running. */
 export class NotReadyError extends FunkError {
   readonly code = 'FUNK_NOT_READY';
 }
@@ -14,18 +14,18 @@ export class NotReadyError extends FunkError {
 export interface ReadyOptions {
   /** How long to wait, in milliseconds, before rejecting with a `NotReadyError`. Default: no limit. */
   readonly timeoutMs?: number;
-  /** Aborts the call, which then rejects with the reason of the signal. The node keeps running. */
+  /** Aborts the call, which then rejects with the signal's abort reason. The node keeps running. */
   readonly signal?: AbortSignal;
 }
 
-/** Polled, since there is no event when the application has taken over its shards. */
+/** The interval for polling whether the application has loaded its shards, because no event reports that. */
 const LOADING_LOOK_MS = 20;
 
-/** A longer wait is reported, and again at doubling intervals. */
+/** A wait that lasts longer than this is reported, and is reported again at doubling intervals. */
 const WARN_AFTER_MS = 5_000;
 const WARN_EVERY_MS_MAX = 60_000;
 
-/** `starting`: rejects when the node does not start. `warn` receives the reason for a long wait. */
+/** `starting` rejects if the node fails to start. `warn` receives the reason for a long wait. */
 export async function whenReady(
   starting: Promise<NodeHandle>,
   { timeoutMs, signal }: ReadyOptions,
@@ -40,11 +40,11 @@ export async function whenReady(
   let warning: NodeJS.Timeout | undefined;
   const warnLater = (waitedMs: number): void => {
     const delayMs = Math.min(Math.max(waitedMs, WARN_AFTER_MS), WARN_EVERY_MS_MAX);
-    // The error of the timeout gives the same reason.
+    // Skip the warning, because the timeout error will give the same reason.
     if (waitedMs + delayMs >= (timeoutMs ?? Number.POSITIVE_INFINITY)) return;
     warning = setTimeout(() => {
       warnLater(waitedMs + delayMs);
-      // A node that knows of no obstacle may only be slow, so it gets until the second report.
+      // A node that reports no obstacle may just be slow, so skip the first warning.
       if (waitedMs === 0 && handle?.view().waiting === undefined) return;
       warn(`ready() has been waiting for ${formatExactDuration(waitedMs + delayMs)}: ${lacking(handle)}`);
     }, delayMs);

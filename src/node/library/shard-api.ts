@@ -1,4 +1,4 @@
-/** Reading the active shard map, for applications. */
+/** Lets applications read the active shard map. */
 import { checkShard } from '../../api/shared-checks.ts';
 import type { NodeId, ShardId } from '../../model/ids.ts';
 import { ShardKeyError, shardOfBytes, shardOfInteger, shardOfString } from '../../model/shard-functions.ts';
@@ -7,29 +7,34 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 
 export interface ShardNumbering {
   /**
-   * Selects a numbering by its number of shards. While the number of shards is being changed there are two numberings,
-   * and the shards of both have owners. Default: the older numbering, until the change is done.
+   * Selects a numbering by its number of shards. During a resize there are two numberings, and the shards of both have
+   * owners. Default: the old numbering, until the resize is complete.
    */
   readonly shardCount?: number;
 }
 
 export interface ShardReadings {
-  /** The node that owns `shard` by the active map; undefined when there is no map or no such shard. */
+  /**
+   * Returns the node that owns `shard` according to the active map, or undefined if there is no map or no such shard.
+   */
   ownerOf(shard: number, of?: ShardNumbering): NodeId | undefined;
-  /** The standbys of `shard` in the order of succession. Its owner sends them what they need. */
+  /**
+   * Returns the standbys of `shard` in order of succession. The shard's owner is responsible for sending them the data
+   * that they need.
+   */
   standbysOf(shard: number, of?: ShardNumbering): NodeId[];
-  /** As `FunkNode.owns`. */
+  /** Works like `FunkNode.owns`. */
   owns(shard: number, of?: ShardNumbering): Ownership | undefined;
-  /** The number of shards in the default numbering; 0 before the first map. */
+  /** The number of shards in the default numbering, or 0 if there is no map yet. */
   readonly count: number;
-  /** The new number of shards while it changes; else undefined. */
+  /** The new number of shards during a resize, and undefined otherwise. */
   readonly nextCount: number | undefined;
 }
 
-/** Text, bytes or an integer; a hash function makes a shard of it. */
+/** A key that a hash function maps to a shard. It can be a string, bytes or an integer. */
 export type ShardKey = string | Uint8Array | number | bigint;
 
-/** `handleOf`: undefined before the node has started. */
+/** `handleOf` returns undefined until the node has started. */
 export function shardReadings(handleOf: () => NodeHandle | undefined): ShardReadings {
   const mapOf = (): ShardMap | undefined => handleOf()?.view().shardMap;
   return {
@@ -55,9 +60,9 @@ export function shardReadings(handleOf: () => NodeHandle | undefined): ShardRead
   };
 }
 
-/** By the default hash functions, which are those of clusterfunk. */
+/** Returns a key's owner, using the default hash functions, which match clusterfunk's. */
 export function ownerOfKey(map: ShardMap | undefined, key: ShardKey): NodeId | undefined {
-  // The key is checked without a map, too: a wrong one is an error from the first call on.
+  // Validate the key even if there is no map, so that an invalid key fails from the first call.
   const shard = shardOfKey(key, map?.shardCount ?? 1);
   return map?.owners[map.ownerOf[shard] ?? -1]?.node;
 }
@@ -69,7 +74,7 @@ function shardOfKey(key: ShardKey, shardCount: number): ShardId {
   throw new ShardKeyError(`the key must be text, bytes or an integer, not ${key === null ? 'null' : typeof key}`);
 }
 
-/** Whether the node serves a shard of a numbering at this instant. */
+/** Checks whether the node is currently serving a shard in the given numbering. */
 export function ownsOf(handle: NodeHandle | undefined, shard: number, of?: ShardNumbering): Ownership | undefined {
   checkShard(shard, of);
   if (handle === undefined) return undefined;
@@ -79,7 +84,8 @@ export function ownsOf(handle: NodeHandle | undefined, shard: number, of?: Shard
   if (slot === undefined) return undefined;
   const ownership = handle.owns(slot as ShardId);
   if (ownership === undefined) return undefined;
-  // A node in another thread may have changed the numbering in between: then this is the answer for another shard.
+  // A node in another thread may have changed the numbering in the meantime, in which case the result is for a
+  // different shard.
   const after = handle.view().shardMap;
   const isSame = after?.shardCount === before?.shardCount && after?.nextShardCount === before?.nextShardCount;
   return isSame ? { ...ownership, shard: shard as ShardId } : undefined;

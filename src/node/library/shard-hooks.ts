@@ -1,4 +1,7 @@
-/** Converts the hooks of an application to functions of plain values, which can be called from another thread. */
+/**
+ * Converts an application's hooks into functions that take plain values, so that they can be called from another
+ * thread.
+ */
 import { bytes as bytesArgument, checkCall, wholeNumber } from '../../base/arguments.ts';
 import type { ShardId } from '../../model/ids.ts';
 import { HANDED_OVER_BYTES_MAX, SHARD_STATE_BYTES_MAX, type ShardState } from '../../model/shard-map.ts';
@@ -12,12 +15,12 @@ import {
   type ShardHooks,
 } from '../../model/ports/shard-hooks.ts';
 
-/** Why the signal of a call was aborted. */
+/** Returns the reason why a call's signal was aborted. */
 export function hookEndOf(signal: AbortSignal): HookEnd {
   return signal.reason instanceof HookOverError ? signal.reason.reason : 'stopped';
 }
 
-/** The functions that a `NodeRunner` calls. */
+/** Returns the functions that a `NodeRunner` calls. */
 export function hookCalls({ onRelease, onAcquire, servesBeforeAcquired }: ShardHooks): {
   readonly onRelease?: (call: ReleaseCall) => Promise<readonly ShardState[]>;
   readonly onAcquire?: (call: AcquireCall) => Promise<void>;
@@ -38,7 +41,7 @@ export function hookCalls({ onRelease, onAcquire, servesBeforeAcquired }: ShardH
   };
 }
 
-/** The shard states that one release hands over, with their limits. */
+/** Collects the shard states that one release hands over, and enforces their size limits. */
 class HandedStates {
   readonly #shards: ReadonlySet<ShardId>;
   readonly #states: Map<ShardId, Uint8Array> = new Map();
@@ -60,7 +63,7 @@ class HandedStates {
       throw new HandOverRefusedError(
         `the state in one release is ${size} bytes, but the limit is ${HANDED_OVER_BYTES_MAX}`,
       );
-    // Copied: the application may reuse one buffer for all shards.
+    // Copy the bytes, because the application may reuse one buffer for all shards.
     this.#states.set(shard, new Uint8Array(bytes));
     this.#size = size;
   }

@@ -1,6 +1,6 @@
 /**
- * Does what this node has to do when the certificate authority of the cluster is exchanged, and closes its ports to removed nodes: the store says which
- * authorities count, and which nodes were removed.
+ * Carries out this node's part of a CA rotation, and denies removed nodes access to its ports. The store records which
+ * CAs are trusted and which nodes have been removed.
  */
 import { backoffMs } from '../../base/backoff.ts';
 import type { IssuedCertificate } from '../../client/certificate-request.ts';
@@ -24,9 +24,12 @@ import type { NodeSecurity } from './open-security.ts';
 
 const RETRY_MIN_MS = 250;
 const RETRY_MAX_MS = 10_000;
-/** At a start a leader is found within this. */
+/** At startup, a leader is found within this time. */
 const LONG_MS = 2_000;
-/** How often a node that receives no log entries asks for changes: a non-member, or a node without a leader. */
+/**
+ * The interval at which a node that receives no log entries polls for changes. This applies to non-members and to nodes
+ * without a leader.
+ */
 const ASK_EVERY_MS = 5_000;
 
 export interface FollowerParts {
@@ -34,16 +37,16 @@ export interface FollowerParts {
   readonly renewal: Pick<CertificateRenewal, 'renew'>;
   readonly handle: Pick<NodeHandle, 'view' | 'setTags'>;
   readonly store: StoreAccess;
-  /** Gossip ports that the node remembers. */
+  /** The gossip addresses that the node remembers. */
   readonly peers: readonly Endpoint[];
-  /** Undefined if the keys are the user's own. */
+  /** The gossip keys, or undefined if the user manages them. */
   readonly gossipKeys: GossipKeys | undefined;
-  /** With the present addresses of the node. */
+  /** Returns the configuration, including the node's current addresses. */
   readonly config: () => NodeConfig;
   readonly logger: Logger;
-  /** Called with the reason when the other nodes refuse this node's certificate, and with undefined when they accept it. */
+  /** Called with the reason when other nodes reject this node's certificate, and with undefined when they accept it. */
   readonly onRefused?: (reason: string | undefined) => void;
-  /** Milliseconds since 1970. */
+  /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
 }
 
@@ -60,7 +63,7 @@ export class AuthorityFollower implements Disposable {
   #mark: string | undefined;
   #logged = '';
   #cause: string | undefined;
-  /** Of the last exchange. */
+  /** The hash of the gossip key in the most recent rotation. */
   #gossipKey: string | undefined;
 
   constructor(parts: FollowerParts) {
@@ -73,7 +76,8 @@ export class AuthorityFollower implements Disposable {
       this.#seen = { exchange, shutOut };
       if (isNews) this.#look();
     });
-    // A node that is removed while it is unreachable never receives that entry. It only loses its leader.
+    // A node that is removed while it is unreachable never receives the removal entry. It only notices that it has no
+    // leader.
     this.#leaderCheck = setInterval(() => {
       if (parts.handle.view().leader === undefined && !this.#isWorking) this.#look();
     }, ASK_EVERY_MS).unref();
@@ -87,7 +91,7 @@ export class AuthorityFollower implements Disposable {
     clearInterval(this.#leaderCheck);
   }
 
-  /** One at a time. */
+  /** Starts a check. Only one check runs at a time. */
   #look(): void {
     if (this.#isWorking) {
       this.#isAskedAgain = true;
@@ -111,14 +115,17 @@ export class AuthorityFollower implements Disposable {
       },
       async (error: unknown) => {
         this.#report(error);
-        // At a start, too, there is no leader for a while.
+        // Ignore a quick first failure, because there is also briefly no leader at startup.
         if (now() - startedAt >= LONG_MS || this.#retries > 0) await this.#lookForCause().catch(() => undefined);
         done(backoffMs(this.#retries++, RETRY_MIN_MS, RETRY_MAX_MS));
       },
     );
   }
 
-  /** A leader is asked: what the store of this node has at its start may be of an exchange that is long over. */
+  /**
+   * Reads the state from the leader, because at startup this node's own store may describe a rotation that ended long
+   * ago.
+   */
   async #follow(): Promise<void> {
     const { security, store } = this.#parts;
     const { exchange, shutOut } = await readAuth(store);
@@ -127,12 +134,15 @@ export class AuthorityFollower implements Disposable {
     identity.shutOut(shutOut);
     const { certificate, authorities } = identity.material;
     const signer = signerOf(certificate, exchange === undefined ? authorities : [exchange.former, exchange.next]);
-    // The store may be from a backup of a cluster with other authorities.
+    // The store may have been restored from a backup of a cluster with different CAs.
     if (exchange === undefined || signer === undefined) await this.#settle(signer);
     else await this.#exchange(exchange, signer);
   }
 
-  /** No authority is exchanged: the one counts that has signed for this node. */
+  /**
+   * Handles the case in which no rotation is in progress. Only the CA that signed this node's certificate remains
+   * trusted.
+   */
   async #settle(signer: string | undefined): Promise<void> {
     const { security, logger, gossipKeys } = this.#parts;
     if (signer !== undefined && security.identity.material.authorities.length > 1) {
@@ -141,7 +151,7 @@ export class AuthorityFollower implements Disposable {
       const [own = ''] = certificatesIn(identity.material.certificate);
       identity.replace({ ...identity.material, certificate: own + signer });
       folder?.renew(identity.material);
-      // Undefined when this node was down at the end of the exchange.
+      // `#gossipKey` is undefined if this node was down when the rotation ended.
       if (this.#gossipKey !== '') await gossipKeys?.dropOthers();
       this.#believe([signer]);
       logger.log('info', 'security', {
@@ -165,7 +175,7 @@ export class AuthorityFollower implements Disposable {
       if (isVoter && keys.next?.certificate === next) keys.signBy(keys.next);
       await gossipKeys?.use(exchange.gossipKey);
     }
-    // It has logged why it was refused.
+    // The renewal has already logged why it failed.
     if (phase === 'signing' && signer !== next && !(await renewal.renew(next))) throw new RenewalRefusedError();
     await this.#tell(doneMark(exchange));
   }
@@ -175,7 +185,7 @@ export class AuthorityFollower implements Disposable {
     return gossipKeys === undefined || gossipKey === '' || gossipKeys.has(gossipKey);
   }
 
-  /** A voter that has the keys gives them to nodes of the cluster. */
+  /** Fetches the new keys from a voter that has them. Voters provide them to any node of the cluster. */
   async #takeKeys(exchange: AuthorityExchange, hasAuthorityKey: boolean): Promise<void> {
     const { security, gossipKeys } = this.#parts;
     const lacksGossipKey = !this.#hasGossipKey(exchange);

@@ -1,4 +1,4 @@
-/** Asks the voters in sight for another certificate of this node, to which it shows the present one. */
+/** Requests a new certificate for this node from the known voters, authenticating with the current one. */
 import type { IssuedCertificate } from '../../client/certificate-request.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -10,14 +10,17 @@ import { hostsOf, type NodeSecurity } from './open-security.ts';
 export interface VoterQuestion {
   readonly security: NodeSecurity;
   readonly handle: Pick<NodeHandle, 'view'>;
-  /** With the present addresses of the node. */
+  /** Returns the configuration, including the node's current addresses. */
   readonly config: () => NodeConfig;
-  /** Milliseconds since 1970. */
+  /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
   readonly signal: AbortSignal;
 }
 
-/** The first answer that has what is wanted. Rejects with the reasons of all voters, or with that of the signal. */
+/**
+ * Resolves with the first response that `isWanted` accepts. Rejects with an error that lists each voter's reason, or
+ * with the signal's abort reason.
+ */
 export async function certificateByVoter(
   { security, handle, config, now, signal }: VoterQuestion,
   isWanted: (issued: IssuedCertificate) => boolean,

@@ -1,4 +1,7 @@
-/** Renews the certificate of a node at half of its life. A voter signs its own; another node asks a voter, to which it shows the present one. */
+/**
+ * Renews a node's certificate halfway through its lifetime. A voter signs its own certificate. Other nodes request one
+ * from a voter, authenticating with their current certificate.
+ */
 import { X509Certificate } from 'node:crypto';
 import type { IssuedCertificate } from '../../client/certificate-request.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
@@ -11,19 +14,22 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { certificateByVoter } from './certificate-by-voter.ts';
 import { type NodeSecurity, ownCertificate } from './open-security.ts';
 
-/** Also finds out when the clock of the machine was set. */
+/** Limiting the timer's duration also detects changes to the system clock. */
 const LOOK_MS_MAX = 300_000;
 const RETRY_MS_MIN = 100;
 
 export interface RenewalParts {
   readonly security: NodeSecurity;
   readonly handle: Pick<NodeHandle, 'view'>;
-  /** With the present addresses of the node. */
+  /** Returns the configuration, including the node's current addresses. */
   readonly config: () => NodeConfig;
   readonly logger: Logger;
-  /** Milliseconds since 1970. */
+  /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
-  /** Of the certificates that a voter signs for itself. One that lasts longer is renewed as early as these. */
+  /**
+   * The lifetime of the certificates that a voter signs for itself. A certificate with a longer lifetime is renewed as
+   * early as these are.
+   */
   readonly lifeMs?: number | undefined;
 }
 
@@ -32,7 +38,7 @@ export class CertificateRenewal implements Disposable {
   readonly #stop: AbortController = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #logged = '';
-  /** Voters that lag behind would sign by the one before. */
+  /** The CA that must sign the certificate, because lagging voters would sign with the previous one. */
   #signer: string | undefined;
   #underWay: Promise<boolean> = Promise.resolve(true);
 
@@ -46,10 +52,13 @@ export class CertificateRenewal implements Disposable {
     clearTimeout(this.#timer);
   }
 
-  /** At once: the node has other addresses, which its certificate names, or another authority signs. False when it has to be tried again. */
+  /**
+   * Renews the certificate immediately, because the node's addresses have changed or a new CA is signing. Resolves with
+   * false if the renewal must be retried.
+   */
   renew(signer?: string): Promise<boolean> {
     this.#signer = signer ?? this.#signer;
-    // Of two at the same time the older certificate could come last.
+    // Serialize renewals, because with two concurrent ones the older certificate could be installed last.
     this.#underWay = this.#underWay.then(() => this.#renew());
     return this.#underWay;
   }
@@ -60,7 +69,7 @@ export class CertificateRenewal implements Disposable {
     try {
       const { certificate, key } = await this.#renewed();
       if (this.#stop.signal.aborted) return false;
-      // Whom the node believes may have changed meanwhile.
+      // The trusted CAs may have changed in the meantime.
       const material = { ...security.identity.material, certificate, key };
       security.folder?.renew(material);
       security.identity.replace(material);
@@ -85,14 +94,16 @@ export class CertificateRenewal implements Disposable {
     const { certificate } = security.identity.material;
     const { validFrom, validTo } = new X509Certificate(certificate);
     const [issuedAt, endsAt] = [Date.parse(validFrom) + EARLY_START_MS, Date.parse(validTo)];
-    // One that has not begun was made by a clock that was ahead, and others refuse it. Before the authority began, the clock is wrong now.
+    // A certificate that is not valid yet was issued while the clock was ahead, and other nodes reject it. If the CA is
+    // not valid yet either, it is the current clock that is wrong.
     const { signing } = security.keys;
     const isEarly =
       signing !== undefined &&
       now() < Date.parse(validFrom) &&
       now() >= Date.parse(new X509Certificate(signing.certificate).validFrom);
     const inMs = isEarly ? 0 : issuedAt + Math.min(endsAt - issuedAt, lifeMs) / 2 - now();
-    // After a failure it is tried ten times in the time that is left; a node that was off for long tries at once.
+    // After a failure, retry after a tenth of the remaining time. A node that has been down for a long time tries
+    // immediately.
     const laterMs = this.#logged === '' ? 0 : (endsAt - now()) / 10;
     const waitMs = inMs > 0 ? inMs : Math.max(RETRY_MS_MIN, laterMs);
     const isDue = waitMs <= LOOK_MS_MAX;

@@ -1,6 +1,7 @@
 /**
- * Looks at nodes that mDNS shows under the name of a secured cluster and that do not become members: two machines were started with `--secure` at once, or
- * one without a token. Gossip alone would only drop what it cannot decrypt.
+ * Investigates nodes that mDNS advertises under a secured cluster's name but that do not become members. This happens
+ * when two machines are started with `--secure` at the same time, or when one is started without a token. Gossip alone
+ * would silently drop the packets that it cannot decrypt.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { NodeNotReachedError, shownAuthority, WrongAuthorityError } from '../../io/tls/shown-authority.ts';
@@ -10,7 +11,7 @@ import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_EP_SERF } from '../../model/tags.ts';
 
-/** To join takes a node a second or two. */
+/** The time to wait before investigating a node. Joining normally takes a second or two. */
 const PATIENCE_MS = 10_000;
 const LOOKED_AT_MAX = 64;
 const ADVICE =
@@ -21,11 +22,14 @@ export interface ForeignClustersOptions {
   readonly handle: Pick<NodeHandle, 'view'>;
   readonly identity: TlsIdentity;
   readonly logger: Logger;
-  /** The application has no logger, so the report also becomes a process warning: both clusters would run its schedules. */
+  /**
+   * Whether the application has no logger. If so, the report is also emitted as a process warning, because both
+   * clusters would run the application's schedules.
+   */
   readonly isSilent?: boolean;
-  /** Milliseconds since 1970. */
+  /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
-  /** 10 s unless given. */
+  /** The time to wait before investigating a node. Default: 10 s. */
   readonly patienceMs?: number;
 }
 
@@ -42,7 +46,7 @@ export class ForeignClusters implements Disposable {
     this.#stop.abort();
   }
 
-  /** Gossip ports that mDNS shows. Each is looked at once. */
+  /** Receives the gossip addresses that mDNS has found. Each one is investigated once. */
   heard(endpoints: readonly Endpoint[]): void {
     for (const endpoint of endpoints) {
       const text = formatEndpoint(endpoint);

@@ -1,4 +1,7 @@
-/** The keys for gossip of a secured node, which change with the authority: who has the files of a removed node could go on in gossip by them. */
+/**
+ * Manages a secured node's gossip keys. They are rotated together with the CA, because anyone who has a removed node's
+ * files could otherwise keep using them to take part in gossip.
+ */
 import { createHash, randomBytes } from 'node:crypto';
 import type { IdentityFolder } from '../../io/tls/identity-folder.ts';
 import type { NodeLoop } from '../node-loop.ts';
@@ -9,13 +12,16 @@ export class GossipKeys {
   readonly #loop: Pick<NodeLoop, 'cluster' | 'request'>;
   readonly #folder: IdentityFolder | undefined;
 
-  /** `folder`: undefined for a node that keeps its identity in memory alone. */
+  /** `folder` is undefined for a node that keeps its identity only in memory. */
   constructor(loop: Pick<NodeLoop, 'cluster' | 'request'>, folder: IdentityFolder | undefined) {
     this.#loop = loop;
     this.#folder = folder;
   }
 
-  /** Resolves with the hash of a new key, by which others will know it; empty while gossip is not encrypted. */
+  /**
+   * Generates a new key, and resolves with the hash by which other nodes will identify it. The result is empty if
+   * gossip is not encrypted.
+   */
   async create(): Promise<string> {
     if (this.#present.length === 0) return '';
     const key = new Uint8Array(randomBytes(KEY_BYTES));
@@ -27,19 +33,19 @@ export class GossipKeys {
     return keyOf(hash, this.#present) !== undefined;
   }
 
-  /** This node reads what is encrypted by it. */
+  /** Adds a key, so that this node can decrypt messages that use it. */
   async add(key: Uint8Array): Promise<void> {
     await this.#change([...this.#present, key]);
   }
 
-  /** This node encrypts by it from now on. */
+  /** Makes the key with this hash the primary key, which this node encrypts with. */
   async use(hash: string): Promise<void> {
     const key = keyOf(hash, this.#present);
     if (key === undefined || key === this.#present[0]) return;
     await this.#change([key, ...this.#present.filter((other) => other !== key)]);
   }
 
-  /** All but the one that is used end. */
+  /** Removes all keys except the primary key. */
   async dropOthers(): Promise<void> {
     if (this.#present.length > 1) await this.#change(this.#present.slice(0, 1));
   }
@@ -63,7 +69,7 @@ export function keyOf(hash: string, keys: readonly Uint8Array[]): Uint8Array | u
   return keys.find((key) => hashOfKey(key) === hash);
 }
 
-/** The key is random and long: its hash is no secret. */
+/** The key is long and random, so its hash need not be kept secret. */
 function hashOfKey(key: Uint8Array): string {
   return createHash('sha256').update(key).digest('hex');
 }

@@ -1,4 +1,7 @@
-/** Finds a node of the cluster that a token is for, by `--join` or mDNS, and asks it for a certificate, again and again until one answers. */
+/**
+ * Finds a node of a token's cluster through `--join` or mDNS and requests a certificate from it, retrying until a node
+ * responds.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backoffMs } from '../../base/backoff.ts';
 import { CallRefusedError } from '../../client/client-errors.ts';
@@ -19,7 +22,7 @@ import { resolveAddresses } from '../join-addresses.ts';
 const RETRY_MIN_MS = 500;
 const RETRY_MAX_MS = 10_000;
 const SEARCH_MS = 1_500;
-/** gRPC statuses that another attempt does not change. */
+/** The gRPC statuses that are not worth retrying. */
 const FINAL: readonly string[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'INVALID_ARGUMENT', 'UNIMPLEMENTED'];
 
 export interface TokenJoin {
@@ -29,11 +32,11 @@ export interface TokenJoin {
   readonly logger: Logger;
   readonly now: () => number;
   readonly signal: AbortSignal;
-  /** Gossip ports that the node remembers. */
+  /** The gossip addresses that the node remembers. */
   readonly peers: readonly Endpoint[];
 }
 
-/** Rejects with {@link ConfigError}, which has the reason of the cluster, or with the reason of the signal. */
+/** Rejects with a {@link ConfigError} that contains the cluster's reason, or with the signal's abort reason. */
 export async function joinByToken(wanted: TokenJoin): Promise<IssuedCertificate> {
   const { config, logger, signal } = wanted;
   let logged = '';
@@ -49,7 +52,7 @@ export async function joinByToken(wanted: TokenJoin): Promise<IssuedCertificate>
     const text =
       'no node of the cluster has issued a certificate to this node yet: ' +
       `${reasons.join('; ') || 'mDNS found no nodes: start another node with --zeroconf as well, or specify one with --join'}`;
-    // One reason tells the time.
+    // One of the reasons includes the current time, which must not make the message count as new.
     const reason = text.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, '');
     if (reason !== logged) logger.log('warn', 'security', { text });
     logged = reason;
@@ -83,7 +86,10 @@ async function askAll(
   return { reasons };
 }
 
-/** `isThorough`: the first node that mDNS shows was none that helps, so all are awaited. */
+/**
+ * Returns the addresses to try. `isThorough` waits for all mDNS results, and is set once the first node that mDNS found
+ * did not help.
+ */
 export async function addressesOf(
   config: NodeConfig,
   isThorough: boolean,
@@ -94,7 +100,10 @@ export async function addressesOf(
   return { endpoints: [...endpoints, ...found], failures };
 }
 
-/** The gossip ports of nodes that mDNS shows under the name of the cluster. Rejects with DiscoveryError when mDNS cannot be used. */
+/**
+ * Returns the gossip addresses of the nodes that mDNS advertises under the cluster's name. Rejects with
+ * `DiscoveryError` if mDNS cannot be used.
+ */
 export async function nodesInSight(
   { interface: on, clusterName }: NodeConfig,
   { isThorough, signal }: { readonly isThorough: boolean; readonly signal: AbortSignal },

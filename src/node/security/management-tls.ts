@@ -1,4 +1,7 @@
-/** `--tls`: management by TLS with a certificate of the user's, in a cluster whose other ports have none. */
+/**
+ * Implements `--tls`, which secures the management port with the user's own certificate while the cluster's other ports
+ * remain unencrypted.
+ */
 import { ConfigError } from '../../config/config-error.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import { SystemClock } from '../../io/system-clock.ts';
@@ -6,7 +9,10 @@ import { OwnCertificateError, OwnCertificates } from '../../io/tls/own-certifica
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 
-/** Rejects with {@link ConfigError} when the files cannot be used. `closers` gets what ends the watch of the files. */
+/**
+ * Rejects with {@link ConfigError} if the files cannot be used. Adds a function to `closers` that stops watching the
+ * files.
+ */
 export async function managementTls(
   { tls, caFile, certFile, keyFile }: NodeConfig,
   logger: Logger,
@@ -16,7 +22,8 @@ export async function managementTls(
   if (!tls || caFile !== undefined || certFile === undefined || keyFile === undefined) return {};
   const clock = new SystemClock();
   try {
-    // Nodes forward commands to each other's management port: they believe what their own certificate names.
+    // Nodes forward commands to each other's management ports, so they trust the certificates in their own certificate
+    // file.
     const files = { caFile: certFile, certFile, keyFile };
     const certificates = await OwnCertificates.open(files, { logger, now: () => clock.wall(), onReloadFailed });
     closers.push(async () => certificates[Symbol.dispose]());

@@ -1,4 +1,7 @@
-/** The identity of a node at its start: read from its data directory, made for a new cluster, or given by a cluster for a token. */
+/**
+ * Establishes a node's identity at startup. The identity is read from the data directory, created for a new cluster, or
+ * issued by a cluster in exchange for a token.
+ */
 import { randomBytes, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
@@ -25,61 +28,71 @@ import { clockText } from '../clock-check.ts';
 import { keepRound, keptRound, laterRound } from './secure-rounds.ts';
 
 const GOSSIP_KEY_BYTES = 32;
-/** A clock that is wrong by more is worth a warning. */
+/** A clock that is off by more than this causes a warning. */
 const CLOCK_TOLERANCE_MS = 60_000;
-/** How often a clock that is not set yet is read. */
+/** The interval at which a clock that has not been set yet is polled. */
 const CLOCK_LOOK_MS = 500;
-/** An earlier time is certainly wrong, so the certificate is not to blame. */
+/** A clock that shows an earlier time is certainly wrong, so the certificate is not to blame. */
 const CLOCK_UNSET_BEFORE = Date.UTC(2025, 0);
-/** Other nodes that are asked how far a running cluster is secured, and how long that may take. */
+/**
+ * The maximum number of other nodes that are asked for the progress of securing a running cluster, and the timeout for
+ * those requests.
+ */
 const ASKED_MAX = 16;
 const ASKED_MS = 3_000;
 
 export interface SecurityStart {
   readonly config: NodeConfig;
   readonly nodeId: NodeId;
-  /** Where the identity is kept; undefined: in memory alone. */
+  /** The directory in which the identity is stored, or undefined to keep it only in memory. */
   readonly dataDir: string | undefined;
-  /** Of the data that the node has. */
+  /** The cluster that the node's data belongs to. */
   readonly clusterId: ClusterId | undefined;
-  /** By that data, no other node votes. */
+  /** Whether this node is the only voter according to its data. */
   readonly isOnlyVoter: boolean;
-  /** Gossip ports that the node remembers. */
+  /** The gossip addresses that the node remembers. */
   readonly peers: readonly Endpoint[];
   readonly logger: Logger;
-  /** The application has given no logger, so `logger` reaches nobody. */
+  /** Whether the application provided no logger, in which case the output of `logger` is discarded. */
   readonly isSilent?: boolean;
-  /** Milliseconds since 1970. */
+  /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
-  /** Of certificates that are renewed or given; 90 days unless given. For tests. */
+  /** Lets tests set the lifetime of renewed and issued certificates. Default: 90 days. */
   readonly certificateLifeMs?: number | undefined;
-  /** Called when changed certificate files are refused. */
+  /** Called when changed certificate files are rejected. */
   readonly onReloadFailed?: () => void;
-  /** Ends the wait for a cluster to join. */
+  /** Aborts the wait for a cluster to join. */
   readonly signal: AbortSignal;
 }
 
 export interface NodeSecurity {
   readonly identity: CurrentIdentity;
-  /** By which voters sign. */
+  /** The CA keys with which a voter signs certificates. */
   readonly keys: AuthorityKeys;
-  /** Undefined: in memory alone. */
+  /** The identity's directory, or undefined if the identity is kept only in memory. */
   readonly folder: IdentityFolder | undefined;
-  /** With what follows from the identity: the file with the keys for gossip, and who creates the cluster. */
+  /**
+   * The configuration, including the settings that the identity implies: the gossip keyring file, and whether this node
+   * creates the cluster.
+   */
   readonly config: NodeConfig;
-  /** For a node without such a file. */
+  /** The gossip keys of a node that has no keyring file. */
   readonly gossipKeys: readonly Uint8Array[] | undefined;
-  /** This node has secured its cluster, and users are not enforced yet. */
+  /** Whether this node has secured its cluster, but authentication is not enforced yet. */
   readonly isUnfinished: boolean;
-  /** How gossip goes with the connections while a running cluster is secured; undefined: by keys of the user's own, it does not change. */
+  /**
+   * Returns the gossip encryption checks for each round of securing a running cluster. Returns undefined if the user
+   * manages the gossip keys, in which case the checks do not change.
+   */
   readonly checksOf: (plain: PlainConnections) => GossipChecks | undefined;
-  /** Certificates of the user's own. */
+  /** The user's own certificates, if they are in use. */
   readonly own?: OwnCertificates;
 }
 
 /**
- * Undefined for a node that is not secured.
- * Rejects with {@link ConfigError} when the identity does not fit the settings, or the cluster refuses the token; with IdentityFolderError.
+ * Resolves with undefined for a node that is not secured. Rejects with {@link ConfigError} if the identity does not
+ * match the settings or the cluster rejects the token, and with `IdentityFolderError` if the identity's files cannot be
+ * used.
  */
 export async function openSecurity(start: SecurityStart): Promise<NodeSecurity | undefined> {
   const { config, dataDir, clusterId, isOnlyVoter, logger } = start;
@@ -93,7 +106,7 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
     for (const text of folder.closeToOthers()) logger.log('warn', 'security', { text });
     refuseOther(folder, kept, start);
     await untilBegun(folder, kept, start);
-    // The token of a cluster that has exchanged its authority while this node was away, or of another cluster.
+    // Either the cluster rotated its CA while this node was down, or the token is for a different cluster.
     if (token !== undefined && !isByAuthorityOf(token, kept)) return await rejoin(start, folder, token, kept);
     const ended = useProblem(kept, start);
     const usable = ended === undefined ? kept : kept.authority && renewed(kept.authority, folder, kept, start);
@@ -122,7 +135,7 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
       ]);
     if (config.zeroconf) await refuseSecond(start);
   }
-  // The others have no certificate yet.
+  // In a running cluster, the other nodes have no certificates yet.
   const isRunning = clusterId !== undefined && (!isOnlyVoter || start.peers.length > 0);
   const plain = isRunning ? 'sent' : 'refused';
   const create = (): NodeSecurity => {
@@ -131,14 +144,17 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
   };
   if (clusterId !== undefined || !config.zeroconf || dataDir === undefined || config.dataDir !== undefined)
     return create();
-  // Workers that start at the same time do not see each other by mDNS.
+  // Workers that start at the same time do not see each other through mDNS.
   return await decideAmongSiblings(dataDir, async (siblings) => {
     await refuseBesideSecured(config, siblings);
     return create();
   });
 }
 
-/** A node with an id of its own may start afresh beside the directory of a stopped cluster. */
+/**
+ * Throws if a sibling directory already has a secured cluster. A node with an explicit ID may start a new cluster next
+ * to the directory of a stopped one.
+ */
 async function refuseBesideSecured({ clusterName, nodeId }: NodeConfig, siblings: readonly string[]): Promise<void> {
   for (const path of siblings.filter((one) => existsSync(new IdentityFolder(one).path))) {
     if (nodeId !== undefined && (await runningProcess(path)) === undefined) continue;
@@ -150,7 +166,10 @@ async function refuseBesideSecured({ clusterName, nodeId }: NodeConfig, siblings
   }
 }
 
-/** A node that was away while a running cluster was secured learns from the others how far they are. */
+/**
+ * Determines the current round of securing a running cluster. A node that was down during the process learns it from
+ * the other nodes.
+ */
 async function roundOf(start: SecurityStart, material: TlsMaterial): Promise<PlainConnections> {
   const { config, dataDir } = start;
   const begun = keptRound(dataDir) ?? config.plainConnections;
@@ -171,25 +190,28 @@ async function roundOf(start: SecurityStart, material: TlsMaterial): Promise<Pla
   return plain;
 }
 
-/** A node without a log keeps its identity where `--data-dir` says; without that option, in memory alone. */
+/**
+ * Returns the directory in which a node without a log stores its identity, which is `--data-dir`. Without that option,
+ * the identity is kept only in memory.
+ */
 export function identityHome({ kind, inMemory, dataDir }: NodeConfig): string | undefined {
   return kind === 'voter' || inMemory ? undefined : dataDir;
 }
 
-/** Such a node has the name for which its certificate was given. */
+/** Returns the ID in the stored certificate of a node without a log, because such a node must use that name. */
 export function keptNodeId(config: NodeConfig): NodeId | undefined {
   const home = identityHome(config);
   const kept = home === undefined ? undefined : new IdentityFolder(home).read();
   return kept?.identity.kind === 'node' ? kept.identity.nodeId : undefined;
 }
 
-/** Addresses and names by which programs may reach the node. */
+/** Returns the addresses and host names at which programs may reach the node. */
 export function hostsOf({ endpoints, interface: on }: NodeConfig): readonly string[] {
   const hosts = [on.address, hostname(), ...Object.values(endpoints).map(({ advertise }) => advertise.host)];
   return [...new Set(hosts)].filter((host) => /^[\w.:-]+$/.test(host) && host !== '0.0.0.0' && host !== '::');
 }
 
-/** Signed by the node itself, as only voters can. */
+/** Issues a certificate that the node signs for itself, which only voters can do. */
 export function ownCertificate(
   authority: Authority,
   identity: Identity,
@@ -225,7 +247,7 @@ function tokenIn(given: string): string {
   const text = readUserFile(given, { bytesMax: SECRET_BYTES_MAX });
   if (typeof text === 'string') return checkedToken(text);
   const code = /^cannot be read: (\w+)/.exec(text.problem)?.[1];
-  // A value that names no file may be a secret, so it is not printed.
+  // A value that is not a file name may be a secret, so it is not printed.
   throw new ConfigError([
     code === undefined
       ? `token: ${given} ${text.problem}`
@@ -244,7 +266,7 @@ function isByAuthorityOf(token: string, { material }: KeptIdentity): boolean {
   return typeof parts === 'string' || material.authorities.some((one) => fingerprintOf(one) === parts.fingerprint);
 }
 
-/** @throws {ConfigError} when the kept identity is that of another node. */
+/** @throws {ConfigError} if the stored identity belongs to another node. */
 function refuseOther({ path }: IdentityFolder, { identity }: KeptIdentity, { nodeId }: SecurityStart): void {
   if (identity.kind !== 'node' || identity.nodeId !== nodeId)
     throw new ConfigError([
@@ -253,7 +275,10 @@ function refuseOther({ path }: IdentityFolder, { identity }: KeptIdentity, { nod
     ]);
 }
 
-/** Machines without a battery for their clock begin in 1970, and get the time from the network later. Rejects with the reason of the signal. */
+/**
+ * Waits until the certificate is valid. Machines without a battery-backed clock start in 1970, and get the time from
+ * the network later. Rejects with the signal's abort reason.
+ */
 async function untilBegun(
   { path }: IdentityFolder,
   { authority, material }: KeptIdentity,
@@ -279,17 +304,20 @@ async function untilBegun(
   while (now() < startsAt) await sleep(CLOCK_LOOK_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
 }
 
-/** Why a certificate of this node and cluster cannot be used any more. */
+/** Returns the reason why this node's certificate can no longer be used, if there is one. */
 function useProblem({ material, identity }: KeptIdentity, { config, now }: SecurityStart): string | undefined {
   const role = identity.kind === 'node' ? identity.role : 'non-member';
   if (!mayBe(role, config.kind)) return `this node's certificate is for a ${role}, but its role is ${config.kind}`;
   const { validFrom, validTo: endsAt } = new X509Certificate(material.certificate);
-  // By a voter for itself, whose clock was ahead.
+  // This happens if a voter issued its own certificate while its clock was ahead.
   if (now() < Date.parse(validFrom)) return `this node's certificate is not valid before ${validFrom}`;
   return now() < Date.parse(endsAt) ? undefined : `this node's certificate expired on ${endsAt}`;
 }
 
-/** By its option this node would create a second cluster of the same name, which the first never joins. */
+/**
+ * Throws if mDNS finds a cluster with the same name. With `--secure`, this node would create a second cluster, which
+ * the first would never join.
+ */
 async function refuseSecond({ config, signal }: SecurityStart): Promise<void> {
   const { nodesInSight } = await import('./join-by-token.ts');
   const [other] = await nodesInSight(config, { isThorough: false, signal });
@@ -301,7 +329,7 @@ async function refuseSecond({ config, signal }: SecurityStart): Promise<void> {
   ]);
 }
 
-/** With what becomes of connections without TLS. */
+/** The startup options, together with the treatment of plaintext connections. */
 type DecidedStart = SecurityStart & { readonly plain: PlainConnections };
 
 function found(start: DecidedStart, folder: IdentityFolder | undefined): NodeSecurity {
@@ -347,7 +375,7 @@ async function rejoin(
   ]);
 }
 
-/** `kept`: of a node that was in the cluster before. */
+/** `kept` is the stored identity of a node that was in the cluster before. */
 async function join(
   start: SecurityStart,
   folder: IdentityFolder | undefined,
@@ -404,7 +432,7 @@ function secured(
     folder,
     isUnfinished: folder?.isUnfinished === true,
     checksOf: (round) => (hasOwnKeys ? undefined : gossipChecks(round)),
-    // A node that was interrupted at its first start creates the cluster at its second.
+    // A node whose first start was interrupted creates the cluster at its next start.
     config: {
       ...config,
       ...(!hasOwnKeys && checks),
@@ -415,7 +443,10 @@ function secured(
   };
 }
 
-/** Gossip goes with the connections: while some nodes have no key yet, it is plain, and later both kinds are read. */
+/**
+ * Gossip encryption follows the same rounds as connections. Gossip stays unencrypted while some nodes have no key yet,
+ * and after that both kinds of packets are accepted for a while.
+ */
 function gossipChecks(plain: PlainConnections): GossipChecks {
   return { verifyIncoming: plain === 'refused', verifyOutgoing: plain !== 'sent' };
 }

@@ -1,6 +1,7 @@
 /**
- * Logs the members whose certificates this node rejects, in a cluster with the user's own certificates. Gossip needs no TLS, so such a member looks
- * alive while all connections to it fail. Only the leader and nodes without a leader check, and each member only once.
+ * Logs the members whose certificates this node rejects, in a cluster that uses the user's own certificates. Gossip
+ * does not use TLS, so such a member appears alive even though all connections to it fail. Only the leader and nodes
+ * without a leader perform the check, and they check each member only once.
  */
 import { connect } from 'node:tls';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -20,7 +21,7 @@ export interface PeerCertificatesOptions {
   readonly logger: Logger;
 }
 
-/** Returns the function that stops the checks. */
+/** Starts the checks. Returns a function that stops them. */
 export function checkPeerCertificates({ handle, identity, logger }: PeerCertificatesOptions): () => void {
   const stopped = new AbortController();
   let checked = new Set<string>();
@@ -38,7 +39,7 @@ export function checkPeerCertificates({ handle, identity, logger }: PeerCertific
     const { id, leader, members } = handle.view();
     if (leader !== undefined && leader !== id) return;
     const peers = members.filter(({ name, status, tags }) => name !== id && status === 'alive' && tags.has(TAG_PLAIN));
-    // A member that has restarted may have another certificate.
+    // A member that has restarted may have a different certificate.
     checked = new Set(peers.map(({ name }) => name).filter((name) => checked.has(name)));
     for (const { name, address } of peers.filter((peer) => !checked.has(peer.name)).slice(0, CHECKS_PER_INTERVAL)) {
       checked.add(name);
@@ -55,14 +56,14 @@ export function checkPeerCertificates({ handle, identity, logger }: PeerCertific
 
 type Verdict = 'trusted' | 'unreachable' | { readonly issuer: string; readonly code: string };
 
-/** Completes a handshake and sends nothing. */
+/** Completes a TLS handshake without sending any data. */
 function verify({ host, port }: Endpoint, { authorities }: TlsMaterial, signal: AbortSignal): Promise<Verdict> {
   return new Promise((resolve) => {
     const options = { ...clusterTls({ authorities }), host, port, ALPNProtocols: ['h2'], rejectUnauthorized: false };
     const socket = connect(options, () => {
       const issuer = socket.getPeerX509Certificate()?.issuer?.replaceAll('\n', ', ') ?? 'an unnamed CA';
       resolve(socket.authorized ? 'trusted' : { issuer, code: String(socket.authorizationError) });
-      // A reset would make the other side log a failed handshake.
+      // A reset would make the peer log a failed handshake.
       socket.resume().end();
     });
     const close = (): void => void socket.destroy();

@@ -1,4 +1,4 @@
-/** Gives the user `root` the password that `funknode recover root-password` has left in the data directory. */
+/** Sets the `root` user's password to the one that `funknode recover root-password` left in the data directory. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Logins } from '../../api/access/access-control.ts';
@@ -17,7 +17,7 @@ interface Parts {
   readonly logger: Logger;
 }
 
-/** Tries until a leader has taken it. Returns the function that ends this. */
+/** Retries until a leader has accepted the password. Returns a function that stops the retries. */
 export function takeRootPassword(dataDir: string, parts: Parts): () => void {
   let isStopped = false;
   let timer: NodeJS.Timeout | undefined;
@@ -45,7 +45,7 @@ async function take(path: string, { store, logins, logger }: Parts): Promise<voi
   if (root === undefined) await changeAuth(store, { kind: 'addUser', user: ROOT, passwordHash });
   else await changeAuth(store, { kind: 'setPassword', user: ROOT, passwordHash });
   if (root?.roles.includes(ROOT) !== true) await changeAuth(store, { kind: 'grantRole', user: ROOT, role: ROOT });
-  // If the file came back after a power failure, it would undo later changes of the password.
+  // If the file reappeared after a power failure, it would undo later password changes.
   await removeDurably(path);
   logger.log('warn', 'security', { text: 'the user root now has the password from "funknode recover root-password"' });
 }

@@ -1,4 +1,7 @@
-/** Adds the first user of a secured cluster once it has a leader, and enforces users: until then there is nobody who may do anything but its nodes. */
+/**
+ * Adds a secured cluster's first user once the cluster has a leader, and then enforces authentication. Until then, only
+ * the cluster's own nodes have any access.
+ */
 import { join } from 'node:path';
 import { changeAuth, readAuth } from '../../api/access/auth-store.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -23,23 +26,23 @@ export interface SecuredCluster {
   readonly handle: NodeHandle;
   readonly store: StoreAccess;
   readonly logger: Logger;
-  /** Milliseconds since 1970. */
+  /** Returns the current time in Unix milliseconds. */
   readonly now: () => number;
 }
 
-/** Returns the function that ends this. */
+/** Secures the cluster as soon as it has a leader. Returns a function that cancels this. */
 export function secureWhenLed(cluster: SecuredCluster): () => void {
   const { handle, logger } = cluster;
   const { identity } = cluster.security;
   let isUnderWay = false;
-  /** The user `root` is there, and not needed before connections without TLS are refused. */
+  /** Whether the `root` user exists. It is not required until plaintext connections are rejected. */
   let isPrepared = false;
   let credential: string | undefined;
   let isStopped = false;
   let timer: NodeJS.Timeout | undefined;
   const look = (): void => {
     const { leader, id } = handle.view();
-    // With certificates of the user's own every voter would do it: the one that leads does.
+    // With the user's own certificates, every voter would attempt this, so only the leader does.
     const isWanted = cluster.security.isUnfinished ? leader !== undefined : leader === id;
     if (isUnderWay || isStopped || !isWanted || (isPrepared && identity.plain !== 'refused')) return;
     isUnderWay = true;
@@ -73,7 +76,10 @@ export function secureWhenLed(cluster: SecuredCluster): () => void {
   return end;
 }
 
-/** The credential is written first, and what is done already is left out: nobody is locked out by a crash in between. Resolves with its path. */
+/**
+ * Creates the `root` user, and resolves with the path of its credential. The credential is written first, and steps
+ * that are already done are skipped, so a crash in between cannot lock the operator out.
+ */
 async function prepare(cluster: SecuredCluster): Promise<string | undefined> {
   const { security, store, logger } = cluster;
   const { users } = await readAuth(store);
@@ -125,7 +131,10 @@ function rootCredential(authority: Authority, { security, handle, now }: Secured
   };
 }
 
-/** Returns the path. A service may have no home: then it lies beside the certificate of the node. */
+/**
+ * Stores the credential and returns its path. A service account may have no home directory, in which case the
+ * credential is stored next to the node's certificate.
+ */
 function keep(credential: Credential, { security, logger }: SecuredCluster): string {
   try {
     return storeCredential(credential);

@@ -1,7 +1,9 @@
 /**
- * Secures a running cluster without a stop. Each node is restarted once, and has a certificate then. When all have one, and an operator says so, they go on
- * together: first all connect by TLS, and still accept other connections; once all do, those are refused. Each node tells by a gossip tag how far it is, and
- * follows when another one goes ahead.
+ * Secures a running cluster without downtime. Each node is restarted once to get a certificate. When all nodes have one
+ * and an operator gives the command, they advance together. First, all nodes connect with TLS while still accepting
+ * plaintext connections. Once they all do, plaintext connections are rejected.
+ *
+ * Each node advertises its round in a gossip tag, and follows when another node advances.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,23 +18,26 @@ import type { MemberView, NodeView } from '../../model/node-view.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_PLAIN, TAG_ROLE } from '../../model/tags.ts';
 
-/** In their order. */
+/** The rounds, in order. */
 const ROUNDS: readonly PlainConnections[] = ['sent', 'accepted', 'refused'];
-/** In the data directory, there since the node was secured in a running cluster. */
+/**
+ * The file in the data directory that records the round. It exists only if the node was secured while its cluster was
+ * running.
+ */
 const FILE = 'SECURING';
-/** Gossip settles within this time after a node has come or gone. */
+/** Gossip settles within this time after a node has joined or left. */
 const SETTLED_MS = 3_000;
 
 export interface RoundsOptions {
   readonly identity: CurrentIdentity;
-  /** Undefined: the round is kept in memory alone. */
+  /** The data directory, or undefined to keep the round only in memory. */
   readonly dataDir: string | undefined;
   readonly logger: Logger;
 }
 
 export interface RunningNode {
   readonly handle: Pick<NodeHandle, 'view' | 'subscribe' | 'setTags'>;
-  /** Before others are told of the round. */
+  /** Called for a new round, before it is advertised to other nodes. */
   readonly onRound: (round: PlainConnections) => Promise<void>;
 }
 
@@ -44,7 +49,7 @@ export class SecureRounds implements Securing, Disposable {
   #isMoving = false;
   #text = '';
   #teller: NodeJS.Timeout | undefined;
-  /** Called when all nodes are done. */
+  /** The callbacks to call when all nodes have finished. */
   readonly #waiting: Set<() => void> = new Set();
 
   constructor(options: RoundsOptions) {
@@ -57,7 +62,7 @@ export class SecureRounds implements Securing, Disposable {
     return lagging(this.#node.handle.view(), plain);
   }
 
-  /** The node is part of gossip. */
+  /** Starts following the rounds, once the node takes part in gossip. */
   run(node: RunningNode): void {
     this.#node = node;
     if (this.#options.identity.plain === 'refused') return;
@@ -82,7 +87,7 @@ export class SecureRounds implements Securing, Disposable {
     clearTimeout(this.#teller);
   }
 
-  /** On all nodes that are up. */
+  /** Whether all live nodes have reached the last round. */
   get #isOver(): boolean {
     const { members } = this.#node?.handle.view() ?? { members: [] };
     return this.#options.identity.plain === 'refused' && members.every((one) => !isUp(one) || roundOf(one) === 2);
@@ -136,7 +141,7 @@ export class SecureRounds implements Securing, Disposable {
   }
 }
 
-/** Undefined when the node was not secured in a running cluster. */
+/** Returns the saved round, or undefined if the node was not secured while its cluster was running. */
 export function keptRound(dataDir: string | undefined): PlainConnections | undefined {
   if (dataDir === undefined) return undefined;
   try {
@@ -147,19 +152,19 @@ export function keptRound(dataDir: string | undefined): PlainConnections | undef
   }
 }
 
-/** A cluster that was created secured has no such file. */
+/** Saves the round. The file is not created for a cluster that was secured from the start. */
 export function keepRound(dataDir: string | undefined, round: PlainConnections): void {
   if (dataDir === undefined || (round === 'refused' && keptRound(dataDir) === undefined)) return;
   makeDirectoryDurablySync(dataDir);
   writeDurablySync(join(dataDir, FILE), `${round}\n`);
 }
 
-/** The one that is further. */
+/** Returns the later of two rounds. */
 export function laterRound(a: PlainConnections, b: PlainConnections): PlainConnections {
   return ROUNDS.indexOf(a) > ROUNDS.indexOf(b) ? a : b;
 }
 
-/** -1 for a node without a certificate. */
+/** Returns the index of a member's round, or -1 if it has no certificate. */
 function roundOf({ tags }: MemberView): number {
   return ROUNDS.findIndex((round) => round === tags.get(TAG_PLAIN));
 }
@@ -168,7 +173,10 @@ function isUp({ status }: MemberView): boolean {
   return status === 'alive';
 }
 
-/** Who would be shut out if this node went on, by what each needs. One that is down with a certificate finds out at its start how far the others are. */
+/**
+ * Lists the nodes that would be locked out if this node advanced, grouped by what they need. A node that is down but
+ * has a certificate is not listed, because it learns the current round when it starts.
+ */
 function lagging({ id, members, configuration }: NodeView, round: PlainConnections): readonly string[] {
   const known = new Set<string>(members.map(({ name }) => name));
   const silent = [...configuration.voters, ...configuration.learners].map(nodeIdOf).filter((name) => !known.has(name));
@@ -190,7 +198,7 @@ function needOf(member: MemberView, round: PlainConnections): readonly [string, 
   return isUp(member) ? NEEDS.certificate : NEEDS.down;
 }
 
-/** What is missing, and what to do. */
+/** What a node is missing, and how to fix it. */
 const NEEDS = {
   certificate: ['without a certificate', 'restart with a --token from "funkctl token create"'],
   down: ['down, and without a certificate', 'start with --token, or remove with "funkctl node rm"'],

@@ -1,4 +1,7 @@
-/** What a secured node does with its identity while it runs: renews it, gives certificates to others, and secures the cluster that it has created. */
+/**
+ * Manages a secured node's identity while the node runs. It renews the certificate, issues certificates to others, and
+ * secures a cluster that the node has created.
+ */
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
 import type { CurrentIdentity } from '../../io/tls/current-identity.ts';
@@ -27,7 +30,7 @@ export interface RunningParts {
   readonly handle: LocalNodeHandle;
   readonly loop: NodeLoop;
   readonly access: UserAccess;
-  /** With the present addresses of the node. */
+  /** Returns the configuration, including the node's current addresses. */
   readonly config: () => NodeConfig;
 }
 
@@ -57,7 +60,7 @@ export class SecuredNode implements Disposable {
     this.#now = now;
   }
 
-  /** Undefined for a node that is not secured. Rejects as {@link openSecurity} does. */
+  /** Resolves with undefined for a node that is not secured. Rejects with the same errors as {@link openSecurity}. */
   static async open(start: SecurityStart): Promise<SecuredNode | undefined> {
     const security = await openSecurity(start);
     return security && new SecuredNode(security, start);
@@ -67,17 +70,17 @@ export class SecuredNode implements Disposable {
     return this.#security.identity;
   }
 
-  /** The settings with what follows from the identity. */
+  /** The configuration, including the settings that the identity implies. */
   get config(): NodeConfig {
     return this.#security.config;
   }
 
-  /** For a node that has no file with them. */
+  /** The gossip keys of a node that has no keyring file. */
   get gossipKeys(): readonly Uint8Array[] | undefined {
     return this.#security.gossipKeys;
   }
 
-  /** For the management server. */
+  /** Returns the security options for the management server. */
   serverParts(loop: NodeLoop): Required<Pick<ManagementServerOptions, 'identity' | 'issuer' | 'securing'>> {
     return { identity: this.identity, issuer: this.#issuer(loop), securing: this.#rounds };
   }
@@ -104,17 +107,17 @@ export class SecuredNode implements Disposable {
     };
   }
 
-  /** Undefined if the keys are the user's own. */
+  /** Returns undefined if the user manages the gossip keys. */
   #gossipKeysOf(loop: NodeLoop): GossipKeys | undefined {
     const { checksOf, folder } = this.#security;
     return checksOf('refused') === undefined ? undefined : new GossipKeys(loop, folder);
   }
 
-  /** The node is part of gossip now. */
+  /** Starts the background tasks, once the node takes part in gossip. */
   run({ handle, loop, access, config }: RunningParts): void {
     const parts = { security: this.#security, handle, logger: this.#logger, now: this.#now };
     const { identity, isUnfinished, own, checksOf } = this.#security;
-    // A node that was removed while it was down never receives that entry, nor later changes of users.
+    // A node that was removed while it was down never receives the removal entry, or any later changes to users.
     let refusal: string | undefined;
     const onRefused = (reason: string | undefined): void => {
       refusal = reason;
@@ -122,7 +125,8 @@ export class SecuredNode implements Disposable {
       if (reason !== undefined) loop.watches.end(reason);
     };
     const follow = (): void => {
-      // Others drop what it asks of them (`sender-rights.ts`), once they see its certificate. One of an authority of the user's own counts as a voter's.
+      // Other nodes drop a non-member's requests (`sender-rights.ts`) once they see its certificate. A certificate from
+      // the user's own CA is treated as a voter's.
       const isLimited = config().kind === 'non-member' && identity.material.domain !== undefined;
       loop.keysRefusal = isLimited && identity.plain !== 'sent' ? OPENS_NO_KEYS : refusal;
     };
@@ -142,7 +146,7 @@ export class SecuredNode implements Disposable {
     });
     this.#endClockCheck = checkClock(parts);
     this.#foreign = new ForeignClusters({ ...parts, identity, isSilent: this.#isSilent });
-    // Another program renews certificates of the user's own.
+    // The user's own certificates are renewed by another program.
     const store = new LocalStoreAccess(loop);
     if (own === undefined) {
       const renewal = new CertificateRenewal({ ...parts, config, lifeMs: this.#lifeMs });
@@ -153,17 +157,20 @@ export class SecuredNode implements Disposable {
     if (isUnfinished || own !== undefined) this.#endSecuring = secureWhenLed({ ...parts, store });
   }
 
-  /** Gossip ports of nodes that have the name of this cluster. */
+  /** Receives the gossip addresses of discovered nodes that use this cluster's name. */
   heard(endpoints: readonly Endpoint[]): void {
     this.#foreign?.heard(endpoints);
   }
 
-  /** Its certificate names the addresses of the node. */
+  /** Renews the certificate after an address change, because it lists the node's addresses. */
   async readdressed(): Promise<void> {
     await this.#renewal?.renew();
   }
 
-  /** Certificates of the user's own. Resolves with why their files are not used; undefined if they are, or there are none. */
+  /**
+   * Reloads the user's own certificates. Resolves with the reason why the files were rejected, or with undefined if
+   * they are in use or there are none.
+   */
   async readAgain(): Promise<string | undefined> {
     return await this.#security.own?.readAgain();
   }

@@ -1,16 +1,22 @@
-/** Finds out why no other node of the cluster takes the certificate of this one: it was removed, or was away while the authority was exchanged. */
+/**
+ * Determines why the cluster's other nodes reject this node's certificate. Either the node was removed, or it was down
+ * during a CA rotation.
+ */
 import { CallRefusedError } from '../../client/client-errors.ts';
 import { signerOf } from '../../io/tls/authority-exchange.ts';
 import { shownNode } from '../../io/tls/shown-authority.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
-/** Nodes that are asked. */
+/** The maximum number of nodes to contact. */
 const ASKED_MAX = 5;
-/** The code of who is asked by somebody whom it does not know. */
+/** The error code with which a node rejects an unauthenticated caller. */
 const UNKNOWN_CALLER = 'FUNK_UNKNOWN_CALLER';
 
-/** `gossip`: ports of the others. Undefined when none of them refuses the certificate. Rejects with the reason of the signal. */
+/**
+ * Resolves with the reason, or with undefined if none of the nodes rejects the certificate. `gossip` lists the other
+ * nodes' gossip addresses. Rejects with the signal's abort reason.
+ */
 export async function whyRefused(
   gossip: readonly Endpoint[],
   material: TlsMaterial,

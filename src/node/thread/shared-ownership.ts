@@ -1,26 +1,31 @@
 /**
- * The shards that this node may serve, in memory shared by the thread of the node (writer) and the thread of the application (reader). The reader
- * compares the end of the lease with both clocks at each call (docs/ownership.md 1), so data written before a stall of either thread expires in time.
+ * Keeps the shards that this node may serve in memory that is shared by the node's thread (the writer) and the
+ * application's thread (the reader). On each call, the reader compares the lease's expiry with both clocks
+ * (docs/ownership.md 1), so data that was written before either thread stalled still expires on time.
  *
- * A sequence lock guards the memory: its number is odd during a write. Values read between two equal even numbers are of one instant.
+ * A sequence lock guards the memory. The sequence number is odd during a write, and values that are read between two
+ * equal, even numbers are consistent.
  */
 import type { LogIndex, ShardId } from '../../model/ids.ts';
 import type { Ownership, ServingEdition } from '../../model/shard-map.ts';
 import { jumpBeyond, type ReadableClock } from '../../io/system-clock.ts';
 
-/** `--shards` goes no higher. */
+/** The maximum value of `--shards`. */
 const SHARDS_MAX = 65_535;
-/** Offsets in 32-bit words. A number takes two words. */
+/** The offsets are in 32-bit words. A floating-point number takes two words. */
 const SEQUENCE = 0;
-/** 1 from a call of `owns` until the end of that turn of the application's event loop. */
+/** This word is 1 from a call to `owns` until the end of that turn of the application's event loop. */
 const ASKING = 1;
 const UNTIL = 2;
 const AHEAD = 4;
 const EPOCHS = 6;
-/** Waits of 1 ms each for a writer that was suspended half-way. After them `owns` says no, which is always safe. */
+/**
+ * The maximum number of 1 ms waits for a writer that was suspended in the middle of a write. After that, `owns` returns
+ * undefined, which is always safe.
+ */
 const TRIES_MAX = 20;
 
-/** The part of a `NodeLoop` that is published. */
+/** The part of a `NodeLoop` that is published to the reader. */
 export interface OwnershipSource {
   readonly isStopped: boolean;
   readonly watch: { readonly ahead: number };
@@ -38,7 +43,7 @@ export function ownershipMemory(): SharedArrayBuffer {
 export class OwnershipWriter {
   readonly #words: Int32Array;
   readonly #number: NumberInWords = new NumberInWords();
-  /** The last written epoch of each shard; 0: not served. */
+  /** The epoch that was last written for each shard. 0 means that the shard is not served. */
   readonly #epochs: Float64Array = new Float64Array(SHARDS_MAX);
   #edition: ServingEdition | undefined;
   #shardCount = 0;
@@ -49,7 +54,10 @@ export class OwnershipWriter {
     this.#words = new Int32Array(memory);
   }
 
-  /** Call it before the effects of a turn leave the node (O-5), and when the node has stopped. */
+  /**
+   * Publishes the current ownership. Call it before a turn's effects leave the node (O-5), and when the node has
+   * stopped.
+   */
   publish({ isStopped, cluster, watch }: OwnershipSource): void {
     const edition = isStopped ? undefined : cluster.servingEdition;
     const until = isStopped ? Number.NEGATIVE_INFINITY : cluster.mayServeUntil;
@@ -64,8 +72,8 @@ export class OwnershipWriter {
   }
 
   /**
-   * Whether the application may still act on an `owns` that `publish` has just revoked. Read it after `publish`: a later `owns` reads what was
-   * published.
+   * Whether the application may still act on a result of `owns` that `publish` has just revoked. Read it after
+   * `publish`, because any later call to `owns` sees the published state.
    */
   get isAsking(): boolean {
     return Atomics.load(this.#words, ASKING) === 1;
@@ -90,13 +98,13 @@ export class OwnershipReader {
   readonly #number: NumberInWords = new NumberInWords();
   #isAsking = false;
 
-  /** The monotonic time of `clock` must not be behind the writer's: see `ThreadClock`. */
+  /** The monotonic time of `clock` must not be behind the writer's. See `ThreadClock`. */
   constructor(memory: SharedArrayBuffer, clock: ReadableClock) {
     this.#words = new Int32Array(memory);
     this.#clock = clock;
   }
 
-  /** Whether the node serves `shard` at this instant (O-1, O-2). */
+  /** Checks whether the node is currently serving `shard` (O-1, O-2). */
   owns(shard: ShardId): Ownership | undefined {
     if (!Number.isInteger(shard) || shard < 0 || shard >= SHARDS_MAX) return undefined;
     if (!this.#isAsking) this.#beginAsking();
@@ -111,14 +119,14 @@ export class OwnershipReader {
       const ahead = this.#number.read(this.#words, AHEAD);
       if (Atomics.load(this.#words, SEQUENCE) !== sequence) continue;
       if (epoch === 0) return undefined;
-      // The clocks are read last, so that time spent reading counts, too.
+      // Read the clocks last, so that the time spent reading the memory is included.
       const isHeld = this.#clock.monotonic() + jumpBeyond(this.#clock, ahead) < until;
       return isHeld ? { shard, epoch: epoch as LogIndex } : undefined;
     }
     return undefined;
   }
 
-  /** Immediates run after all synchronous work that followed the call. */
+  /** Sets the `ASKING` flag until the next immediate, which runs after all synchronous work that follows the call. */
   #beginAsking(): void {
     this.#isAsking = true;
     Atomics.store(this.#words, ASKING, 1);
@@ -129,7 +137,10 @@ export class OwnershipReader {
   }
 }
 
-/** Atomics have no floating point: a number is stored as the two halves of its bits. */
+/**
+ * Stores a floating-point number as the two 32-bit halves of its bit pattern, because Atomics do not support floating
+ * point.
+ */
 class NumberInWords {
   readonly #value: Float64Array = new Float64Array(1);
   readonly #halves: Int32Array = new Int32Array(this.#value.buffer);

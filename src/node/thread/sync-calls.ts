@@ -1,11 +1,14 @@
 /**
- * Synchronous calls from the application's thread to the thread of its node, for readings such as `view()`. The caller blocks in `Atomics.wait`; the
- * node answers between two turns, after some tens of microseconds. The node never blocks on the application.
+ * Synchronous calls from the application's thread to the node's thread, for reads such as `view()`. The caller blocks
+ * in `Atomics.wait`, and the node responds between two turns, typically within tens of microseconds. The node never
+ * blocks on the application.
  */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { type Answer, type Question, WORD_ANSWERS } from './thread-messages.ts';
 
-/** No turn of a node takes this long. After a timeout, calls do not block until the late answer has arrived. */
+/**
+ * No turn of a node takes this long. After a timeout, further calls do not block until the late response has arrived.
+ */
 const TIMEOUT_MS = 1_000;
 
 interface Numbered<T> {
@@ -24,7 +27,7 @@ export class SyncCalls {
     this.#words = new Int32Array(words);
   }
 
-  /** Undefined when the node does not answer in time: it has ended, or its thread is blocked. */
+  /** Returns undefined if the node does not respond in time, because it has exited or its thread is blocked. */
   ask(question: Question): Answer | undefined {
     this.#receive();
     const timeoutMs = this.#lastAnswered === this.#lastNumber ? TIMEOUT_MS : 0;
@@ -32,7 +35,7 @@ export class SyncCalls {
     this.#port.postMessage({ number: this.#lastNumber, content: question } satisfies Numbered<Question>);
     const deadline = performance.now() + timeoutMs;
     for (;;) {
-      // Read before the port, so that an answer that arrives in between ends the wait at once.
+      // Read the counter before the port, so that a response that arrives in between ends the wait immediately.
       const answers = Atomics.load(this.#words, WORD_ANSWERS);
       const answer = this.#receive();
       const leftMs = deadline - performance.now();
@@ -45,7 +48,7 @@ export class SyncCalls {
     this.#port.close();
   }
 
-  /** The answer to the newest question, if it has arrived. Late answers to older questions are dropped. */
+  /** Returns the response to the latest request, if it has arrived. Late responses to older requests are dropped. */
   #receive(): Answer | undefined {
     for (let next = receiveMessageOnPort(this.#port); next !== undefined; next = receiveMessageOnPort(this.#port)) {
       const answer = next.message as Numbered<Answer>;
@@ -56,7 +59,7 @@ export class SyncCalls {
   }
 }
 
-/** In the thread of the node: answers until the port is closed. */
+/** Serves synchronous calls in the node's thread until the port is closed. */
 export function answerQuestions(
   port: MessagePort,
   words: SharedArrayBuffer,

@@ -1,18 +1,22 @@
 /**
- * The monotonic clock of the node's thread, as read from the application's thread. In Node.js all threads share one clock. In Bun and Deno each
- * thread's clock starts at zero, so the offset is measured. The estimate is never behind the node's clock, so a lease can only seem to expire early.
+ * The monotonic clock of the node's thread, as read from the application's thread. In Node.js, all threads share one
+ * clock. In Bun and Deno, each thread's clock starts at zero, so the offset is measured. The estimate is never behind
+ * the node's clock, so a lease can appear to expire early, but never late.
  */
 import type { RuntimeName } from '../../io/runtime.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
 
-/** The node's clock read `nodeMs` at some time between `beforeMs` and `afterMs` of the application's clock. */
+/**
+ * A reading `nodeMs` of the node's clock, taken at some point between `beforeMs` and `afterMs` on the application's
+ * clock.
+ */
 export interface ClockSample {
   readonly beforeMs: number;
   readonly nodeMs: number;
   readonly afterMs: number;
 }
 
-/** The offset is measured again until it is known this precisely. */
+/** The offset is remeasured until it is known with this precision. */
 const PRECISION_MS = 2;
 const SAMPLES_PER_ROUND = 3;
 const ROUND_INTERVAL_MS = 100;
@@ -40,7 +44,7 @@ export class ThreadClock implements ReadableClock {
 
   monotonic(): number {
     if (!this.#isPrecise() && this.#own.monotonic() >= this.#nextRoundAt) this.#measure();
-    // A better estimate is lower, and the clock must not go back.
+    // A more precise estimate is lower, and the clock must not run backward.
     this.#latest = Math.max(this.#latest, this.#own.monotonic() + this.#offsetMax);
     return this.#latest;
   }

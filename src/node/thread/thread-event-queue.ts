@@ -1,18 +1,18 @@
 /**
- * The queue of messages from the thread of a node to its application. When a slow application lets it grow to its limit, the oldest events and log
- * lines are dropped and counted; other messages, such as answers, never are.
+ * The queue of messages from a node's thread to its application. If a slow application lets the queue reach its limit,
+ * the oldest events and log lines are dropped and counted. Other messages, such as responses, are never dropped.
  */
 import { compactBytes } from '../../base/bytes.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import { type FromThread, WORD_TAKEN, WORD_WAITS } from './thread-messages.ts';
 
-/** Messages sent and not yet received, by the weights of `weightOf`. */
+/** The maximum total weight (see `weightOf`) of messages that have been sent but not received yet. */
 const UNTAKEN_MAX = 1_000;
-/** Messages in the queue. As many as streams keep for a slow subscriber. */
+/** The maximum total weight of queued messages. It matches the number that streams buffer for a slow subscriber. */
 const WAITING_MAX = 10_000;
-/** Left in the queue after some were dropped. */
+/** The weight that remains in the queue after messages have been dropped. */
 const WAITING_AFTERWARDS = 9_000;
-/** An event weighs one more for each so many shards that it names. */
+/** The number of listed shards that adds one unit to an event's weight. */
 const SHARDS_PER_UNIT = 64;
 
 export class ThreadEventQueue {
@@ -31,7 +31,7 @@ export class ThreadEventQueue {
     this.#post = post;
   }
 
-  /** The number of the newest event. */
+  /** The sequence number of the latest event. */
   get seq(): number {
     return this.#events;
   }
@@ -50,11 +50,11 @@ export class ThreadEventQueue {
     this.#waitingWeight += weightOf(notice);
     if (this.#waitingWeight > WAITING_MAX) this.#forgetOldest();
     Atomics.store(this.#words, WORD_WAITS, 1);
-    // The application may have received the last message just before it could see WORD_WAITS.
+    // The application may have received the last message just before `WORD_WAITS` was set.
     if (this.#hasRoom) this.flush();
   }
 
-  /** Removes messages that have become useless from the queue. */
+  /** Removes messages that are no longer needed from the queue, and returns them. */
   withdraw(isUseless: (notice: FromThread) => boolean): FromThread[] {
     const useless = this.#waiting.filter(isUseless);
     if (useless.length === 0) return useless;
@@ -63,7 +63,7 @@ export class ThreadEventQueue {
     return useless;
   }
 
-  /** The application has caught up. */
+  /** Sends queued messages once the application has caught up. */
   flush(): void {
     this.#tellForgotten();
     while (this.#hasRoom) {
@@ -84,7 +84,7 @@ export class ThreadEventQueue {
     this.#post(notice);
   }
 
-  /** Drops many at once, since each search through the queue costs its whole length. */
+  /** Drops many messages at a time, because each pass scans the whole queue. */
   #forgetOldest(): void {
     this.#waiting = this.#waiting.filter((notice) => {
       if (this.#waitingWeight <= WAITING_AFTERWARDS || !isForgettable(notice)) return true;
@@ -111,7 +111,10 @@ export class ThreadEventQueue {
   }
 }
 
-/** The application's end: counts received messages, and asks for more when the queue waits for it. */
+/**
+ * The application's end of the queue. It counts the received messages, and requests more when the queue is waiting for
+ * that.
+ */
 export class ThreadEventReader {
   readonly #words: Int32Array;
   readonly #askForMore: () => void;
@@ -129,7 +132,7 @@ export class ThreadEventReader {
   }
 }
 
-/** `stopped`, the last event, is never dropped. */
+/** The final `stopped` event is never dropped. */
 function isForgettable(notice: FromThread): boolean {
   return notice.kind === 'log' || (notice.kind === 'event' && notice.event.kind !== 'stopped');
 }

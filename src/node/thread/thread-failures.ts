@@ -1,24 +1,24 @@
-/** Errors as messages to another thread: a structured clone would lose their class and `code`. */
+/** Serializes errors for another thread, because a structured clone would lose their class and `code`. */
 import { FunkError } from '../../base/errors.ts';
 
-/** An error without its class. */
+/** A serialized error. */
 export interface ThreadFailure {
   readonly name: string;
   readonly message: string;
   readonly stack: string | undefined;
   readonly isFunkError: boolean;
-  /** `code`, `exitCode`, `problems` and other own fields with plain values. */
+  /** The error's own fields that have plain values, such as `code`, `exitCode` and `problems`. */
   readonly fields: Readonly<Record<string, unknown>>;
   readonly cause: ThreadFailure | undefined;
 }
 
-/** A class that `instanceof` recognizes on the other side. */
+/** An error class that is restored in the receiving thread, so that `instanceof` works. */
 export interface ErrorClass {
   readonly name: string;
   readonly prototype: FunkError;
 }
 
-/** Depth to which causes of causes are kept. */
+/** The maximum depth to which the chain of causes is preserved. */
 const CAUSES_MAX = 4;
 
 export function failureOf(error: unknown, depth = 0): ThreadFailure {
@@ -47,7 +47,10 @@ export function failureOf(error: unknown, depth = 0): ThreadFailure {
   };
 }
 
-/** The error as it was thrown. When its class is not among `classes`, it is a FunkError or Error of the same name, code and message. */
+/**
+ * Reconstructs the original error. If its class is not among `classes`, the result is a `FunkError` or `Error` with the
+ * same name, code and message.
+ */
 export function errorFrom(failure: ThreadFailure, classes: readonly ErrorClass[]): Error {
   const cause = failure.cause === undefined ? undefined : errorFrom(failure.cause, classes);
   const error = new Error(failure.message, cause === undefined ? {} : { cause });

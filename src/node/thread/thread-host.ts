@@ -1,4 +1,7 @@
-/** The node's end of the messages between its thread and the application: passes requests to the node, and answers, events and log lines back. */
+/**
+ * The node's end of the channel between its thread and the application. It passes requests to the node, and sends back
+ * responses, events and log lines.
+ */
 import type { MessagePort } from 'node:worker_threads';
 import { present } from '../../base/assert.ts';
 import type { ReloadReport } from '../../model/reload-report.ts';
@@ -17,9 +20,9 @@ import { answerQuestions } from './sync-calls.ts';
 import { ViewSender } from './thread-view.ts';
 
 export interface ThreadPorts {
-  /** Asynchronous messages in both directions. */
+  /** The port for asynchronous messages in both directions. */
   readonly main: MessagePort;
-  /** See `sync-calls.ts`. */
+  /** The port for synchronous calls. See `sync-calls.ts`. */
   readonly questions: MessagePort;
   readonly memory: ThreadMemory;
 }
@@ -50,7 +53,7 @@ export class ThreadHost {
     });
   }
 
-  /** The node exists: requests are served from now on. */
+  /** Starts serving requests, once the node has been created. */
   run(handle: NodeHandle, node: Pick<NodeRunner, 'dataDir' | 'material' | 'reload' | 'heartbeat'>): void {
     this.#handle = handle;
     this.#node = node;
@@ -67,23 +70,23 @@ export class ThreadHost {
     this.#queue.sendEvent(event);
   }
 
-  /** Calls the release hook of the application; settles as it does. */
+  /** Calls the application's release hook, and settles with its outcome. */
   async release({ signal, ...call }: ReleaseCall): Promise<readonly ShardState[]> {
     return (await this.#callHook((id) => ({ kind: 'release', id, call }), signal)).states;
   }
 
-  /** Calls the acquire hook of the application; settles as it does. */
+  /** Calls the application's acquire hook, and settles with its outcome. */
   async acquire({ signal, ...call }: AcquireCall): Promise<void> {
     await this.#callHook((id) => ({ kind: 'acquire', id, call }), signal);
   }
 
-  /** The application reads its settings again, and gives them to this node. */
+  /** Requests that the application reread its settings and apply them to this node. */
   async reload(): Promise<ReloadReport> {
     const { report } = await this.#callHook((id) => ({ kind: 'reloadAsked', id }), new AbortController().signal);
     return present(report, 'a reload must return a report');
   }
 
-  /** A call that is cancelled while its message still waits in the queue is never sent. */
+  /** A call that is canceled while its message is still queued is never sent. */
   #callHook(noticeOf: (id: number) => FromThread, signal: AbortSignal): Promise<HookOutcome> {
     this.#lastHookCall += 1;
     const id = this.#lastHookCall;
@@ -116,7 +119,7 @@ export class ThreadHost {
     return call;
   }
 
-  /** The application's logger, as seen from here. */
+  /** Returns a logger that forwards to the application's logger. */
   logger(components: readonly string[] = []): Logger {
     return {
       log: (level, event, fields) => this.#log(components, level, event, fields),
@@ -124,7 +127,7 @@ export class ThreadHost {
     };
   }
 
-  /** Sends the last message: everything is closed. */
+  /** Sends the final message, after everything has been closed. */
   end(): void {
     const handle = this.#handle;
     this.#queue.send({ kind: 'ended', last: handle === undefined ? undefined : this.#readings(handle) });
@@ -183,7 +186,7 @@ export class ThreadHost {
       )
       .then((notice) => {
         this.#calls.delete(id);
-        // An aborted request has been rejected on the other side already.
+        // An aborted request has already been rejected in the application's thread.
         if (!controller.signal.aborted) this.#queue.send(notice);
       });
   }

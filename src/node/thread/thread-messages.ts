@@ -1,4 +1,4 @@
-/** The messages between an application and the thread of its node. Plain values, which can be cloned. */
+/** The messages between an application and its node's thread. They are plain values that can be cloned. */
 import type { ReloadReport } from '../../model/reload-report.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
@@ -14,15 +14,15 @@ import type { AcquireCall, HookEnd, ReleaseCall } from '../../model/ports/shard-
 import type { ThreadFailure } from './thread-failures.ts';
 import type { ViewAnswer } from './thread-view.ts';
 
-/** Memory that both threads see. */
+/** The memory that both threads share. */
 export interface ThreadMemory {
   /** See `shared-ownership.ts`. */
   readonly ownership: SharedArrayBuffer;
-  /** Counters (32-bit words) of `sync-calls.ts` and `thread-event-queue.ts`. */
+  /** The 32-bit counters that `sync-calls.ts` and `thread-event-queue.ts` use. */
   readonly words: SharedArrayBuffer;
 }
 
-/** Places in `words`. */
+/** The indexes of the counters in `words`. */
 export const WORD_ANSWERS = 0;
 export const WORD_TAKEN = 1;
 export const WORD_WAITS = 2;
@@ -33,54 +33,54 @@ export function threadWords(): SharedArrayBuffer {
 }
 
 export type ToThread =
-  /** `NodeHandle.ask`; answered by `answer` or `failed`. */
+  /** A call to `NodeHandle.ask`. The response is `answer` or `failed`. */
   | { readonly kind: 'request'; readonly id: number; readonly name: RequestName; readonly input: unknown }
-  /** `NodeRunner.reload`; answered as a request is. */
+  /** A call to `NodeRunner.reload`. The response is the same as for `request`. */
   | { readonly kind: 'reload'; readonly id: number; readonly config: NodeConfig; readonly problems: readonly string[] }
   /** The caller has aborted the request. */
   | { readonly kind: 'abort'; readonly id: number }
   | { readonly kind: 'released'; readonly version: number; readonly states: readonly ShardState[] }
   | { readonly kind: 'discovered'; readonly found: Discovered }
   | { readonly kind: 'routed'; readonly report: RoutingReport }
-  /** A hook of the application has ended; `failure`: what it threw. */
+  /** An application hook has finished. `failure` is the error that it threw, if any. */
   | {
       readonly kind: 'hookEnded';
       readonly id: number;
       readonly failure: string | undefined;
-      /** Of a release: state for the next owners. */
+      /** For a release, the states to hand over to the next owners. */
       readonly states: readonly ShardState[];
-      /** Of a reload that an operator has asked for. */
+      /** The report of a reload that an operator requested. */
       readonly report?: ReloadReport;
     }
   | { readonly kind: 'heartbeat' }
-  /** The application has caught up: send what waits in the queue. */
+  /** The application has caught up, so the queued messages can be sent. */
   | { readonly kind: 'more' }
   | { readonly kind: 'stop' };
 
-/** In the order of the events in the node. */
+/** The messages from the node's thread, which arrive in the order in which they occurred in the node. */
 export type FromThread =
-  /** The core exists. Comes before any event. */
+  /** The core has been created. This message precedes all events. */
   | {
       readonly kind: 'running';
       readonly view: ViewAnswer;
       readonly stats: NodeStats;
       readonly dataDir: string | undefined;
-      /** The monotonic clock of the node's thread. */
+      /** The current monotonic time in the node's thread. */
       readonly nowMs: number;
     }
   | { readonly kind: 'started' }
   | { readonly kind: 'startFailed'; readonly failure: ThreadFailure }
-  /** `seq` counts the events. */
+  /** `seq` is the event's sequence number. */
   | { readonly kind: 'event'; readonly seq: number; readonly event: NodeEvent }
-  /** A hook is to be called; `hookOver` aborts its signal. */
+  /** Requests a hook call. A later `hookOver` message aborts the call's signal. */
   | { readonly kind: 'release'; readonly id: number; readonly call: Omit<ReleaseCall, 'signal'> }
   | { readonly kind: 'acquire'; readonly id: number; readonly call: Omit<AcquireCall, 'signal'> }
-  /** An operator has asked for a reload; answered by `hookEnded`. */
+  /** An operator has requested a reload. The response is `hookEnded`. */
   | { readonly kind: 'reloadAsked'; readonly id: number }
   | { readonly kind: 'hookOver'; readonly id: number; readonly reason: HookEnd }
   | {
       readonly kind: 'log';
-      /** Names of the nested loggers, outermost first. */
+      /** The names of the nested loggers, outermost first. */
       readonly components: readonly string[];
       readonly level: LogLevel;
       readonly event: string;
@@ -88,7 +88,10 @@ export type FromThread =
     }
   | { readonly kind: 'answer'; readonly id: number; readonly value: unknown }
   | { readonly kind: 'failed'; readonly id: number; readonly failure: ThreadFailure }
-  /** Everything is closed. The last message; with the last view and numbers, if the core ever existed. */
+  /**
+   * The final message, sent when everything has been closed. It carries the last view and statistics, if the core was
+   * ever created.
+   */
   | { readonly kind: 'ended'; readonly last: LastReadings | undefined };
 
 export interface LastReadings {
@@ -96,9 +99,9 @@ export interface LastReadings {
   readonly stats: NodeStats;
 }
 
-/** Requests that the application's thread blocks on until they are answered. */
+/** The requests for which the application's thread blocks until it gets a response. */
 export type Question =
-  /** `basis`: the edition of the view that the application has; 0 for none. */
+  /** `basis` is the edition of the view that the application already has, or 0 if it has none. */
   | { readonly kind: 'view'; readonly basis: number }
   | { readonly kind: 'stats' }
   | { readonly kind: 'clock' }
@@ -107,7 +110,7 @@ export type Question =
   | { readonly kind: 'confirmShardMap'; readonly node: NodeId; readonly version: number };
 
 export type Answer =
-  /** `seq`: number of the newest event that the view includes. */
+  /** `seq` is the sequence number of the latest event that the view reflects. */
   | { readonly kind: 'view'; readonly seq: number; readonly view: ViewAnswer }
   | { readonly kind: 'stats'; readonly stats: NodeStats }
   | { readonly kind: 'clock'; readonly nowMs: number }

@@ -1,4 +1,7 @@
-/** The handle of a node in a worker thread: requests are sent as messages, readings block until they are answered, and `owns` reads shared memory. */
+/**
+ * The handle of a node that runs in a worker thread. Requests are sent as messages, reads block until the node
+ * responds, and `owns` reads shared memory.
+ */
 import { isObject } from '../../base/arguments.ts';
 import { compactBytes } from '../../base/bytes.ts';
 import { abortable } from '../../api/abortable.ts';
@@ -26,20 +29,20 @@ export interface ThreadLink {
   /** The clock of the node's thread. */
   readonly clock: ReadableClock;
   post(message: ToThread): void;
-  /** Blocks. Undefined when the thread does not answer. */
+  /** Blocks until the thread responds. Returns undefined if it does not. */
   read(question: Question): Answer | undefined;
 }
 
 interface Waiting {
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: Error) => void;
-  /** The request writes keys, so it may take effect even if the thread ends without an answer. */
+  /** Whether the request writes keys, in which case it may take effect even if the thread exits without responding. */
   readonly isWrite?: boolean;
 }
 
 interface Subscription {
   readonly listener: (event: NodeEvent) => void;
-  /** Events up to this number came before the subscription. */
+  /** Events up to this sequence number occurred before the subscription. */
   readonly after: number;
 }
 
@@ -57,8 +60,9 @@ export class ThreadNodeHandle extends NodeHandle {
   #stats: NodeStats;
   #lastId = 0;
   /**
-   * Number of the newest event that the application has received or that a view of it includes. A subscription begins after it: so a view and a
-   * subscription made in one turn neither miss an event nor repeat one.
+   * The sequence number of the latest event that the application has received or that one of its views reflects. A
+   * subscription starts after this event, so code that takes a view and subscribes in the same turn neither misses an
+   * event nor sees one twice.
    */
   #seen = 0;
   #isOver = false;
@@ -119,7 +123,7 @@ export class ThreadNodeHandle extends NodeHandle {
       if (this.#isOver) throw stopped();
       this.#lastId += 1;
       const id = this.#lastId;
-      // What cannot be cloned throws here, and rejects.
+      // An input that cannot be cloned throws here, which rejects the promise.
       this.#link.post({ kind: 'request', id, name, input: withCompactBytes(checked) });
       const isWrite = name === 'kv' && (checked as RequestInput<'kv'>).request.kind === 'mutate';
       this.#waiting.set(id, { resolve, reject, isWrite });
@@ -131,7 +135,7 @@ export class ThreadNodeHandle extends NodeHandle {
     return (await answer) as RequestAnswer<Name>;
   }
 
-  /** See `NodeRunner`. */
+  /** See `NodeRunner.reload`. */
   async reload(config: NodeConfig, problems: readonly string[]): Promise<ReloadReport> {
     return await new Promise((resolve, reject) => {
       if (this.#isOver) throw stopped();
@@ -151,7 +155,7 @@ export class ThreadNodeHandle extends NodeHandle {
     this.#post({ kind: 'discovered', found });
   }
 
-  // Called for messages from the thread.
+  // The following methods are called for messages from the thread.
 
   deliver(seq: number, event: NodeEvent): void {
     this.#seen = Math.max(this.#seen, seq);
@@ -160,7 +164,7 @@ export class ThreadNodeHandle extends NodeHandle {
     for (const { listener, after } of this.#subscriptions) if (seq > after || isLast) callListener(listener, event);
   }
 
-  /** The outcome of a request; ignored when the request was aborted. */
+  /** Settles a request. The outcome is ignored if the request was aborted. */
   settle(id: number, outcome: { readonly value: unknown } | { readonly error: Error }): void {
     const waiting = this.#waiting.get(id);
     this.#waiting.delete(id);
@@ -168,7 +172,7 @@ export class ThreadNodeHandle extends NodeHandle {
     else waiting?.resolve(outcome.value);
   }
 
-  /** The thread has ended. Without its last readings the newest known ones stay, without a lease. */
+  /** Handles the thread's exit. If it sent no final readings, the latest known ones are kept, but without a lease. */
   end(last: LastReadings | undefined): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -192,7 +196,7 @@ export class ThreadNodeHandle extends NodeHandle {
   }
 }
 
-/** To clone a view is to clone its whole buffer: views of larger buffers are copied first. */
+/** Copies typed arrays that are views of larger buffers, because cloning a view would clone its whole buffer. */
 function withCompactBytes(value: unknown): unknown {
   if (value instanceof Uint8Array) return compactBytes(value);
   if (Array.isArray(value)) return value.map(withCompactBytes);

@@ -1,4 +1,7 @@
-/** Runs a node in a worker thread: starts and ends the thread, and dispatches its messages. `node-worker.ts` is the other end. */
+/**
+ * Runs a node in a worker thread. It starts and stops the thread, and dispatches the thread's messages.
+ * `node-worker.ts` is the other end.
+ */
 import { MessageChannel, type Worker } from 'node:worker_threads';
 import { InvalidArgumentError } from '../../base/arguments.ts';
 import { unreachable } from '../../base/assert.ts';
@@ -26,7 +29,7 @@ import { SyncCalls } from './sync-calls.ts';
 import type { NodeThreadData } from '../node-worker.ts';
 import { EXIT_FAILED } from '../../model/exit-codes.ts';
 
-/** Errors that keep their class on the way between threads: those that `index.ts` exports. */
+/** The errors that keep their class when they cross threads, which are the ones that `index.ts` exports. */
 const KNOWN_ERRORS: readonly ErrorClass[] = [
   ConfigError,
   NotRunningError,
@@ -35,7 +38,10 @@ const KNOWN_ERRORS: readonly ErrorClass[] = [
   ...Object.values(kvErrors),
 ];
 
-/** A thread that has not ended by then is terminated. Leaving takes 13 s at most, closing 8 s per part. */
+/**
+ * A thread that has not exited within this time is terminated. Leaving takes at most 13 s, and closing takes at most 8
+ * s per component.
+ */
 const STOP_MS = 60_000;
 
 export class ThreadNode implements NodeRunner {
@@ -57,12 +63,12 @@ export class ThreadNode implements NodeRunner {
   #started: { readonly resolve: () => void; readonly reject: (error: Error) => void } | undefined;
   #hasEnded = false;
   #onGone: () => void = () => undefined;
-  /** Resolves when the thread has ended. */
+  /** Resolves when the thread has exited. */
   readonly #gone: Promise<void> = new Promise((resolve) => {
     this.#onGone = resolve;
   });
 
-  /** `body`: the module that the thread runs. */
+  /** `body` is the module that the thread runs. */
   constructor(config: NodeConfig, hooks: NodeRunnerHooks, body: WorkerSource = workerSource('node')) {
     this.#config = config;
     this.#hooks = hooks;
@@ -150,7 +156,7 @@ export class ThreadNode implements NodeRunner {
   }
 
   async #stop(): Promise<void> {
-    // A start that fails closes everything by itself.
+    // A failed start cleans up after itself.
     if (this.#worker === undefined) return;
     this.#post({ kind: 'stop' });
     const limit = setTimeout(() => void this.#worker?.terminate(), STOP_MS);
@@ -205,7 +211,8 @@ export class ThreadNode implements NodeRunner {
         this.#hasEnded = true;
         this.#handle?.end(notice.last);
         this.#endHooks();
-        // Everything is closed there; handles that a library left open must not keep the application's process alive.
+        // The node has closed everything. Terminate the thread, so that handles which a library left open do not keep
+        // the application's process alive.
         void this.#worker?.terminate();
         return;
       default:
@@ -230,8 +237,9 @@ export class ThreadNode implements NodeRunner {
   }
 
   /**
-   * Runs in this thread even without a hook: work that the application began after an `owns` in this turn of its event loop is over when this
-   * runs. So shards are released only after the application's turn, or its hook, has ended: as in one thread.
+   * Calls a hook. This runs in the application's thread even if there is no hook, because any work that the application
+   * started after calling `owns` in its current event loop turn has finished by then. Shards are therefore released
+   * only after the application's turn or its hook has completed, just as with a single thread.
    */
   #callHook(id: number, call: (signal: AbortSignal) => Promise<readonly ShardState[] | undefined>): void {
     const controller = new AbortController();
@@ -266,7 +274,7 @@ export class ThreadNode implements NodeRunner {
     return made;
   }
 
-  /** The thread has ended without `ended`, its last message. */
+  /** Handles a thread that exited without sending its final `ended` message. */
   #break(error: NodeThreadError): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
@@ -289,7 +297,7 @@ function threadError(source: WorkerSource, cause: unknown): NodeThreadError {
   return new NodeThreadError(`the node's thread (${place}) failed: ${message}`, { cause });
 }
 
-/** Names the settings that cannot go to another thread. */
+/** Returns an error that names the settings which cannot be cloned to another thread, if there are any. */
 function unclonable(config: NodeConfig): ConfigError | undefined {
   const names = Object.entries(config).flatMap(([name, value]) => {
     try {

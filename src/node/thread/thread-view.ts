@@ -1,36 +1,39 @@
 /**
- * Sends the view of a node to another thread as a difference. A shard map takes 100 kB, and of a thousand members usually only the times
- * when they were last heard change.
+ * Sends a node's view to another thread as a delta. A shard map takes 100 kB, and among a thousand members usually only
+ * the `lastHeard` times change.
  */
 import { present } from '../../base/assert.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 
 export interface ViewAnswer {
-  /** Number of the view that the reader has after this answer; it comes back as `basis` of the next request. */
+  /**
+   * The edition of the view that the reader has after this response. The reader sends it back as `basis` in its next
+   * request.
+   */
   readonly edition: number;
   readonly rest: Omit<NodeView, 'members' | 'shardMap'>;
-  /** Undefined: unchanged. */
+  /** The new shard map, or undefined if it has not changed. */
   readonly shardMap: { readonly value: ShardMap | undefined } | undefined;
   readonly members: MembersAnswer;
 }
 
 type MembersAnswer =
   | { readonly kind: 'all'; readonly members: readonly MemberView[] }
-  /** The same members in the same order. */
+  /** The list has the same members in the same order. */
   | {
       readonly kind: 'changes';
       readonly changed: readonly (readonly [index: number, member: MemberView])[];
-      /** Per member; NaN for never. */
+      /** The time at which each member was last heard from, or NaN if never. */
       readonly lastHeard: Float64Array;
     };
 
-/** In the thread of the node, for one reader. */
+/** Produces the deltas for one reader, in the node's thread. */
 export class ViewSender {
   #edition = 0;
   #sent: NodeView | undefined;
 
-  /** `basis`: the edition that the reader has; 0 for none. */
+  /** `basis` is the edition that the reader has, or 0 if it has none. */
   answer(view: NodeView, basis: number): ViewAnswer {
     const before = basis === this.#edition ? this.#sent : undefined;
     this.#edition += 1;
@@ -45,7 +48,7 @@ export class ViewSender {
   }
 }
 
-/** In the thread of the application. */
+/** Applies the deltas in the application's thread. */
 export class ViewReceiver {
   #edition = 0;
   #view: NodeView | undefined;
@@ -54,12 +57,12 @@ export class ViewReceiver {
     return this.#edition;
   }
 
-  /** The newest view received. */
+  /** The most recently received view. */
   get view(): NodeView {
     return present(this.#view, 'the first view must arrive before it is read');
   }
 
-  /** The thread has ended unexpectedly: the node serves nothing. */
+  /** Clears the lease after the thread has exited unexpectedly, because the node no longer serves anything. */
   giveUpLease(): void {
     if (this.#view !== undefined) this.#view = { ...this.#view, holdsLease: false };
   }
@@ -88,7 +91,7 @@ function membersAnswer(members: readonly MemberView[], before: readonly MemberVi
   return { kind: 'changes', changed, lastHeard };
 }
 
-/** All fields but `lastHeard`. */
+/** Compares the members, ignoring `lastHeard`. */
 function isSame(a: MemberView, b: MemberView): boolean {
   return (
     a.status === b.status &&

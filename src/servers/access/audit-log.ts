@@ -1,6 +1,7 @@
 /**
- * Who asked for what, and whether it was allowed: requests that change the cluster, its nodes or users, and all that are refused. The newest stay in memory;
- * each is a line of the node's log, or of a file of its own.
+ * Records who made which request, and whether it was allowed. It covers requests that change the cluster, its nodes or
+ * its users, and all rejected requests. The most recent records are kept in memory, and each is written as a line to
+ * the node's log or to a dedicated file.
  */
 import { appendFile } from 'node:fs/promises';
 import type { Caller, Refusal } from '../../model/access.ts';
@@ -9,16 +10,16 @@ import type { Logger } from '../../model/ports/logger.ts';
 import type { AuditRecord } from '../../api/access/access-control.ts';
 
 const KEPT = 1_000;
-/** Whoever is refused can ask again at once: beyond them only the number is written. */
+/** A rejected caller can retry immediately, so lines beyond this rate are only counted. */
 const LINES_PER_SECOND = 100;
 
 export interface AuditLogOptions {
-  /** For a line each; undefined: they go to the logger. */
+  /** The file to which each record is appended as a line. If it is undefined, records go to the logger. */
   readonly file: string | undefined;
   readonly logger: Logger;
-  /** In milliseconds since 1970. */
+  /** Returns the current time in Unix milliseconds. */
   readonly wall: () => number;
-  /** How far this node has applied the log. */
+  /** Returns the index up to which this node has applied the log. */
   readonly appliedIndex: () => number;
   readonly onRefused?: (record: AuditRecord) => void;
 }
@@ -36,7 +37,7 @@ export class AuditLog {
     this.#options = options;
   }
 
-  /** The newest `limit`, the oldest first. */
+  /** Returns the most recent `limit` records, oldest first. */
   read(limit: number): readonly AuditRecord[] {
     return this.#newest.slice(-limit);
   }
@@ -56,7 +57,7 @@ export class AuditLog {
     if (refusal !== undefined) this.#options.onRefused?.(record);
   }
 
-  /** Resolves when all lines so far are in the file. */
+  /** Resolves when all pending lines have been written to the file. */
   async written(): Promise<void> {
     await this.#writing;
   }

@@ -1,4 +1,4 @@
-/** Finds out whose a certificate, token or password is. */
+/** Determines whom a certificate, token or password belongs to. */
 import { accessTokenIn, basicLogin, isAccessToken } from '../../api/access/authorization-header.ts';
 import type { Caller } from '../../model/access.ts';
 import { type AccessToken, type AuthUser, type AuthView, isOfUser } from '../../model/auth.ts';
@@ -10,14 +10,17 @@ import { ROOT } from './rights.ts';
 
 export type Credential = {
   readonly shown: 'certificate' | 'token' | 'password';
-  /** In milliseconds since 1970. */
+  /** The expiry time, in Unix milliseconds. */
   readonly endsAt: number | undefined;
 } & (
   | { readonly kind: 'user'; readonly user: AuthUser }
   | { readonly kind: 'node'; readonly identity: Extract<Identity, { kind: 'node' }> }
 );
 
-/** Until its token ends, that counts: it may be revoked. */
+/**
+ * A caller that stays authenticated after its token has expired. Until then, the token itself is checked, because it
+ * may be revoked.
+ */
 class LastingCaller implements Caller {
   readonly address: string;
   readonly identity: Identity | undefined;
@@ -46,15 +49,15 @@ class LastingCaller implements Caller {
 
 const ROOT_BEFORE_OTHERS = { kind: 'user', user: { name: ROOT, roles: [ROOT], passwordHash: '', since: 0 } } as const;
 
-/** Tokens whose check is remembered. */
+/** The maximum number of tokens whose verification result is cached. */
 const KNOWN_MAX = 10_000;
 
 export class Credentials {
   readonly #passwords: Passwords;
   readonly #wall: () => number;
-  /** What each token stands for until users change. */
+  /** The credential for each verified token. The cache is cleared when users change. */
   readonly #known: Map<string, Credential> = new Map();
-  /** Names with passwords that were right, and for what the store kept then. */
+  /** The verified logins, each with the user name and the password hash that the store had at the time. */
   readonly #logins: Map<string, Pick<AuthUser, 'name' | 'passwordHash'>> = new Map();
 
   constructor(passwords: Passwords, wall: () => number) {
@@ -62,7 +65,7 @@ export class Credentials {
     this.#wall = wall;
   }
 
-  /** Users have changed. */
+  /** Clears the token cache. Call it when users have changed. */
   forget(): void {
     this.#known.clear();
   }
@@ -74,26 +77,30 @@ export class Credentials {
     this.#ofToken(token, view);
     const known = this.#known.get(token);
     if (known?.kind !== 'user' || known.endsAt === undefined) return caller;
-    // Its bearer could ask for a certificate in time.
+    // An expired access token is not extended, because its bearer could have requested a certificate in time.
     if (known.endsAt <= this.#wall() && isAccessToken(token)) return caller;
     return new LastingCaller(caller, known);
   }
 
-  /** A token or password goes before a certificate: the caller has chosen it for this request. */
+  /**
+   * Returns a caller's credential. A token or password takes precedence over a certificate, because the caller chose it
+   * for this request.
+   */
   of(caller: Caller, view: AuthView): Credential | undefined {
     const { token, identity } = caller;
     if (caller instanceof LastingCaller && caller.endsAt <= this.#wall()) return caller.still(view);
     if (token !== undefined) return this.#ofToken(token, view);
     if (identity?.kind === 'node') return { kind: 'node', identity, shown: 'certificate', endsAt: undefined };
     if (identity === undefined) return undefined;
-    // A node that has no leader after its start knows no users, and who looks for the cause needs it then. This user cannot be deleted.
+    // A node that has had no leader since it started knows no users, but an operator needs access to diagnose that.
+    // `root` is safe to admit, because it cannot be deleted.
     if (isBlank(view) && identity.user === ROOT)
       return { ...ROOT_BEFORE_OTHERS, shown: 'certificate', endsAt: undefined };
     const found = asUser(view, identity.user, 'certificate', undefined);
     return found?.kind === 'user' && isOfUser(identity, found.user) ? found : undefined;
   }
 
-  /** For a caller with a name and password: `of` knows it from then on. */
+  /** Verifies a caller's user name and password, so that `of` recognizes the caller from then on. */
   async checkPassword({ token }: Caller, view: AuthView): Promise<void> {
     const login = token === undefined ? undefined : basicLogin(token);
     if (token === undefined || login === undefined || this.#ofToken(token, view) !== undefined) return;
@@ -105,7 +112,7 @@ export class Credentials {
   }
 
   #ofToken(token: string, view: AuthView): Credential | undefined {
-    // A password takes time: see `checkPassword`.
+    // Verifying a password is slow, so it is done separately in `checkPassword`.
     if (/^basic /i.test(token)) {
       const sent = accessTokenIn(token);
       // A stored password can look like a token, so the password check still applies.
@@ -121,7 +128,7 @@ export class Credentials {
     return found?.kind === 'user' && found.user.passwordHash === login?.passwordHash ? found : undefined;
   }
 
-  /** What is no token is not remembered: anybody may send as many as he likes. */
+  /** Invalid tokens are not cached, because anyone can send any number of them. */
   #read(token: string, view: AuthView): Credential | undefined {
     const credential = readToken(token, view);
     if (credential === undefined) return undefined;
@@ -153,7 +160,7 @@ function readToken(text: string, view: AuthView): Credential | undefined {
   if (isAccessToken(text)) {
     const kept = findStoredToken(text, view);
     if (kept === undefined) return undefined;
-    // One for a single use is exchanged for a certificate.
+    // A single-use token can only be exchanged for a certificate.
     return kept.use.kind === 'login' && !kept.isForOneUse
       ? asUser(view, kept.use.user, 'token', kept.endsAt)
       : undefined;
@@ -173,7 +180,7 @@ function asUser(
   return user && { kind: 'user', user, shown, endsAt };
 }
 
-/** The store has never had users, or the node does not know yet. */
+/** Returns true if the store has never had users, or the node has not loaded them yet. */
 export function isBlank({ revision }: AuthView): boolean {
   return revision === 1;
 }

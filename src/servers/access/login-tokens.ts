@@ -1,33 +1,37 @@
 /**
- * The tokens that users get for their password. The node that gives one signs it, and every node can verify it by the public keys in the store. So a login
- * costs no entry in the log, and a token says the same everywhere.
+ * The tokens that users get when they log in with a password. The issuing node signs a token, and every node can verify
+ * it with the public keys in the store. A login therefore needs no log entry, and a token is equally valid on every
+ * node.
  */
 import { createHash, createPublicKey, generateKeyPairSync, type KeyObject, sign, verify } from 'node:crypto';
 import type { AuthUser, LoginKey } from '../../model/auth.ts';
 
-/** A client that holds one longer asks for another: those of etcd do it by themselves. */
+/** The lifetime of a token. After that, a client must request a new one, which etcd clients do automatically. */
 export const TOKEN_MS: number = 24 * 3_600_000;
-/** Then the node makes another key. */
+/** How long a key is used for signing before the node generates a new one. */
 const SIGNING_MS: number = 24 * 3_600_000;
 /**
- * With a token that has ended, a client may still open its watches again and renew its leases: npm's `etcd3` comes with the one that it has after it was cut
- * off, and would wait for its events for ever.
+ * How long after a token has expired a client may still use it to reopen its watches and renew its leases. The `etcd3`
+ * npm package reconnects with its old token, and would otherwise wait for its events forever.
  */
 const STREAMS_MS: number = 6 * 24 * 3_600_000;
-/** Of a public key, in a token: the first characters. */
+/** The number of leading characters of a public key that identify it in a token. */
 const KEY_NAME_LENGTH = 8;
 const PASSWORD_MARK_LENGTH = 12;
 
-/** What a token says. */
+/** The claims in a token. */
 export interface LoginClaims {
   readonly user: string;
-  /** In milliseconds since 1970. */
+  /** The expiry time, in Unix milliseconds. */
   readonly endsAt: number;
-  /** See {@link passwordMark}: a token ends with the password for which it was given. */
+  /**
+   * The {@link passwordMark} of the password that the token was issued for. Changing the password invalidates the
+   * token.
+   */
   readonly password: string;
 }
 
-/** The half of a key that stays here. */
+/** Signs tokens with a private key that never leaves this process. */
 export class TokenSigner {
   readonly key: LoginKey;
   readonly #privateKey: KeyObject;
@@ -43,7 +47,7 @@ export class TokenSigner {
     };
   }
 
-  /** What it signs would not have its whole time. */
+  /** Returns true if a token signed now would outlive the key. */
   isSpent(now: number): boolean {
     return now + this.#tokenMs + STREAMS_MS > this.key.endsAt;
   }
@@ -56,7 +60,7 @@ export class TokenSigner {
   }
 }
 
-/** Undefined if none of the keys has signed it. */
+/** Returns a token's claims, or undefined if none of the keys signed it. */
 export function readLoginToken(token: string, keys: readonly LoginKey[]): LoginClaims | undefined {
   const [name = '', text = '', signature = '', ...rest] = token.split('.');
   if (name.length !== KEY_NAME_LENGTH || rest.length > 0) return undefined;
@@ -65,11 +69,11 @@ export function readLoginToken(token: string, keys: readonly LoginKey[]): LoginC
     .some(({ publicKey }) =>
       verify(null, Buffer.from(text), publicKeyOf(publicKey), Buffer.from(signature, 'base64url')),
     );
-  // Signed by a node of the cluster, so it is what `sign` writes.
+  // A cluster node signed the token, so its content has the format that `sign` writes.
   return isSigned ? (JSON.parse(Buffer.from(text, 'base64url').toString()) as LoginClaims) : undefined;
 }
 
-/** Tells whether the password is still the same, and nothing about it. */
+/** Returns a marker that shows whether the password has changed, without revealing anything about it. */
 export function passwordMark({ passwordHash }: AuthUser): string {
   return createHash('sha256').update(passwordHash).digest('base64url').slice(0, PASSWORD_MARK_LENGTH);
 }

@@ -1,4 +1,4 @@
-/** Passwords as the store keeps them: salted, and slow to try out. */
+/** Hashes and verifies passwords. The store keeps salted hashes that are slow to brute-force. */
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import { BusyError } from '../../api/kv/kv-errors.ts';
@@ -9,29 +9,32 @@ interface Cost {
   readonly parallelization: number;
 }
 
-/** 32 MiB: a tenth of a second. `etcdctl` gives a login two seconds, also on a busy machine. */
+/** A hash takes 32 MiB and a tenth of a second. `etcdctl` allows two seconds for a login, even on a busy machine. */
 const COST: Cost = { log2: 15, blockSize: 8, parallelization: 1 };
 const MEMORY_BYTES_MAX: number = 64 * 1024 * 1024;
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
-/** What is asked beyond them is refused: they take ten seconds. */
+/** The maximum number of pending hashes, which take ten seconds in total. Further requests are rejected. */
 const WAITING_MAX = 100;
-/** Passwords that were right are known again at once. */
+/** The maximum number of verified passwords that are cached, so that they are accepted again immediately. */
 const KNOWN_MAX = 1_000;
 const FORM = /^\$scrypt\$ln=(\d+),r=(\d+),p=(\d+)\$([\w+/]+)\$([\w+/]+)$/;
 
 const derive: (password: string, salt: Uint8Array, bytes: number, options: object) => Promise<unknown> =
   promisify(scrypt);
 
-/** One hash at a time: the threads that compute them also write the log. */
+/** Computes one hash at a time, because hashing runs on a thread pool that is also used for writing to disk. */
 export class Passwords {
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
-  /** Makes marks of passwords that are of no use outside this process. */
+  /** The key for the cache's HMACs of passwords, which makes them useless outside this process. */
   readonly #secret: Uint8Array = randomBytes(HASH_BYTES);
   readonly #known: Set<string> = new Set();
 
-  /** `$scrypt$ln=15,r=8,p=1$SALT$HASH`, the text form that password libraries share. Another one each time. Rejects with {@link BusyError}. */
+  /**
+   * Returns a hash in the standard format of password libraries, `$scrypt$ln=15,r=8,p=1$SALT$HASH`. Each call uses a
+   * new salt. Rejects with {@link BusyError} if too many hashes are pending.
+   */
   hash(password: string): Promise<string> {
     return this.#inTurn(async () => {
       const { log2, blockSize, parallelization } = COST;
@@ -41,7 +44,10 @@ export class Passwords {
     });
   }
 
-  /** `kept`: the hash in the store; false for an empty one, after the same time. Rejects with {@link BusyError}. */
+  /**
+   * Verifies a password against `kept`, the hash in the store. An empty hash fails after the same delay as a wrong
+   * password. Rejects with {@link BusyError} if too many hashes are pending.
+   */
   async isRight(password: string, kept: string): Promise<boolean> {
     // Version 0.2.0 stored the hash of an empty password when a request had none.
     if (password === '') return false;

@@ -1,18 +1,18 @@
-/** What a user may do, from the roles that it has. */
+/** Computes a user's permissions from its roles. */
 import { unreachable } from '../../base/assert.ts';
 import { compareBytes } from '../../base/bytes.ts';
 import { MANAGEMENT_ROLES, type ManagementRight, type Need } from '../../model/access.ts';
 import type { AuthUser, AuthView, KeyPermission } from '../../model/auth.ts';
 import type { KeyRange } from '../../model/kv.ts';
 
-/** The role of who may do everything. */
+/** The role that grants all permissions. */
 export const ROOT = 'root';
-/** Each includes those before it. */
+/** Each permission includes those before it. */
 const ORDER: readonly ManagementRight[] = ['read', 'operate', 'admin'];
 
 export class Rights {
   readonly isRoot: boolean;
-  /** In the order of {@link ManagementRight}. */
+  /** The management permissions, in the order of {@link ManagementRight}. */
   readonly management: readonly ManagementRight[];
   readonly permissions: readonly KeyPermission[];
   readonly #read: Coverage;
@@ -44,13 +44,13 @@ export class Rights {
   }
 }
 
-/** From `from` on, up to but without `end`; undefined: to the last key. */
+/** The keys from `from` (inclusive) to `end` (exclusive). If `end` is undefined, there is no upper bound. */
 interface Span {
   readonly from: Uint8Array;
   readonly end: Uint8Array | undefined;
 }
 
-/** Ranges of keys together: what begins in one and ends in the next is covered, too, as in etcd. */
+/** A union of key ranges. As in etcd, a range that starts in one and ends in an adjoining one is also covered. */
 class Coverage {
   readonly #spans: readonly Span[];
 
@@ -66,7 +66,7 @@ class Coverage {
 
   includes(range: KeyRange): boolean {
     const asked = spanOf(range);
-    // The last one that begins at the key or before it.
+    // Find the last span that starts at or before the key.
     let [low, high] = [0, this.#spans.length];
     while (low < high) {
       const middle = (low + high) >> 1;

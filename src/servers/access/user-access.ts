@@ -1,4 +1,4 @@
-/** Who may do what, by the users, roles and tokens in the store. One for all servers of a node. */
+/** Access control based on the users, roles and tokens in the store. All of a node's servers share one instance. */
 import type { AccessControl, AuditRecord, Logins } from '../../api/access/access-control.ts';
 import { NOBODY } from '../../api/access/access-control.ts';
 import { NotLeaderError } from '../../api/handle-errors.ts';
@@ -21,11 +21,14 @@ import { TokenSigner } from './login-tokens.ts';
 import { Passwords } from './passwords.ts';
 import { Rights } from './rights.ts';
 
-/** How long a node that does not follow the store goes by what it was told last. */
+/** How long a node that does not follow the store relies on the state that it last fetched. */
 const TOLD_MS = 2_000;
 const ALL_RIGHTS: readonly ManagementRight[] = ['read', 'operate', 'admin'];
 
-/** Kept across restarts: until it has heard a leader, a node lets nobody do what needed a user before. */
+/**
+ * Persists across restarts whether authentication was enforced. Until it has heard from a leader, a node keeps
+ * requiring authentication if it did so before.
+ */
 export interface EnforcementMemory {
   readonly wasEnforced: boolean;
   readonly remember: (isEnforced: boolean) => void;
@@ -33,16 +36,22 @@ export interface EnforcementMemory {
 
 export interface UserAccessOptions {
   readonly store: StoreAccess;
-  /** False: the node asks others for users and roles. */
+  /** Whether the node follows the store. If not, it fetches users and roles from other nodes. */
   readonly followsStore: boolean;
-  /** The node refuses connections without TLS: callers need rights whatever the store says. After a change `recheck` is called. */
+  /**
+   * Whether the node rejects plaintext connections, in which case callers need permissions regardless of the store's
+   * setting. `recheck` must be called after this changes.
+   */
   readonly isSecured: boolean;
-  /** In milliseconds since 1970. */
+  /** Returns the current time in Unix milliseconds. */
   readonly wall: () => number;
   readonly tokenMs?: number;
-  /** True unless given. A node that does not sign tokens for logins leaves them to the leader. */
+  /** Whether this node signs login tokens. If not, it leaves logins to the leader. Default: true. */
   readonly signsLogins?: boolean;
-  /** The ID of this node. Its own certificate grants access to keys here, as `node.kv` does: the recipes of an embedded node use it. */
+  /**
+   * This node's ID. On this node, its own certificate grants the same access to keys as `node.kv`, which the recipes of
+   * an embedded node rely on.
+   */
   readonly ownId?: string;
   readonly memory?: EnforcementMemory | undefined;
   readonly audit?: AuditLog;
@@ -55,7 +64,7 @@ export class UserAccess implements AccessControl, Logins {
   readonly #listeners: Set<() => void> = new Set();
   #view: AuthView;
   #rights: Map<string, Rights> = new Map();
-  /** When a leader last confirmed the view; undefined before the first time. */
+  /** The time at which a leader last confirmed the view, or undefined if none has yet. */
   #confirmedAt: number | undefined;
   #asking: Promise<void> | undefined;
   #signer: TokenSigner | undefined;
@@ -73,7 +82,7 @@ export class UserAccess implements AccessControl, Logins {
     });
   }
 
-  /** Open streams check their rights again. */
+  /** Makes open streams recheck their permissions. */
   recheck(): void {
     this.#adopt(this.#view);
     for (const listener of this.#listeners) listener();
@@ -90,7 +99,8 @@ export class UserAccess implements AccessControl, Logins {
       void this.#refresh();
       return isAnsweredAlone(need) ? undefined : UNREADY;
     }
-    // Without certificates gossip tells it to everybody, and nodes that read the shard map of others have nothing to show.
+    // Without certificates, gossip exposes this information to anyone, and nodes that read the shard map from other
+    // nodes have no credential to present.
     if (!this.#options.isSecured && need.kind === 'manage' && need.right === 'read') return undefined;
     const credential = this.#credentials.of(caller, this.#view);
     if (credential === undefined) {
@@ -120,7 +130,7 @@ export class UserAccess implements AccessControl, Logins {
 
   standingOf(caller: Caller): Standing {
     const standing = this.#standingOf(caller);
-    // Whoever needs nothing to look has this right, too.
+    // If reading requires no credential, every caller has the read permission.
     return this.#options.isSecured || standing.rights.length > 0 ? standing : { ...standing, rights: ['read'] };
   }
 
@@ -196,14 +206,14 @@ export class UserAccess implements AccessControl, Logins {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Asks a leader for the newest users and roles; one question for all who need them meanwhile. */
+  /** Fetches the latest users and roles from a leader. Concurrent callers share one request. */
   #refresh(): Promise<void> {
     this.#asking ??= new Promise<void>((resolve) => {
       const { store, followsStore } = this.#options;
       store.ask({ kind: 'readAuth' }, (answer) => {
         this.#asking = undefined;
         const isOld = answer.kind === 'refused' && answer.code === 'OLD_MEMBER';
-        // A cluster whose leader knows no users has none.
+        // If the leader's version does not support users, the cluster has none.
         if (answer.kind === 'done' || isOld) this.#confirmedAt = performance.now();
         const told = answer.kind === 'done' && answer.result.kind === 'auth' ? answer.result.auth : this.#view;
         const isNewer = !followsStore || told.revision > store.auth.revision;
@@ -214,7 +224,7 @@ export class UserAccess implements AccessControl, Logins {
     return this.#asking;
   }
 
-  /** The store has the other half of its key. */
+  /** Returns a signer whose public key is in the store. */
   async #currentSigner(): Promise<TokenSigner> {
     const { store, wall, tokenMs } = this.#options;
     const now = wall();
@@ -236,12 +246,15 @@ const UNREADY: Refusal = {
   reason: 'this node has not yet learned from a leader whether the cluster has users',
 };
 
-/** What a node answers without a leader. */
+/** Returns true for requests that a node can serve without a leader. */
 function isAnsweredAlone(need: Need): boolean {
   return need.kind === 'known' || (need.kind === 'manage' && need.right === 'read');
 }
 
-/** Nodes ask each other what they cannot answer, for callers whom they have checked. */
+/**
+ * Authorizes a request from another node. Nodes forward the requests that they cannot serve, on behalf of callers that
+ * they have already checked.
+ */
 function refusalOfNode({ nodeId, role }: Extract<Identity, { kind: 'node' }>, need: Need): Refusal | undefined {
   if (role === 'voter' || isAnsweredAlone(need)) return undefined;
   const advice = 'to use a user certificate, connect to a voter';

@@ -1,43 +1,55 @@
 /**
- * Whether a request comes from a page of this console. Browsers send what any web site tells them to, with the rights of the user, and a site may point a name of
- * its own at the address of a node (DNS rebinding); then its script reads what the node answers. So the console answers only under names that no
- * stranger can own.
+ * Determines whether a request comes from this console's own page. Browsers send any request that a website makes, with
+ * the user's privileges. A site can also point one of its own names at a node's address (DNS rebinding), which lets its
+ * scripts read the node's responses. The console therefore responds only to host names that an outsider cannot own.
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { isLoopback } from '../../model/endpoint.ts';
 
-/** Ends of names that no public registry gives away (RFC 6761, 6762, 8375, 9476; ICANN's `internal`), and those of Kubernetes. */
+/**
+ * The domain suffixes that no public registry assigns (RFC 6761, 6762, 8375, 9476, and ICANN's `internal`), and those
+ * that Kubernetes uses.
+ */
 const PRIVATE_ENDS =
   /\.(?:localhost|local|internal|intranet|lan|home|corp|private|home\.arpa|test|invalid|alt|svc|svc\.cluster\.local)$/;
 
-/** Undefined: the browser may ask under this name. `own`: names that the operator says are his, in lower case. */
+/**
+ * Returns the host name if the console must not respond to it, and undefined if it is allowed. `own` lists the names
+ * that the operator has declared, in lowercase.
+ */
 export function foreignHost(host: string | undefined, own: readonly string[] = []): string | undefined {
-  // Browsers always send one.
+  // Browsers always send a Host header.
   if (host === undefined) return undefined;
   const name = hostName(host);
-  // A name without a dot is of this machine or its network.
+  // A name without a dot belongs to this machine or its local network.
   if (isIP(name) !== 0 || !name.includes('.') || PRIVATE_ENDS.test(name) || own.includes(name)) return undefined;
   return name;
 }
 
-/** Whether a script of another site asks. Links and typed addresses do not count: a site cannot read what they show. */
+/**
+ * Returns true if the request comes from another site's script. Links and typed addresses do not count, because a site
+ * cannot read the pages that they open.
+ */
 export function isForeignScript({ origin, host, 'sec-fetch-site': site }: IncomingHttpHeaders): boolean {
-  // What browsers say themselves also holds behind a proxy that asks under another name. They say it to https and to this machine alone.
+  // The browser's own header is reliable even behind a proxy that rewrites the host. Browsers send it only over HTTPS
+  // and to the local machine.
   if (site !== undefined) return site !== 'same-origin' && site !== 'none';
   return origin !== undefined && hostOf(origin) !== host;
 }
 
-/** Added by proxies: who asks them may be anywhere. */
+/** The headers that proxies add. A proxy's client may be anywhere. */
 const PROXY_HEADERS: readonly string[] = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip', 'via'];
 
-/** Whether the browser runs on this machine, or comes through a tunnel to it, and asks the node itself. */
+/**
+ * Returns true if the browser runs on this machine or connects through a tunnel to it, and contacts the node directly.
+ */
 export function isLoopbackAsker({ socket, headers }: Pick<IncomingMessage, 'socket' | 'headers'>): boolean {
   const { host = '', origin } = headers;
   const address = (socket.remoteAddress ?? '').replace(/^::ffff:(?=\d+\.)/i, '');
   if (!isLoopback(address) || !isLoopback(hostName(host))) return false;
   if (PROXY_HEADERS.some((name) => headers[name] !== undefined)) return false;
-  // A proxy on this machine may ask under the name of the node.
+  // A proxy on this machine may rewrite the host to the node's name.
   return origin === undefined || hostOf(origin) === host;
 }
 
@@ -45,7 +57,7 @@ function hostOf(origin: string): string | undefined {
   return URL.canParse(origin) ? new URL(origin).host : undefined;
 }
 
-/** Without port and brackets. */
+/** Returns the host name without the port and brackets. */
 function hostName(host: string): string {
   const inBrackets = /^\[(.*)\]/.exec(host)?.[1];
   return (inBrackets ?? host.replace(/:\d*$/, '')).replace(/\.$/, '').toLowerCase();

@@ -1,4 +1,7 @@
-/** Reads the console's files in a checkout. The package has a generated module in its place: see `scripts/bundle-code.mjs`. */
+/**
+ * Reads the console's files in a source checkout. In the published package, a generated module replaces this one (see
+ * `test/tools/bundle-code.mjs`).
+ */
 import { readFile } from 'node:fs/promises';
 
 /** `name` is a file name such as `page.js.gz`. */

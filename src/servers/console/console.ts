@@ -1,4 +1,4 @@
-/** The console's part of a node's HTTP port: the page for browsers at `/`, its files, and the stream of what changes. */
+/** Serves the web console on a node's HTTP port: the page at `/`, its static files, and the stream of updates. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import type { Caller, Need, Peer } from '../../model/access.ts';
@@ -31,24 +31,29 @@ export interface ConsoleOptions extends VitalsSources {
   readonly files: PageFiles;
   readonly reportFailure: ReportFailure;
   readonly access?: AccessControl | undefined;
-  /** Undefined: the node has no management port, so the page shows its stream alone. */
+  /**
+   * Calls the management port. If the node has none, this is undefined and the page shows only data from the stream.
+   */
   readonly ask?: AskManagement | undefined;
-  /** Undefined: the node keeps none. */
+  /** The event history, or undefined if the node does not keep one. */
   readonly history?: History | undefined;
-  /** The store as this caller may use it. */
+  /** Returns access to the store with the caller's permissions. */
   readonly storeFor: (caller: Caller) => StoreAccess;
-  /** Names under which browsers may ask without TLS, beside those that nobody else can own. */
+  /** Host names that browsers may use without TLS, in addition to names that no third party can control. */
   readonly ownNames?: readonly string[];
-  /** For clusters that do not exist. */
+  /** Replaces the TCP probe in simulations. */
   readonly reach?: Reach;
 }
 
 const READ: Need = { kind: 'manage', right: 'read' };
-/** The port takes 128 connections: most of them stay free for scrapers and load balancers. */
+/** The port accepts 128 connections. This limit keeps most of them free for scrapers and load balancers. */
 const STREAMS_MAX = 48;
-/** What a browser has not read yet. Beyond it the stream ends; the page then begins anew with the present picture. */
+/**
+ * The maximum amount of data buffered for a browser. Above it, the stream is closed and the page reconnects to get the
+ * current state.
+ */
 const UNREAD_BYTES_MAX = 16 * 1024 * 1024;
-/** In one answer. */
+/** The maximum number of keys in one response. */
 const KEYS_MAX = 1_000;
 const TEXT = 'text/plain; charset=utf-8';
 
@@ -60,7 +65,7 @@ interface Answer {
 const NOT_FOUND: Answer = { status: 404, body: 'not found; see /\n' };
 const NOT_ALLOWED: Answer = { status: 405, body: 'only GET and HEAD are allowed\n' };
 const ASK = '/console/ask';
-/** What they answer is for the page alone. */
+/** The paths that return data, which only the console page may read. */
 const TELLING: readonly string[] = [
   ASK,
   '/console/stream',
@@ -113,13 +118,16 @@ export class Console {
     });
   }
 
-  /** Whether {@link answer} is to answer. Programs that ask for `/` get the plain page, and so do people at `/?plain`. */
+  /**
+   * Returns whether {@link answer} should handle the request. Programs that request `/` get the plain page instead, as
+   * do browsers at `/?plain`.
+   */
   takes({ url = '/', headers }: IncomingMessage): boolean {
     const isPage = (url === '/' || url.startsWith('/?')) && !/^\/\?(?:.*&)?plain\b/.test(url);
     return url.startsWith('/console/') || (isPage && headers.accept?.includes('text/html') === true);
   }
 
-  /** Resolves with the status. */
+  /** Handles a request and resolves with the HTTP status code. */
   async answer(request: IncomingMessage, response: ServerResponse): Promise<number> {
     const path = request.url?.replace(/\?.*/s, '') ?? '/';
     try {
@@ -153,19 +161,19 @@ export class Console {
     return file === undefined ? sendText(response, NOT_FOUND) : this.#sendFile(request, response, file);
   }
 
-  /** Ends all streams. */
+  /** Closes all streams. */
   close(): void {
     for (const response of this.#streams) response.end();
     this.#others.close();
   }
 
-  /** `?name=n1&name=n2` */
+  /** Returns the vitals of the members in the query, for example `?name=n1&name=n2`. */
   #vitalsOf(request: IncomingMessage): Promise<object> {
     const peer = peerOf(request.socket, this.#options.identity);
     return this.#vitals.tell(queryOf(request).getAll('name'), (name) => this.#calls.statusOf(name, request, peer));
   }
 
-  /** `?name=n2`; without a name, of this node. */
+  /** Returns the routing statistics of the node in the query (`?name=n2`), or of this node if no name is given. */
   async #routing(request: IncomingMessage): Promise<object> {
     const { handle } = this.#options;
     const { id, members } = handle.view();
@@ -178,7 +186,10 @@ export class Console {
     throw new PageProblem(`${id} cannot reach the HTTP port of ${name}`);
   }
 
-  /** `?part=vitals&name=n1`: for the console of another node. Never passed on. */
+  /**
+   * Serves this node's own data to another node's console, for example `?part=vitals&name=n1`. The request is never
+   * forwarded.
+   */
   async #ownPart(request: IncomingMessage): Promise<object> {
     const { handle } = this.#options;
     const query = queryOf(request);
@@ -187,7 +198,9 @@ export class Console {
   }
 
   /**
-   * `?since=60000&limit=500`: the newest, of so many milliseconds; 0 for all. Not by the management port: what answers there takes some MiB once it is asked.
+   * Returns the most recent events, for example `?since=60000&limit=500`. `since` is the maximum age in milliseconds,
+   * or 0 for no limit. This bypasses the management port, whose handlers use several MiB of memory once they are
+   * loaded.
    */
   async #events(request: IncomingMessage): Promise<object> {
     const query = queryOf(request);
@@ -204,14 +217,14 @@ export class Console {
     return readRooms(this.#options.storeFor(this.#callerOf(request)), canReadLeases);
   }
 
-  /** `?under=shop/&limit=100` */
+  /** Lists the keys with a prefix, for example `?under=shop/&limit=100`. */
   async #keys(request: IncomingMessage): Promise<object> {
     const query = queryOf(request);
     const limit = Math.min(Math.max(1, numberIn(query, 'limit')), KEYS_MAX);
     return await tellKeys(this.#options.storeFor(this.#callerOf(request)), query.get('under') ?? '', limit);
   }
 
-  /** Answers when a key has changed: `?under=shop/&after=17`. */
+  /** Long-polls for a change to a key with the prefix, for example `?under=shop/&after=17`. */
   async #changed(request: IncomingMessage, response: ServerResponse): Promise<{ readonly changed: boolean }> {
     const query = queryOf(request);
     const [prefix, after] = [query.get('under') ?? '', numberIn(query, 'after')];
@@ -226,7 +239,7 @@ export class Console {
     const isAllowed = path === ASK ? method === 'POST' : method === 'GET' || method === 'HEAD';
     if (!isAllowed) return NOT_ALLOWED;
     if (TELLING.includes(path)) {
-      // By TLS a node is asked under the names in its certificate alone.
+      // Over TLS, a node can only be reached under the names in its certificate.
       const foreign =
         request.socket instanceof TLSSocket ? undefined : foreignHost(headers.host, this.#options.ownNames);
       if (foreign !== undefined) return unknownName(foreign);
@@ -241,7 +254,7 @@ export class Console {
     // After a 401 the browser forgets the credential, although it may turn out to be valid.
     if (refusal.isUnverifiable === true && this.#options.handle.view().leader === undefined)
       return { status: 503, body: `${refusal.reason}\n` };
-    // Browsers ask first without a credential, and this answer makes them ask their user for one.
+    // A browser sends its first request without credentials, and this response makes it prompt the user for them.
     const isFirst = path === '/' && caller.token === undefined && caller.identity === undefined;
     if (!isFirst) this.#access.record(caller, `GET ${path}`, refusal);
     if (path !== '/') return { status: refusal.kind === 'unknown' ? 401 : 403, body: `${refusal.reason}\n` };
@@ -260,7 +273,7 @@ export class Console {
       ...SAFE_HEADERS,
       'Content-Type': 'text/event-stream',
       'Cache-Control': 'no-store',
-      // nginx would hold the messages back.
+      // Without this header, nginx would buffer the messages.
       'X-Accel-Buffering': 'no',
     });
     if (request.method === 'HEAD') {
@@ -276,7 +289,7 @@ export class Console {
     const leave = this.#feed.open((message) => {
       // No event reports that a token has expired.
       if (this.#access.isEnforced) endIfDenied();
-      // A stream that was ended stays open until its client has read the rest.
+      // A stream that has been ended stays open until the client has read the remaining data.
       if (response.writableEnded) return;
       response.write(`data: ${message}\n\n`);
       if (response.writableLength > UNREAD_BYTES_MAX) response.destroy();
@@ -307,7 +320,10 @@ export class Console {
     return isKnown ? 304 : 200;
   }
 
-  /** The page asks other nodes only whether they are there, before it goes on with one of them. */
+  /**
+   * Returns the Content Security Policy. The page contacts other nodes only to check that they are up before it fails
+   * over to one of them.
+   */
   #policy(): string {
     const { handle, identity } = this.#options;
     const scheme = identity === undefined || identity.plain === 'sent' ? 'http' : 'https';
@@ -340,7 +356,10 @@ function sendResult(response: ServerResponse, body: object): number {
   return sendJson(response, { status: 200, body });
 }
 
-/** Calls `listener` once when the client is gone. A response that waits behind another on its connection gets no `close` event of its own. */
+/**
+ * Calls `listener` once when the client disconnects. A response that is queued behind another on the same connection
+ * does not get its own `close` event.
+ */
 function onGone(response: ServerResponse, listener: () => void): void {
   const { socket } = response.req;
   if (socket.destroyed) {
@@ -352,7 +371,7 @@ function onGone(response: ServerResponse, listener: () => void): void {
     response.off('close', once);
     listener();
   };
-  // The server limits the pipelined requests of a connection, and so these listeners.
+  // The server limits the number of pipelined requests per connection, which also bounds these listeners.
   socket.setMaxListeners(0).on('close', once);
   response.on('close', once);
 }

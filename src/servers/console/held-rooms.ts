@@ -1,4 +1,4 @@
-/** Reads who has which lock, election or job, with the time that is left, for one page of the console. */
+/** Reads the holders of locks, elections and jobs, and the time left on their leases, for the console. */
 import { utf8 } from '../../base/bytes.ts';
 import { prefixRange } from '../../model/prefix-range.ts';
 import { type Place, type Room, roomsIn, type RoomsMessage, type ToldPlace, type ToldRoom } from './view/places.ts';
@@ -8,12 +8,12 @@ import { ask, readKeys } from './store-reads.ts';
 
 const KEYS_MAX = 5_000;
 const ROOMS_MAX = 100;
-/** Of each room. */
+/** The maximum number of holders and waiters shown per resource. */
 const PLACES_MAX = 8;
-/** Processes put their names there, but may put anything. */
+/** The maximum length of a value. Processes normally store their names there, but can store anything. */
 const TEXT_MAX = 200;
 
-/** Rejects with an error whose message is for people. */
+/** Reads the resources and their holders. Rejects with an error whose message can be shown to users. */
 export async function readRooms(store: StoreAccess, canReadLeases: boolean): Promise<RoomsMessage> {
   const { kvs, count } = await readKeys(store, {
     ...prefixRange(utf8('')),
@@ -29,7 +29,7 @@ export async function readRooms(store: StoreAccess, canReadLeases: boolean): Pro
   const rooms = roomsIn(keys).slice(0, ROOMS_MAX);
   const leaseIds = rooms.flatMap(({ places }) => places.slice(0, PLACES_MAX).map(({ lease }) => lease));
   const shown = new Set(canReadLeases ? leaseIds : []);
-  // Processes have one lease for all that they hold.
+  // A process uses one lease for everything that it holds.
   const leases = new Map(await Promise.all([...shown].map(async (id) => [id, await leaseOf(store, id)] as const)));
   const told = await Promise.all(rooms.map((room) => tellRoom(store, room, leases)));
   return { rooms: told, firstKeys: count > KEYS_MAX ? KEYS_MAX : 0 };
@@ -64,7 +64,10 @@ async function tellRoom(
   };
 }
 
-/** The leader counts; undefined while there is none, or if the lease has just ended. */
+/**
+ * Returns a lease's remaining time, which the leader tracks. Returns undefined if there is no leader or the lease has
+ * just expired.
+ */
 async function leaseOf(store: StoreAccess, id: LeaseId): Promise<LeaseTime | undefined> {
   const answer = await ask(store, { kind: 'readLease', id, withKeys: false }).catch(() => undefined);
   const lease = answer?.result;

@@ -1,18 +1,21 @@
-/** Tells the page when keys have changed, so that it need not ask again and again. */
+/** Notifies the page when keys change, so that it does not have to poll repeatedly. */
 import { utf8 } from '../../base/bytes.ts';
 import type { StoreAccess, StoreWatch } from '../../api/store-access.ts';
 import { prefixRange } from '../../model/prefix-range.ts';
 
-/** The page asks again then: proxies end requests that take a minute. */
+/** The long-poll timeout, after which the page sends a new request. Proxies abort requests that take a minute. */
 const WAIT_MS = 25_000;
 
 export interface KeysWatched {
   readonly prefix: string;
-  /** What the page has seen. */
+  /** The last revision that the page has seen. */
   readonly after: number;
 }
 
-/** Resolves with whether a key with the prefix has changed since; false: time is up, or the signal has fired. Rejects when the caller may not read them. */
+/**
+ * Resolves with true once a key with the prefix has changed since revision `after`, or with false on timeout or abort.
+ * Rejects if the caller is not allowed to read the keys.
+ */
 export function keysChanged(store: StoreAccess, { prefix, after }: KeysWatched, signal: AbortSignal): Promise<boolean> {
   const ended = AbortSignal.any([signal, AbortSignal.timeout(WAIT_MS)]);
   return new Promise((resolve) => {
@@ -23,7 +26,7 @@ export function keysChanged(store: StoreAccess, { prefix, after }: KeysWatched, 
       resolve(hasChanged);
     };
     const onEnd = (): void => end(false);
-    // Whatever ends the watch, the page learns of it when it reads the keys again.
+    // If the watch is terminated for any reason, the page finds out when it reads the keys again.
     const watch: StoreWatch = store.watch(watched, (outcome) => {
       if (outcome.kind !== 'events' || outcome.events.length > 0) end(true);
     });

@@ -1,34 +1,38 @@
 /**
- * The vitals of the members that pages show. All pages share the answers and one budget of questions, so the cost grows neither with the cluster nor
- * with its readers. There is no timer: nothing is asked unless a page asks.
+ * Collects the vitals of the members that console pages display. All pages share one cache and one request budget, so
+ * the cost does not grow with the size of the cluster or the number of viewers. There is no timer, and members are
+ * queried only when a page requests their vitals.
  */
 import { type ToldVitals, type Vitals, VITALS_NAMES_MAX, vitalsIn } from './view/vitals.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Member } from '../../model/member.ts';
 import { TAG_FEATURES, TAG_ROLE } from '../../model/tags.ts';
 
-/** Questions to other members in the long run, and at once. */
+/** The sustained rate and the burst size of requests to other members. */
 const QUESTIONS_PER_SECOND = 2;
 const BUDGET_MAX = 4 * VITALS_NAMES_MAX;
-/** A call to the management port counts as so many questions. */
+/** The cost of a call to the management port, in requests. */
 const STATUS_COST = 4;
-/** No member is asked more often; where a page shows many, they take turns. */
+/** The minimum interval between requests to one member. If a page shows many members, they are queried in turn. */
 const FRESH_MS = 4_000;
 const TURN_MS = 900;
-/** Older answers are forgotten. */
+/** Responses older than this are discarded. */
 const KEPT_MS = 120_000;
-/** Handshakes of TLS must not hold up the node. */
+/** The maximum number of concurrent requests, so that TLS handshakes do not stall the node. */
 const AT_ONCE = 6;
-/** After this, members that have not been asked wait for the next question of the page. */
+/** The time limit for one round. Members that have not been queried by then wait for the page's next request. */
 const ROUND_MS = 1_500;
 
 export interface VitalsWays {
   readonly handle: NodeHandle;
-  /** Of this node or another. Never rejects. */
+  /** Reads the vitals of this node or another member. Never rejects. */
   readonly read: (member: Member) => Promise<unknown>;
 }
 
-/** `funk.v1.Status` of a member whose HTTP port is closed to this node; undefined for no answer. Never rejects. */
+/**
+ * Fetches the `funk.v1.Status` of a member whose HTTP port this node cannot reach. Resolves with undefined if there is
+ * no response, and never rejects.
+ */
 export type AskStatus = (name: string) => Promise<Readonly<Record<string, unknown>> | undefined>;
 
 export class MemberVitals {
@@ -89,7 +93,7 @@ export class MemberVitals {
   }
 }
 
-/** Serf agents and nodes of version 0.1.0 lack the tag. */
+/** Returns whether the member can report vitals. Serf agents and nodes of version 0.1.0 do not have the tag. */
 function mayTell({ status, tags }: Member): boolean {
   return status === 'alive' && tags.has(TAG_FEATURES);
 }

@@ -1,4 +1,7 @@
-/** Asks the consoles of other members, in a secured cluster with the certificate of this node. Far cheaper for both than a call to the management port. */
+/**
+ * Queries the consoles of other members, using this node's certificate in a secured cluster. This is much cheaper for
+ * both sides than a call to the management port.
+ */
 import { Agent, get, type IncomingMessage } from 'node:http';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';
 import { SERVER_NAME } from '../../io/tls/secure-options.ts';
@@ -8,11 +11,11 @@ import type { Member } from '../../model/member.ts';
 import { TAG_EP_HTTP } from '../../model/tags.ts';
 
 const ANSWER_MS = 1_500;
-/** An unused connection is closed after this, before the other side does it. */
+/** An idle connection is closed after this time, before the server closes it. */
 const IDLE_MS = 25_000;
 const ANSWER_LENGTH_MAX = 1024 * 1024;
 
-/** What a node tells of itself alone. */
+/** The kinds of data that a node reports only about itself. */
 export type OwnPart = 'vitals' | 'routing';
 
 export class OtherConsoles {
@@ -23,11 +26,12 @@ export class OtherConsoles {
     Object.assign(this.#agent, { createConnection: (to: Endpoint) => secure.socket(to, 'http/1.1') });
   }
 
-  /** Undefined: it does not answer, or is of a version without a console. */
+  /** Resolves with undefined if the member does not respond or runs a version that has no console. */
   async read({ name, tags }: Member, part: OwnPart): Promise<unknown> {
     const endpoint = parseEndpoint(tags.get(TAG_EP_HTTP) ?? '');
     if (endpoint === undefined) return undefined;
-    // With the name: another node may answer at this address, as at one of the loopback.
+    // The request includes the name because a different node may be listening at this address, for example if it is a
+    // loopback address.
     const path = `/console/own?part=${part}&name=${encodeURIComponent(name)}`;
     let timer: NodeJS.Timeout | undefined;
     try {
@@ -38,7 +42,7 @@ export class OtherConsoles {
       });
       return JSON.parse(text);
     } catch {
-      return undefined; // the page shows the same for every reason
+      return undefined; // The page shows the same result for every kind of failure.
     } finally {
       clearTimeout(timer);
     }

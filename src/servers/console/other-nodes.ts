@@ -1,14 +1,14 @@
-/** Where else the console is served: the page goes on there when its node is gone. */
+/** Lists the other nodes that serve the console. The page fails over to one of them when its node goes down. */
 import { liveEndpoints } from '../../model/cluster-source.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { TAG_EP_HTTP, TAG_FEATURES } from '../../model/tags.ts';
 
-/** They stand in a header of the page. */
+/** The origins are listed in a response header of the page, so their number is limited. */
 const OTHERS_MAX = 12;
-/** As a source in a policy: addresses of IPv6 are none. */
+/** Matches hosts that are valid as a Content Security Policy source. IPv6 addresses are not. */
 const SOURCE = /^[A-Za-z0-9.-]+$/;
 
-/** `http://10.0.0.2:7950`, voters first. */
+/** Returns origins such as `http://10.0.0.2:7950`, with voters first. */
 export function otherOrigins(view: NodeView, scheme: 'http' | 'https'): readonly string[] {
   const voters = new Set<string>(view.members.filter(({ raft }) => raft === 'Voter').map(({ name }) => name));
   // Version 0.1.0 has neither this tag nor a console.

@@ -1,4 +1,4 @@
-/** The vitals of this node, read at the moment of the question. */
+/** Reads this node's vitals on demand. */
 import { statfs } from 'node:fs/promises';
 import type { Vitals } from './view/vitals.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -6,25 +6,28 @@ import { certificateTime } from '../../io/tls/certificate-time.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
 
-/** The rest is told even if the disk hangs. */
+/** The timeout for the disk check, so that the other vitals are reported even if the disk hangs. */
 const DISK_MS = 300;
 
 export interface VitalsSources {
   readonly handle: NodeHandle;
-  /** Of funknode. */
+  /** The funknode version. */
   readonly version: string;
-  /** Milliseconds since 1970. */
+  /** Returns the time in milliseconds since the Unix epoch. */
   readonly wall: () => number;
-  /** Undefined: the node keeps nothing on a disk. */
+  /** The data directory, or undefined if the node stores nothing on disk. */
   readonly dataDir?: string | undefined;
-  /** Of a secured node. */
+  /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
 }
 
 export class OwnVitals {
   readonly #sources: VitalsSources;
   #freeBytes: number | undefined;
-  /** One at a time: on a disk that hangs, each would keep one of the few threads for files. */
+  /**
+   * The disk check in progress. Only one runs at a time, because on a hung disk each would block one of the few file
+   * system threads.
+   */
   #reading: Promise<boolean> | undefined;
 
   constructor(sources: VitalsSources) {

@@ -1,4 +1,7 @@
-/** What the page may ask of the node beside its stream: the methods of the management port that it uses, and no others. */
+/**
+ * Handles the calls that the page makes in addition to reading the stream. Only the management methods that the page
+ * uses are allowed.
+ */
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import type { ManagementRight, Peer, Standing } from '../../model/access.ts';
@@ -12,7 +15,7 @@ import type { AskStatus } from './member-vitals.ts';
 import { isObject } from '../../base/arguments.ts';
 
 const REQUEST_BYTES_MAX = 64 * 1024;
-/** No message of the management port is nested as deeply. */
+/** No management message is nested this deeply. */
 const REQUEST_DEPTH_MAX = 16;
 const ALL_RIGHTS: readonly ManagementRight[] = ['read', 'operate', 'admin'];
 const NO_ACTIONS =
@@ -26,13 +29,13 @@ export interface PageAnswer {
   readonly body: object;
 }
 
-/** Who looks at the page, and which actions it offers. */
+/** The user who is viewing the page, and the permissions that determine which actions it offers. */
 export interface PageCaller {
   readonly isEnforced: boolean;
-  /** Empty for nobody in particular. */
+  /** The user name, or an empty string for an anonymous caller. */
   readonly user: string;
   readonly rights: readonly ManagementRight[];
-  /** Why rights are missing that others have; empty otherwise. */
+  /** The reason why this caller lacks permissions that others have, or an empty string. */
   readonly why: string;
 }
 
@@ -40,7 +43,7 @@ export class PageCalls {
   readonly #access: AccessControl;
   readonly #ask: AskManagement | undefined;
 
-  /** `ask`: undefined where the node has no management port. */
+  /** `ask` is undefined if the node has no management port. */
   constructor(access: AccessControl, ask: AskManagement | undefined) {
     this.#access = access;
     this.#ask = ask;
@@ -55,7 +58,7 @@ export class PageCalls {
   }
 
   async answer(request: IncomingMessage, peer: Peer): Promise<PageAnswer> {
-    // Other sites can send a form without asking first, but no JSON.
+    // Other sites can submit a form without a CORS preflight request, but they cannot send JSON that way.
     if (request.headers['content-type'] !== 'application/json')
       return problem(415, 'the content type must be application/json');
     const asked = await readCall(request);
@@ -76,7 +79,7 @@ export class PageCalls {
       : problem(answer.status === UNAUTHENTICATED ? 401 : 409, answer.text);
   }
 
-  /** Asked with the rights of the reader. */
+  /** Fetches a node's status with the permissions of the user who is viewing the page. */
   async statusOf(node: string, request: IncomingMessage, peer: Peer): ReturnType<AskStatus> {
     const asker = this.#identify(request, peer);
     const answer = await this.#ask?.({ method: 'funk.v1.Node/GetStatus', request: {}, node, asker });
@@ -91,7 +94,7 @@ export class PageCalls {
     return { ...asker, sent: (name) => (name === 'authorization' ? `Bearer ${token}` : asker.sent(name)) };
   }
 
-  /** A node that has just started asks the leader first whether the cluster has users. */
+  /** A node that has just started first checks with the leader whether the cluster has users. */
   async #standingOf(request: IncomingMessage, peer: Peer): Promise<Standing> {
     const caller = callerOf(peer, sentWith(request));
     if (this.#access.isEnforced) await this.#access.settle(caller);
@@ -99,7 +102,7 @@ export class PageCalls {
   }
 }
 
-/** Of gRPC. */
+/** The gRPC status code for missing or invalid credentials. */
 const UNAUTHENTICATED = 16;
 
 function problem(status: number, text: string): PageAnswer {
@@ -108,7 +111,7 @@ function problem(status: number, text: string): PageAnswer {
 
 function askerOf(request: IncomingMessage, { address }: Peer): Asker {
   const { socket } = request;
-  // A connection that is gone has no certificate.
+  // A closed connection has no certificate.
   const certificate =
     socket instanceof TLSSocket && socket.authorized && !socket.destroyed ? socket.getPeerCertificate() : undefined;
   return { address, certificate, sent: sentWith(request) };
@@ -121,11 +124,11 @@ function sentWith({ headers }: IncomingMessage): (name: string) => string | unde
 interface Call {
   readonly method: string;
   readonly request: unknown;
-  /** Undefined: this one. */
+  /** The node to call, or undefined for this node. */
   readonly node: string | undefined;
 }
 
-/** A text says what is wrong. */
+/** Parses the request body. Returns an error message if it is invalid. */
 async function readCall(request: IncomingMessage): Promise<Call | string> {
   const parts: Buffer[] = [];
   let length = 0;
@@ -145,7 +148,7 @@ async function readCall(request: IncomingMessage): Promise<Call | string> {
     if (typeof method === 'string' && isObject(fields) && (node === undefined || typeof node === 'string'))
       return findFault(fields, REQUEST_DEPTH_MAX) ?? { method, request: fields, node };
   } catch {
-    // The same answer as for other JSON.
+    // Malformed JSON gets the same response as JSON of the wrong shape.
   }
   return 'the body must be {"method": "…", "request": {…}}';
 }
@@ -154,7 +157,7 @@ async function readCall(request: IncomingMessage): Promise<Call | string> {
 function findFault(value: unknown, depthLeft: number): string | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   if (depthLeft === 0) return `a request may be nested at most ${REQUEST_DEPTH_MAX} levels deep`;
-  // protobufjs takes any object with a length for bytes, and allocates that many.
+  // For a bytes field, protobufjs accepts any object with a `length` and allocates that many bytes.
   if (!Array.isArray(value) && 'length' in value) return 'a request must not have a field named "length"';
   for (const part of Object.values(value)) {
     const fault = findFault(part, depthLeft - 1);
@@ -163,7 +166,7 @@ function findFault(value: unknown, depthLeft: number): string | undefined {
   return undefined;
 }
 
-/** Bytes as base64. */
+/** Converts a value for JSON by encoding bytes as base64. */
 function plain(value: unknown): unknown {
   if (Buffer.isBuffer(value)) return value.toString('base64');
   if (Array.isArray(value)) return value.map(plain);

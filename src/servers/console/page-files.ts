@@ -1,14 +1,14 @@
-/** The files of the page, as the build has packed them. */
+/** Reads the console's static files, which the build has compressed. */
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { readBuiltPage } from './built-page.ts';
 
 export interface PageFile {
   readonly type: string;
-  /** By gzip. */
+  /** The gzip-compressed content. */
   readonly packed: Buffer;
   plain(): Buffer;
-  /** Changes with the content. */
+  /** The ETag, which changes with the content. */
   readonly tag: string;
 }
 
@@ -23,12 +23,12 @@ export class PageFiles {
   readonly #folder: string | undefined;
   readonly #read: Map<string, Promise<PageFile | undefined>> = new Map();
 
-  /** `folder` replaces the built page in tests. */
+  /** In tests, `folder` replaces the directory of the built page. */
   constructor(folder?: string) {
     this.#folder = folder;
   }
 
-  /** Undefined for a file that the page does not have. */
+  /** Resolves with undefined if the page has no such file. */
   read(name: string): Promise<PageFile | undefined> {
     const type = TYPES[name];
     if (type === undefined) return Promise.resolve(undefined);
@@ -37,7 +37,7 @@ export class PageFiles {
     return known;
   }
 
-  /** A checkout that was compiled without its page has none. */
+  /** Returns whether the page exists. It is missing from a checkout that was compiled without building it. */
   async isBuilt(): Promise<boolean> {
     return (await this.read('/index.html')) !== undefined;
   }

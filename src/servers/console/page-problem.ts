@@ -1,4 +1,4 @@
-/** An expected reason why the console cannot answer a request. The page shows the message. */
+/** An expected error that prevents the console from serving a request. The page shows the message. */
 export class PageProblem extends Error {
   override readonly name = 'PageProblem';
 }

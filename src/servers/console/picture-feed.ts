@@ -1,6 +1,6 @@
 /**
- * Tells browsers how the cluster looks, and then what changes. What has changed is found once for all of them, and only while one is there: without a
- * browser this costs nothing.
+ * Sends the cluster state to browsers, followed by incremental updates. Changes are computed once for all browsers, and
+ * only while at least one is connected, so the feed costs nothing otherwise.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { MapPart, MemberPart, NodePart, PictureMessage } from './view/messages.ts';
@@ -10,18 +10,24 @@ import { isSameMember, mapPart, memberPart, type NodeFacts, nodePart } from './p
 import { type Reach, SilentMembers } from './silent-members.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
-/** Events come in bursts, and each update compares all members. News of the leader does not wait. */
+/**
+ * The minimum interval between updates. Events arrive in bursts, and each update compares all members. Leader changes
+ * are sent immediately.
+ */
 const UPDATE_MS_MIN = 100;
-/** Some changes of the view come without an event. By this message, too, the page knows that the node is still there. */
+/**
+ * The interval of periodic updates, which catch changes to the view that do not emit an event. They also serve as a
+ * heartbeat for the page.
+ */
 const PULSE_MS = 2_000;
 
 export interface FeedOptions {
   readonly handle: NodeHandle;
-  /** Milliseconds since 1970. */
+  /** Returns the time in milliseconds since the Unix epoch. */
   readonly wall: () => number;
   readonly facts: () => NodeFacts;
   readonly reportFailure: ReportFailure;
-  /** By TCP unless given. */
+  /** Checks whether a member is reachable. The default is a TCP probe. */
   readonly reach?: Reach | undefined;
 }
 
@@ -42,7 +48,7 @@ export class PictureFeed {
     this.#update = contained(options.reportFailure, 'updating the console', (why?: 'pulse') => this.#sendChanges(why));
   }
 
-  /** `viewer` gets the whole picture at once, and changes from then on. Returns the function that ends this. */
+  /** Sends the full state to `viewer` immediately, and the changes after that. Returns a function that unsubscribes. */
   open(viewer: Viewer): () => void {
     if (this.#viewers.size === 0) this.#begin();
     else this.#update();
@@ -100,7 +106,7 @@ export class PictureFeed {
   }
 }
 
-/** What the browsers know. */
+/** The state that has been sent to the browsers. */
 class Shown {
   #node = '';
   #map: ShardMap | undefined;

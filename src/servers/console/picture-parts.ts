@@ -1,4 +1,4 @@
-/** Makes the parts of the console's messages from a view. Pure functions. */
+/** Pure functions that build the parts of the console's messages from a view. */
 import type { MapPart, MemberPart, NodePart, SettingsPart } from './view/messages.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import { type MemberId, nodeIdOf } from '../../model/ids.ts';
@@ -6,7 +6,7 @@ import type { MemberView, NodeView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import type { ShardSettings } from '../../model/shard-settings.ts';
 
-/** What the view does not hold. */
+/** Information about the node that is not part of the view. */
 export interface NodeFacts {
   readonly version: string;
   readonly certificate: NodePart['certificate'];
@@ -67,7 +67,7 @@ export function memberPart({ name, status, address, knownSince, tags, tagsComple
   };
 }
 
-/** Whether {@link memberPart} would say the same of both. */
+/** Returns whether {@link memberPart} would produce the same result for both members. */
 export function isSameMember(a: MemberView, b: MemberView): boolean {
   return (
     a === b ||

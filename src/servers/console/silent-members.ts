@@ -1,19 +1,20 @@
 /**
- * Finds out at once whether a member that has lost the lead, or all its shards, is gone: by a connection to its gossip port, which every member must
- * reach. Gossip itself takes seconds to be sure. For the page alone: the cluster decides nothing by it.
+ * Quickly detects whether a member that has lost leadership or all its shards is down, by connecting to its gossip
+ * port, which every member must be able to reach. Gossip takes seconds to confirm a failure. The result is only
+ * displayed on the page, and the cluster makes no decisions based on it.
  */
 import { connect } from 'node:net';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeView } from '../../model/node-view.ts';
 
-/** Longer than a round trip between continents. */
+/** The probe timeout, which is longer than an intercontinental round trip. */
 const ANSWER_MS = 400;
-/** A member may be back before gossip has missed it. */
+/** The interval between probes. A member may come back before gossip has noticed that it was down. */
 const AGAIN_MS = 1_000;
-/** Further ones are left to gossip. */
+/** The maximum number of members being probed. Any others are left to gossip. */
 const DOUBTED_MAX = 16;
 
-/** Resolves with whether anybody accepts a connection there. */
+/** Resolves with whether the address accepts a connection. */
 export type Reach = (address: Endpoint) => Promise<boolean>;
 
 interface Doubt {
@@ -32,7 +33,7 @@ export class SilentMembers {
     this.#reach = reach;
   }
 
-  /** Those that do not answer while gossip takes them for alive. */
+  /** Returns the members that do not respond although gossip considers them alive. */
   look(view: NodeView, now: number): readonly string[] {
     for (const name of this.#before === undefined ? votersIn(view) : losersBetween(this.#before, view))
       if (name !== view.id && !this.#doubted.has(name) && this.#doubted.size < DOUBTED_MAX)
@@ -56,7 +57,10 @@ export class SilentMembers {
   }
 }
 
-/** Asked when the first page comes: it may have come here because its own node has just died. */
+/**
+ * Returns the voters, which are probed when the first page connects. The page may have failed over to this node because
+ * its previous node has just died.
+ */
 function votersIn({ members }: NodeView): readonly string[] {
   return members.filter(({ raft }) => raft === 'Voter').map(({ name }) => name);
 }
@@ -73,7 +77,7 @@ function accepts({ host, port }: Endpoint): Promise<boolean> {
   return new Promise<boolean>((resolve) => {
     socket.once('connect', () => resolve(true));
     socket.on('error', () => resolve(false));
-    // If this process was held up, the connection is reported first.
+    // If this process was stalled, this lets a successful connection be reported before the timeout.
     socket.once('timeout', () => setImmediate(() => resolve(false)));
   }).finally(() => socket.destroy());
 }

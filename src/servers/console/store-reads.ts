@@ -9,7 +9,7 @@ import { PageProblem } from './page-problem.ts';
 
 type Done = Extract<StoreAnswer, { kind: 'done' }>;
 
-/** What the store says, in the words of etcd, and what the reader can do about it. */
+/** etcd's error message for denied access, and the advice that the page shows instead. */
 const DENIED = 'etcdserver: permission denied';
 const NO_ROLE =
   'None of your roles grants access to all the keys that this view reads. ' +
@@ -27,12 +27,12 @@ export function ask(store: StoreAccess, request: StoreRequest): Promise<Done> {
 
 export interface ReadKeys {
   readonly kvs: readonly KeyValue[];
-  /** Of all in the range. */
+  /** The total number of keys in the range. */
   readonly count: number;
   readonly revision: Revision;
 }
 
-/** What this node has, at once: it may be a moment old. */
+/** Reads keys from this node's local copy without waiting, so the result may be slightly stale. */
 export async function readKeys(store: StoreAccess, query: StoreQuery): Promise<ReadKeys> {
   const operation = { kind: 'range', ...query } as const;
   const { result, revision } = await ask(store, { kind: 'store', operation, consistency: 'stale' });
@@ -55,7 +55,7 @@ export async function tellKeys(store: StoreAccess, prefix: string, limit: number
   };
 }
 
-/** Keys that are no text are shown with their bytes, and cannot be opened. */
+/** Formats a key for display. Keys that are not text are shown as base64 and cannot be opened. */
 function nameOf(key: Uint8Array): string {
   const bytes = Buffer.from(key.buffer, key.byteOffset, key.length);
   const text = bytes.toString();

@@ -1,4 +1,4 @@
-/** The mDNS records of our endpoints, and the answers to queries. */
+/** Builds the mDNS records for this node's endpoints, and the answers to queries. */
 import type { Endpoint } from '../../model/endpoint.ts';
 import {
   ALL_SERVICE_TYPES,
@@ -54,7 +54,7 @@ export class Announcement {
     return this.#services.length === 0;
   }
 
-  /** For unsolicited announcements. */
+  /** Returns all records, for unsolicited announcements. */
   everything(): Reply {
     return { answers: this.#services.map(({ pointer }) => pointer), additionals: this.#detailsOf(this.#services) };
   }
@@ -65,14 +65,20 @@ export class Announcement {
     return { answers: all.map((record) => ({ ...record, ttl: 0 })), additionals: [] };
   }
 
-  /** Withdraws the records that `next` does not have. Changed records are replaced by the cache-flush bit of the new ones. */
+  /**
+   * Withdraws the records that `next` does not have. Changed records are replaced by the cache-flush bit of the new
+   * ones.
+   */
   goodbyeBefore(next: Announcement): Reply {
     const keyOf = ({ name, type, data }: DnsRecord): string => `${type} ${name} ${type === 'PTR' ? data : ''}`;
     const kept = new Set(next.goodbye().answers.map(keyOf));
     return { answers: this.goodbye().answers.filter((record) => !kept.has(keyOf(record))), additionals: [] };
   }
 
-  /** Records that answer `questions`, without those that the sender already knows (RFC 6762 §7.1); undefined when there are none. */
+  /**
+   * Returns the records that answer `questions`, except those that the sender already knows (RFC 6762 §7.1). Returns
+   * undefined if there are none.
+   */
   answer(questions: readonly Question[], known: readonly DnsRecord[]): Reply | undefined {
     const answers = new Set<DnsRecord>();
     const details = new Set<DnsRecord>();
@@ -107,7 +113,7 @@ export class Announcement {
   }
 }
 
-/** For legacy unicast queries: short TTL, and no cache-flush bit (RFC 6762 §6.7). */
+/** Adapts a reply to a legacy unicast query by shortening the TTL and clearing the cache-flush bit (RFC 6762 §6.7). */
 export function legacyReply(reply: Reply): Reply {
   const plain = (record: DnsRecord): DnsRecord => {
     const ttl = Math.min(record.ttl, LEGACY_TTL_S);

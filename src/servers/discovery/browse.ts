@@ -1,4 +1,4 @@
-/** Searches for services for a limited time, for `funkctl`. */
+/** Searches for mDNS services for a limited time. `funkctl` uses this. */
 import type { Random } from '../../base/random.ts';
 import type { MdnsInterface, Reach } from './links.ts';
 import { MdnsLinks } from './mdns-links.ts';
@@ -8,13 +8,13 @@ import { type FoundService, ServiceTable } from './service-table.ts';
 
 export interface BrowseOptions {
   readonly interface: MdnsInterface;
-  /** Default: the interface that has the address. */
+  /** The interfaces to search on. The default is the interface that has the address. */
   readonly reach?: Reach;
   readonly forMs: number;
   readonly random: Random;
-  /** Only services of this cluster. Default: all. */
+  /** Restricts the search to this cluster. By default, services of all clusters are returned. */
   readonly clusterName?: string;
-  /** Only this kind. Needs `clusterName`. */
+  /** Restricts the search to this kind of service. Requires `clusterName`. */
   readonly kind?: ServiceKind;
   /** Return true to end the search early. */
   readonly isEnough?: (found: readonly FoundService[]) => boolean;
@@ -22,8 +22,8 @@ export interface BrowseOptions {
 }
 
 /**
- * Services that answer within `forMs`, sorted by instance. Rejects with DiscoveryError when mDNS cannot be used. After an abort, resolves with what
- * was found so far.
+ * Returns the services that respond within `forMs`, sorted by instance name. Rejects with `DiscoveryError` if mDNS is
+ * unavailable. If aborted, resolves with the services found so far.
  */
 export async function browse(options: BrowseOptions): Promise<FoundService[]> {
   const table = new ServiceTable(() => true);
@@ -79,7 +79,7 @@ async function askUntil(
   }
 }
 
-/** Waits `ms`, or until one of the signals is aborted. */
+/** Waits for `ms` milliseconds, or until one of the signals is aborted. */
 function pause(ms: number, signals: readonly AbortSignal[]): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {

@@ -1,10 +1,12 @@
 /**
- * Finds the nodes of a cluster by mDNS and announces this one. Several nodes can run on one machine.
+ * Finds the nodes of a cluster through mDNS and announces this node. Several nodes can run on one machine.
  *
- * A node has one address, and is announced only on links where peers reach that address without a router: usually one interface, for IPv4 and IPv6.
- * Without `--interface`, the node also listens on all other interfaces, but joins no node that it hears there: if some members of a cluster cannot
- * reach each other, gossip suspects and fails them again and again. Instead, a node that finds no cluster on its own link, and is not part of one
- * yet, moves to the other interface as a whole. Later it only reports which nodes it hears, and which address would reach them.
+ * A node has one address, and is announced only on links where peers can reach that address without a router. This is
+ * usually one interface, with both IPv4 and IPv6. Without `--interface`, the node also listens on all other interfaces,
+ * but does not join the nodes that it finds there, because gossip repeatedly suspects members and marks them as failed
+ * if some of them cannot reach each other. Instead, a node that finds no cluster on its own link, and does not belong
+ * to one yet, moves entirely to the other interface. After that point, it only reports the nodes that it finds and the
+ * address from which they could be reached.
  */
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import { isIP } from 'node:net';
@@ -29,24 +31,33 @@ export interface FoundNode {
 
 export interface DiscoveryOptions {
   readonly interface: MdnsInterface;
-  /** Default: the interface that has the address. */
+  /** The interfaces to listen on. The default is the interface that has the address. */
   readonly reach?: Reach;
   readonly clusterName: string;
   readonly nodeId: string;
   readonly random: Random;
-  /** A node with our cluster name was found, or has a new address. Never this node, but a different process with the same node id is reported. */
+  /**
+   * Called when a node with the same cluster name is found or changes its address. This node is never reported, but a
+   * different process with the same node ID is.
+   */
   readonly onFound?: (node: FoundNode) => void;
-  /** It has withdrawn its records, or they have expired. */
+  /** Called when a node withdraws its records or they expire. */
   readonly onGone?: (node: FoundNode) => void;
-  /** All nodes found, after every change and at the end of the first search. For `NodeHandle.discovered`. */
+  /**
+   * Called with all nodes found, after every change and at the end of the first search. The argument is intended for
+   * `NodeHandle.discovered`.
+   */
   readonly onDiscovered?: (discovered: Discovered) => void;
-  /** Moves the node to that address of this machine, where its cluster is, by `moveTo`. False when it stays. */
+  /**
+   * Moves the node to the local address from which its cluster is reachable, using `moveTo`. Resolves with false if the
+   * node does not move.
+   */
   readonly goTo?: (address: string) => Promise<boolean>;
-  /** A node of our cluster was heard that cannot be joined. Called once for each node and interface. */
+  /** Called when a node of this cluster is found but cannot be joined, once per node and interface. */
   readonly onStranded?: (node: StrandedNode) => void;
-  /** The interface was recreated, with the same address. */
+  /** Called with a log message when the interface is recreated with the same address. */
   readonly onNote?: (text: string) => void;
-  /** A warning for the log, once per text. */
+  /** Called with a warning to log, once per distinct message. */
   readonly onWarning?: (text: string) => void;
   readonly reportFailure?: ReportFailure;
 }
@@ -57,17 +68,23 @@ export interface DiscoveryStats {
 }
 
 const MDNS_PORT = 5353;
-/** Known answers in queries of the first search: few, so that the query fits one packet and responders do not wait for more. */
+/**
+ * The maximum number of known answers in a query during the first search. It is small so that the query fits in one
+ * packet and responders do not wait for more.
+ */
 const KNOWN_IN_SEARCH_MAX = 10;
-/** Known answers in later queries, in forty packets. Others are sent again by their responders, which is harmless. */
+/**
+ * The maximum number of known answers in later queries, which fills forty packets. Responders resend the remaining
+ * records, which is harmless.
+ */
 const KNOWN_ANSWERS_MAX = 400;
-/** Instances without an SRV record that are queried by name in one query. */
+/** The maximum number of instances without an SRV record that one query asks for by name. */
 const UNRESOLVED_MAX = 8;
-/** Packets handled per second; more is an attack. */
+/** The maximum number of packets handled per second. A higher rate indicates an attack. */
 const PACKETS_PER_SECOND_MAX = 1000;
 const LEGACY_REPLIES_PER_SECOND_MAX = 20;
 const WARNINGS_MAX = 20;
-/** Announcements per second in response to goodbyes for our records. */
+/** The maximum number of announcements per second in response to goodbye packets for this node's records. */
 const REPEATS_PER_SECOND_MAX = 2;
 
 export class Discovery implements AsyncDisposable {
@@ -76,14 +93,14 @@ export class Discovery implements AsyncDisposable {
   #on: MdnsInterface;
   #table: ServiceTable;
   readonly #nodes: Map<string, FoundNode> = new Map();
-  /** All endpoints that this process has ever announced: caches on the link keep old ones for a while. */
+  /** All endpoints that this process has ever announced. Caches on the link keep the old ones for a while. */
   readonly #ownEndpoints: Set<string> = new Set();
   readonly #warned: Set<string> = new Set();
   readonly #packets: RateLimit = new RateLimit(PACKETS_PER_SECOND_MAX);
   readonly #legacy: RateLimit = new RateLimit(LEGACY_REPLIES_PER_SECOND_MAX);
   readonly #again: RateLimit = new RateLimit(REPEATS_PER_SECOND_MAX);
   readonly #stranded: Stranded;
-  /** Queries of others that will be answered together. */
+  /** Pending queries from other hosts, which are answered together. */
   #asked: HeardQuery[] = [];
   #announcement: Announcement;
   #schedule: Schedule | undefined;
@@ -100,20 +117,24 @@ export class Discovery implements AsyncDisposable {
     this.#table = tableFor(options.interface);
   }
 
-  /** Starts queries and responses, or waits for an interface with our address. Rejects with DiscoveryError when mDNS cannot be used. */
+  /**
+   * Starts querying and responding, or waits for an interface that has the node's address. Rejects with
+   * `DiscoveryError` if mDNS is unavailable.
+   */
   async start(): Promise<void> {
     this.#links = await this.#open(this.#on);
     this.#begin();
   }
 
   /**
-   * Moves to another address of the node: withdraws the records on the old link, forgets the nodes found there, and starts a new search. Rejects
-   * with DiscoveryError when mDNS cannot be used there; then nothing has changed.
+   * Switches to another address of the node. This withdraws the records on the old link, forgets the nodes found there,
+   * and starts a new search. If mDNS is unavailable at the new address, it rejects with `DiscoveryError` and changes
+   * nothing.
    */
   async moveTo(on: MdnsInterface, endpoints: AnnouncedEndpoints): Promise<void> {
     if (this.#stopping !== undefined) return;
     const links = this.#links === undefined ? undefined : await this.#open(on);
-    // `stop` may have been called meanwhile.
+    // `stop` may have been called in the meantime.
     if (this.#isStopping()) return await links?.close();
     const [left, before] = [this.#links, this.#announcement];
     this.#links = links;
@@ -125,13 +146,13 @@ export class Discovery implements AsyncDisposable {
     const gone = this.#table.found();
     this.#table = tableFor(on);
     this.#apply({ found: [], gone });
-    // Before the new announcement, which it would withdraw on the same link.
+    // Send the goodbye first, because on the same link it would withdraw the new announcement.
     if (!before.isEmpty) await left?.respond(before.goodbye());
     if (links !== undefined && !this.#isStopping()) this.#begin();
     await left?.close();
   }
 
-  /** Replaces the announced endpoints. May be called before `start`, and repeatedly. */
+  /** Replaces the announced endpoints. It can be called before `start`, and more than once. */
   announce(endpoints: AnnouncedEndpoints): void {
     const before = this.#announcement;
     this.#replaceAnnouncement(endpoints);
@@ -142,7 +163,7 @@ export class Discovery implements AsyncDisposable {
     this.#turn();
   }
 
-  /** The nodes found with our cluster name, without this one. */
+  /** Returns the other nodes that were found with the same cluster name. */
   nodes(): FoundNode[] {
     return [...this.#nodes.values()];
   }
@@ -200,7 +221,7 @@ export class Discovery implements AsyncDisposable {
       this.#turn();
       return;
     }
-    // Changes of the address are reported by `AddressWatch`.
+    // `AddressWatch` reports address changes.
     if (kind === 'renewed') this.#options.onNote?.(`interface ${name} was recreated: restarting discovery`);
     if (kind !== 'left') this.#begin();
   }
@@ -209,7 +230,7 @@ export class Discovery implements AsyncDisposable {
     return this.#stopping !== undefined;
   }
 
-  /** Starts search and announcements, once there is a link with our address. */
+  /** Starts searching and announcing, provided that a link has the node's address. */
   #begin(): void {
     if (this.#links?.isOpen !== true) {
       this.#warn(`no interface has the address ${this.#on.address} yet: mDNS is waiting for it`);
@@ -229,7 +250,7 @@ export class Discovery implements AsyncDisposable {
     }
     if (this.#schedule.takeAnswer(now)) this.#giveAnswers();
     if (this.#schedule.takeQuery(now)) this.#ask(now);
-    // Packets that arrived while this timer was late are read first: two more rounds of the event loop.
+    // Wait two more event loop iterations, so that packets that arrived while this timer was delayed are read first.
     if (this.#schedule.takeSearched(now)) setImmediate(() => setImmediate(() => void this.#declareSearched()));
     this.#sleep();
   }
@@ -242,7 +263,7 @@ export class Discovery implements AsyncDisposable {
   }
 
   #ask(now: number): void {
-    // Our own names are left out, so that another process with the same names answers.
+    // Omit this node's own names, so that another process with the same names responds.
     const known = this.#table
       .knownPointers(now)
       .filter(({ data }) => typeof data !== 'string' || !this.#isOwnName(labelOf(data) ?? ''))
@@ -274,7 +295,7 @@ export class Discovery implements AsyncDisposable {
     this.#sleep();
   }
 
-  /** More known answers of a query (RFC 6762 §7.2). */
+  /** Handles a packet that continues the known-answer list of a query (RFC 6762 §7.2). */
   #onMoreKnown({ known, from, link }: HeardQuery, now: number): void {
     this.#asked = this.#asked.map((asked) =>
       asked.from.address === from.address && isSameLink(asked.link, link) && asked.known.length < KNOWN_ANSWERS_MAX
@@ -284,13 +305,16 @@ export class Discovery implements AsyncDisposable {
     if (!this.#knowsAll(known, now)) this.#schedule?.missedSomething(now);
   }
 
-  /** Whether the responses to the query of another node include everything that our own query would bring (RFC 6762 §7.3). */
+  /**
+   * Returns whether the responses to another node's query will include everything that our own query would return (RFC
+   * 6762 §7.3).
+   */
   #knowsAll(known: readonly DnsRecord[], now: number): boolean {
     const ours = new Set(this.#table.knownPointers(now).map(keyOfRecord));
     return known.every((record) => record.name.toLowerCase() !== SERVICE_TYPE || ours.has(keyOfRecord(record)));
   }
 
-  /** Answers all pending queries of a link with one packet. */
+  /** Answers all pending queries, with one packet per link. */
   #giveAnswers(): void {
     const asked = this.#asked;
     this.#asked = [];
@@ -316,13 +340,14 @@ export class Discovery implements AsyncDisposable {
       this.#tellStranded();
     }
     if (!link.isOurs || this.#schedule === undefined) return;
-    // Another process has withdrawn our records, so everyone will drop them within a second (RFC 6762 §10.1): announce them again.
+    // Another process has withdrawn our records, so all caches will drop them within a second (RFC 6762 §10.1).
+    // Announce them again.
     if (this.#isOurGoodbye(records) && this.#again.take(now)) this.#schedule.announce(now);
     this.#apply(this.#table.take(records, now), link);
     this.#sleep();
   }
 
-  /** Whether these records withdraw some of ours. */
+  /** Returns whether these records withdraw any of ours. */
   #isOurGoodbye(records: readonly DnsRecord[]): boolean {
     const taken = records.filter(({ ttl }) => ttl === 0).map(keyOfRecord);
     return (
@@ -330,7 +355,7 @@ export class Discovery implements AsyncDisposable {
     );
   }
 
-  /** During the first search the node may still move there. */
+  /** Reports unreachable nodes, but not during the first search, when this node may still move to their interface. */
   #tellStranded(): void {
     if (this.#searched) for (const node of this.#stranded.takeNews()) this.#options.onStranded?.(node);
   }
@@ -374,7 +399,7 @@ export class Discovery implements AsyncDisposable {
     return isOurs ? undefined : { ...owner, endpoint };
   }
 
-  /** The address to join: one of our own IP version, or a host name. */
+  /** Returns the endpoint to join, which is either a host name or an address of this node's IP version. */
   #endpointOf({ endpoint, ipv4, ipv6, port }: FoundService): Endpoint | undefined {
     if (isIP(endpoint.host) === 0) return endpoint;
     const [host] = isIP(this.#on.address) === 6 ? ipv6 : ipv4;
@@ -406,7 +431,7 @@ export class Discovery implements AsyncDisposable {
 
 function tableFor({ address: own }: MdnsInterface): ServiceTable {
   const onLoopback = isLoopback(own);
-  // Loopback addresses from another machine would mean this one, and link-local ones need a zone.
+  // A loopback address announced by another machine would refer to this one, and link-local addresses require a zone.
   return new ServiceTable((address) => onLoopback || isRoutable(address));
 }
 

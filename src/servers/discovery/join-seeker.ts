@@ -1,4 +1,7 @@
-/** Resolves the names of `--join` and reports the addresses to the node: at its start, and again whenever it has lost its cluster. */
+/**
+ * Resolves the names given with `--join` and reports the addresses to the node, at startup and whenever the node has
+ * lost contact with its cluster.
+ */
 import { backoffMs } from '../../base/backoff.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -8,7 +11,7 @@ import { resolveJoin } from './resolve-join.ts';
 
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 15_000;
-/** After these the node may have lost its cluster. */
+/** The events after which the node may have lost contact with its cluster. */
 const LOSSES: ReadonlySet<NodeEvent['kind']> = new Set(['memberLeft', 'memberFailed', 'leaderLost']);
 
 export class JoinSeeker {
@@ -16,18 +19,21 @@ export class JoinSeeker {
   readonly #names: readonly string[];
   readonly #logger: Logger;
   readonly #resolve: (names: readonly string[]) => ReturnType<typeof resolveJoin>;
-  /** The last logged problems; logged again when they change. Empty while all names resolve. */
+  /**
+   * The problems that were last logged, or an empty string while all names resolve. They are logged again only when
+   * they change.
+   */
   #logged = '';
-  /** Set until the next attempt. Undefined during an attempt, and while none is needed. */
+  /** The timer for the next attempt. It is undefined during an attempt and while no attempt is needed. */
   #timer: NodeJS.Timeout | undefined;
   #isResolving = false;
-  /** The delay of the timer. */
+  /** The timer's current delay. */
   /** How many retries have been scheduled since the start or the last loss. */
   #retries = 0;
   #unsubscribe: (() => void) | undefined;
   #isStopped = false;
 
-  /** `resolve`: as {@link resolveJoin}, which is the default. */
+  /** `resolve` replaces {@link resolveJoin}, which is the default. */
   constructor(handle: NodeHandle, names: readonly string[], logger: Logger, resolve: typeof resolveJoin = resolveJoin) {
     this.#resolve = resolve;
     this.#handle = handle;
@@ -36,7 +42,7 @@ export class JoinSeeker {
   }
 
   start(): void {
-    // Reports the names at once, since resolving them may take a while.
+    // Report the names immediately, because resolving them may take a while.
     const named = this.#names.map((name) => ({ name, addresses: [] }));
     this.#handle.discovered({ gossip: [], searched: false, named });
     this.#unsubscribe = this.#handle.subscribe(({ kind }) => {
@@ -51,7 +57,9 @@ export class JoinSeeker {
     clearTimeout(this.#timer);
   }
 
-  /** The delay lets an ordinary election end, and gathers the events of many members. */
+  /**
+   * Schedules an attempt. The delay gives a normal election time to finish, and coalesces events about many members.
+   */
   #onLoss(): void {
     const isDueSoon = this.#timer !== undefined && this.#retries === 1;
     if (!isDueSoon && !this.#isResolving) this.#schedule(0);
@@ -78,12 +86,15 @@ export class JoinSeeker {
     this.#schedule(this.#retries);
   }
 
-  /** Other members alone prove nothing: non-voters that have lost their servers still see each other. */
+  /**
+   * Returns whether the node has lost its cluster. Seeing other members is not enough, because non-voters that have
+   * lost their voters still see each other.
+   */
   #isLost(): boolean {
     const { members, leader, kind } = this.#handle.view();
     const alive = members.filter(({ status }) => status === 'alive');
     if (alive.length <= 1) return true;
-    // A non-member does not learn who leads.
+    // A non-member does not know which node is the leader.
     return kind === 'non-member' ? !alive.some(({ tags }) => tags.get(TAG_ROLE) === 'voter') : leader === undefined;
   }
 }

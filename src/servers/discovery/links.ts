@@ -1,4 +1,4 @@
-/** The network links for mDNS, from the current list of interfaces. */
+/** Derives the network links for mDNS from the current list of interfaces. */
 import { readFileSync } from 'node:fs';
 import { BlockList } from 'node:net';
 import { isIPv6Address } from '../../base/ip-family.ts';
@@ -8,30 +8,31 @@ import { isLoopback, isZoned } from '../../model/endpoint.ts';
 /** The address of a node and its interface. */
 export interface MdnsInterface {
   readonly address: string;
-  /** The kernel's name. */
+  /** The kernel's name for the interface. */
   readonly name: string | undefined;
 }
 
 /**
- * `own interface`: only the interface of the address, as with `--interface`. `every interface`: for searches, and for nodes without `--interface`.
+ * `own interface` uses only the interface that has the address, as with `--interface`. `every interface` is used for
+ * searches and by nodes without `--interface`.
  */
 export type Reach = 'own interface' | 'every interface';
 
-/** An interface with one IP version: RFC 6762 §20 treats IPv4 and IPv6 as two links. */
+/** An interface combined with one IP version. RFC 6762 §20 treats IPv4 and IPv6 as separate links. */
 export interface MdnsLink {
-  /** The kernel's name. */
+  /** The kernel's name for the interface. */
   readonly name: string;
   readonly family: 'IPv4' | 'IPv6';
-  /** The interface in the form that socket options take. */
+  /** The interface, in the format that socket options expect. */
   readonly interface: string;
   /**
-   * Whether peers on this link reach the address of the node without a router. Only there it is announced: elsewhere it may not be reachable, or
-   * belong to another machine with the same private address.
+   * Whether peers on this link can reach the node's address without a router. The address is announced only on such
+   * links, because elsewhere it may be unreachable or belong to another machine with the same private address.
    */
   readonly isOurs: boolean;
-  /** Changes when the interface is recreated, even with the same name and address. */
+  /** A value that changes when the interface is recreated, even with the same name and address. */
   readonly identity: string;
-  /** Networks of possible senders on this link. */
+  /** The subnets from which packets on this link can originate. */
   readonly neighbours: BlockList;
 }
 
@@ -44,7 +45,7 @@ export interface MachineInterfaces {
 /** The name of the loopback link. */
 export const LOOPBACK = 'loopback';
 
-/** Limit of links without our address: hosts of containers have hundreds of interfaces. */
+/** The maximum number of links that do not have the node's address. Container hosts can have hundreds of interfaces. */
 const FOREIGN_LINKS_MAX = 16;
 
 export function machineInterfaces(): MachineInterfaces {
@@ -55,9 +56,12 @@ export function keyOfLink({ name, family }: MdnsLink): string {
   return `${name} ${family}`;
 }
 
-/** Links with our address first. Empty while no interface has it. */
+/**
+ * Returns the links to use, starting with those on which the node's address is reachable. There are no such links while
+ * no interface has the address.
+ */
 export function linksOf(on: MdnsInterface, machine: MachineInterfaces, reach: Reach): MdnsLink[] {
-  // Linux has no IPv6 multicast on loopback: nodes on ::1 use IPv4 there.
+  // Linux does not support IPv6 multicast on loopback, so nodes on ::1 use IPv4 there.
   if (isLoopback(on.address)) return [loopbackLink(isIPv6Address(on.address) ? '127.0.0.1' : on.address)];
   const usable = Object.entries(machine.interfaces).flatMap(([name, list]) => {
     const entries = (list ?? []).filter(({ internal, address }) => !internal && !machine.unsettled.has(address));
@@ -76,13 +80,16 @@ export function linksOf(on: MdnsInterface, machine: MachineInterfaces, reach: Re
   return [...links.filter(({ isOurs }) => isOurs), ...foreign.slice(0, FOREIGN_LINKS_MAX)];
 }
 
-/** An address of this machine on that interface, with the IP version of `peer`. */
+/** Returns an address of this machine on the named interface that has the same IP version as `peer`. */
 export function addressTowards(peer: string, name: string, { interfaces }: MachineInterfaces): string | undefined {
   const family = isIPv6Address(peer) ? 'IPv6' : 'IPv4';
   return interfaces[name]?.find((entry) => entry.family === family && !isZoned(entry.address))?.address;
 }
 
-/** `/proc/net/if_inet6`: address, index, prefix length, scope, flags and name, in hexadecimal. */
+/**
+ * Parses `/proc/net/if_inet6` and returns the tentative and failed addresses. The columns are the address, index,
+ * prefix length, scope and flags in hexadecimal, followed by the name.
+ */
 export function unsettledAddresses(table: string): Set<string> {
   const [TENTATIVE, FAILED] = [0x40, 0x08];
   const unsettled = table
@@ -113,7 +120,7 @@ function linkOf(
   const [first] = entries;
   if (first === undefined) return [];
   const shared = { name, family, isOurs, neighbours: neighboursOf(entries) };
-  // Zones are interface names, on Windows numbers.
+  // A zone is an interface name, or an interface index on Windows.
   if (family === 'IPv6') {
     const index = Math.max(...entries.map((entry) => (entry.family === 'IPv6' ? entry.scopeid : 0)));
     shared.neighbours.addSubnet('fe80::', 10, 'ipv6');
@@ -136,7 +143,7 @@ function neighboursOf(entries: readonly NetworkInterfaceInfo[]): BlockList {
   return neighbours;
 }
 
-/** The standard form of IPv6 addresses (RFC 5952). */
+/** Formats an IPv6 address in canonical form (RFC 5952). */
 function shortened(groups: readonly string[]): string {
   return new URL(`http://[${groups.join(':')}]`).hostname.slice(1, -1);
 }
@@ -145,7 +152,7 @@ function textOf(path: string): string {
   try {
     return readFileSync(path, 'latin1');
   } catch {
-    // Not Linux, or no IPv6.
+    // The system is not Linux, or IPv6 is disabled.
     return '';
   }
 }

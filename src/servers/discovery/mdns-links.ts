@@ -1,6 +1,6 @@
 /**
- * The sockets of all mDNS links. Multicast memberships silently end when an interface disappears, so the interfaces are checked once a second, and
- * new or recreated ones get a new socket.
+ * Manages the sockets of all mDNS links. Multicast memberships are silently dropped when an interface disappears, so
+ * the interfaces are checked once a second, and new or recreated ones get a new socket.
  */
 import type { RemoteInfo } from 'node:dgram';
 import { isIPv6Address } from '../../base/ip-family.ts';
@@ -19,15 +19,17 @@ import { type MdnsDrops, type MdnsListener, type MdnsSide, MdnsSocket, noDrops }
 import type { DnsRecord } from './records.ts';
 
 export interface LinksListener extends MdnsListener {
-  /** Not called for links at the start, nor for those that are only listened to. */
+  /**
+   * Called when a link changes. It is not called for the initial links, or for links on which the node only listens.
+   */
   onLink(change: LinkChange): void;
 }
 
 export interface LinkChange {
   readonly link: MdnsLink;
-  /** After `came` and `renewed`, earlier announcements and queries have not been received there. */
+  /** After `came` or `renewed`, the link has not received any earlier announcements or queries. */
   readonly kind: 'came' | 'renewed' | 'left';
-  /** Whether nodes there can be joined: the link has the IP version of our address. */
+  /** Whether nodes on this link can be joined, which requires the link to have the same IP version as our address. */
   readonly isHome: boolean;
 }
 
@@ -39,16 +41,18 @@ export interface LinksOptions {
 }
 
 const LOOK_MS = 1_000;
-/** With hundreds of interfaces a check takes 50 ms, and is then done less often. */
+/**
+ * The maximum fraction of time spent on checks. With hundreds of interfaces a check takes 50 ms, so it runs less often.
+ */
 const LOOK_SHARE_MAX = 0.01;
 const LOOK_MS_MAX = 5_000;
 
 export class MdnsLinks implements AsyncDisposable {
   readonly drops: MdnsDrops = noDrops();
   readonly #options: LinksOptions;
-  /** By link. */
+  /** The sockets, keyed by link. */
   readonly #sockets: Map<string, MdnsSocket> = new Map();
-  /** Links on which a new socket did not receive its own packets either. */
+  /** The links on which even a replacement socket did not receive its own packets. */
   readonly #mute: Set<string> = new Set();
   readonly #warned: Set<string> = new Set();
   #timer: NodeJS.Timeout | undefined;
@@ -60,8 +64,8 @@ export class MdnsLinks implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the sockets are open, or when there is no link yet; then `onLink` reports the first. Rejects with DiscoveryError when mDNS cannot
-   * be used on any link with our address.
+   * Resolves once the sockets are open. If there is no link yet, it resolves anyway and `onLink` reports the first one.
+   * Rejects with `DiscoveryError` if mDNS is unavailable on every link that has our address.
    */
   static async open(options: LinksOptions): Promise<MdnsLinks> {
     const links = new MdnsLinks(options);
@@ -83,13 +87,16 @@ export class MdnsLinks implements AsyncDisposable {
     for (const socket of this.#sockets.values()) socket.query(questions, known);
   }
 
-  /** Multicasts to all links with our address, or to one of them. Settles when the packets were sent or have failed. */
+  /**
+   * Multicasts a response on all links that have our address, or only on `link`. Settles when the packets have been
+   * sent or sending has failed.
+   */
   async respond(reply: Reply, link?: MdnsLink): Promise<void> {
     const sockets = [...this.#sockets].filter(([key, { link: on }]) => on.isOurs && (!link || keyOfLink(link) === key));
     await Promise.all(sockets.map(([, socket]) => socket.respond(reply)));
   }
 
-  /** Unicast response to a legacy query, with its id and questions. */
+  /** Sends a unicast response to a legacy query, echoing its ID and questions. */
   respondTo(to: Asker, questions: readonly Question[], reply: Reply): void {
     this.#sockets.get(keyOfLink(to.link))?.respondTo(to.from, to.id, questions, reply);
   }
@@ -129,7 +136,7 @@ export class MdnsLinks implements AsyncDisposable {
     if (link.isOurs && !this.#isClosed) this.#options.listener.onLink({ link, kind, isHome: this.#isHome(link) });
   }
 
-  /** The current links; the previous ones if they cannot be read. */
+  /** Returns the current links, or the previous ones if the interfaces cannot be listed. */
   #links(): readonly MdnsLink[] {
     try {
       return linksOf(this.#options.on, machineInterfaces(), this.#options.reach);
@@ -168,7 +175,10 @@ export class MdnsLinks implements AsyncDisposable {
     return problems;
   }
 
-  /** Whether the socket still works: same interface, member of the group, and receiving its own packets. */
+  /**
+   * Returns whether the socket still works, which means that its interface is unchanged, it is a member of the
+   * multicast group, and it receives its own packets.
+   */
   #isSound(key: string, socket: MdnsSocket, link: MdnsLink): boolean {
     if (socket.link.identity !== link.identity || !socket.isInGroup()) return false;
     if (!socket.isDeaf()) {

@@ -1,4 +1,7 @@
-/** A socket for one link, and the only user of the package multicast-dns. Packets are validated here. */
+/**
+ * The mDNS socket for one link. This is the only module that uses the multicast-dns package, and it validates all
+ * incoming packets.
+ */
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { isIP } from 'node:net';
@@ -12,29 +15,32 @@ import { type DnsRecord, labelOf, SERVICE_TYPE } from './records.ts';
 const MDNS_PORT = 5353;
 const GROUP_V4 = '224.0.0.251';
 const GROUP_V6 = 'ff02::fb';
-/** More than fit a valid packet of 9,000 bytes. */
+/** These limits exceed what fits in a valid packet of 9,000 bytes. */
 const RECORDS_MAX = 512;
 const QUESTIONS_MAX = 64;
 const NAME_BYTES_MAX = 255;
 const TEXT_LINES_MAX = 32;
-/** The opcode and the response code in a packet's flags. */
+/** The mask for the opcode and the response code in a packet's flags. */
 const NOT_PLAIN = 0x780f;
 const TRUNCATED = 0x200;
 const KNOWN_PER_PACKET = 10;
 
-/** mDNS cannot be used on this interface: another program uses the port exclusively, or the system refuses. */
+/**
+ * Indicates that mDNS is unavailable on an interface, because another program uses the port exclusively or the
+ * operating system denies access.
+ */
 export class DiscoveryError extends FunkError {
   readonly code = 'FUNK_DISCOVERY';
 }
 
-/** `shared`: port 5353. `own`: a random port, as for legacy unicast queries (RFC 6762 §5.1). */
+/** `shared` uses port 5353. `own` uses a random port, as legacy unicast queries do (RFC 6762 §5.1). */
 export type MdnsSide = 'shared' | 'own';
 
 export interface MdnsListener {
   onQuery(query: HeardQuery): void;
   onResponse(records: readonly DnsRecord[], link: MdnsLink): void;
   onWarning(text: string): void;
-  /** For an error while handling one packet. Default: a warning. */
+  /** Reports an error that occurs while handling a packet. By default, the error is passed on as a warning. */
   readonly reportFailure?: ReportFailure | undefined;
 }
 
@@ -42,14 +48,14 @@ export interface HeardQuery {
   readonly questions: readonly Question[];
   /** Answers that the sender already knows. */
   readonly known: readonly DnsRecord[];
-  /** More known answers follow in further packets (RFC 6762 §7.2). */
+  /** Whether more known answers follow in later packets (RFC 6762 §7.2). */
   readonly isContinued: boolean;
   readonly id: number;
   readonly from: RemoteInfo;
   readonly link: MdnsLink;
 }
 
-/** Dropped packets, by reason. */
+/** The number of dropped packets, by reason. */
 export interface MdnsDrops {
   garbled: number;
   offLink: number;
@@ -64,10 +70,10 @@ export class MdnsSocket implements AsyncDisposable {
   readonly #listener: MdnsListener;
   readonly #side: MdnsSide;
   readonly #group: { readonly port: number; readonly address: string };
-  /** For each packet to send, in order: instance labels that contain dots. */
+  /** The instance labels that contain dots, for each outgoing packet in order. */
   readonly #dotted: (readonly string[])[] = [];
   #link: MdnsLink;
-  /** We have sent packets to the group, and received nothing since, not even our own. */
+  /** Whether we have sent packets to the group and have received nothing since, not even our own packets. */
   #isEchoDue = false;
   #looksWithoutEcho = 0;
   #hasHeard = false;
@@ -84,11 +90,11 @@ export class MdnsSocket implements AsyncDisposable {
     this.#socket.once('listening', () => this.#joinGroup());
     this.#mdns = makeMdns({
       socket: this.#socket,
-      // Groups are joined here, since the package does it only once.
+      // This class joins the group itself, because the package does so only once.
       multicast: false,
       ip: this.#group.address,
       interface: link.interface,
-      // On Linux, a socket that is bound to an address receives no multicast (multicast-dns #53).
+      // On Linux, a socket that is bound to a specific address does not receive multicast packets (multicast-dns #53).
       bind: isV6 ? '::' : '0.0.0.0',
       // With port 0, the system chooses the port when the first packet is sent.
       ...(isV6 ? { type: 'udp6' } : {}),
@@ -102,8 +108,8 @@ export class MdnsSocket implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the socket is open. Rejects with {@link DiscoveryError} when the port cannot be shared. With side `own` it receives only
-   * responses to its own queries.
+   * Resolves when the socket is open. Rejects with {@link DiscoveryError} if the port cannot be shared. If `side` is
+   * `own`, the socket receives only responses to its own queries.
    */
   static async open(
     link: MdnsLink,
@@ -112,7 +118,7 @@ export class MdnsSocket implements AsyncDisposable {
     drops: MdnsDrops = noDrops(),
   ): Promise<MdnsSocket> {
     const opened = new MdnsSocket(link, listener, side, drops);
-    // The package may report an error twice, so this listener stays.
+    // The package may report an error twice, so this listener is never removed.
     let fail = (error: Error): void => opened.#listener.onWarning(`mDNS on ${nameOf(link)}: ${error.message}`);
     const tell = fail;
     opened.#mdns.on('error', (error) => fail(error));
@@ -133,36 +139,38 @@ export class MdnsSocket implements AsyncDisposable {
     return this.#link;
   }
 
-  /** For changed addresses on the same interface. */
+  /** Updates the link when the addresses of the same interface change. */
   set link(link: MdnsLink) {
     this.#link = link;
   }
 
-  /** Whether any packet was received, including our own. */
+  /** Whether any packet has been received, including our own. */
   get hasHeard(): boolean {
     return this.#hasHeard;
   }
 
   /**
-   * False when the socket was no longer a member of the group, as after its interface was recreated. It has joined again then, but should be
-   * replaced: a socket can hold only about twenty memberships, including stale ones.
+   * Returns false if the socket had lost its group membership, for example because its interface was recreated. In that
+   * case it has rejoined the group but should be replaced, because a socket can hold only about twenty memberships,
+   * including stale ones.
    */
   isInGroup(): boolean {
     try {
-      // The kernel stores the index of the interface, which changes when it is recreated.
+      // The kernel stores the interface index, which changes when the interface is recreated.
       this.#socket.setMulticastInterface(this.#link.interface);
       if (this.#side === 'own') return true;
       this.#socket.addMembership(this.#group.address, this.#link.interface);
       return false;
     } catch {
-      // EADDRINUSE: it is a member. Other errors mean that the interface is gone, which the list of interfaces also shows.
+      // EADDRINUSE means that the socket is still a member. Other errors mean that the interface is gone, which the
+      // interface list also shows.
       return true;
     }
   }
 
   /**
-   * Called once a second: whether the socket has sent packets and not received them itself, as after its interface was moved to another network
-   * namespace and back.
+   * Returns whether the socket has failed to receive the packets that it sent, for example after its interface was
+   * moved to another network namespace and back. It is called once a second.
    */
   isDeaf(): boolean {
     if (!this.#isEchoDue) return false;
@@ -170,7 +178,7 @@ export class MdnsSocket implements AsyncDisposable {
     return this.#looksWithoutEcho > 2;
   }
 
-  /** Known answers may need several packets (RFC 6762 §7.2). */
+  /** Sends a query. The known answers may span several packets (RFC 6762 §7.2). */
   query(questions: readonly Question[], known: readonly DnsRecord[]): void {
     if (this.#isClosed) return;
     this.#expectEcho();
@@ -184,7 +192,7 @@ export class MdnsSocket implements AsyncDisposable {
     }
   }
 
-  /** Multicasts. Settles when the packet was sent or has failed. */
+  /** Multicasts a response. Settles when the packet has been sent or sending has failed. */
   respond(reply: Reply): Promise<void> {
     this.#noteLabels([], [...reply.answers, ...reply.additionals]);
     const packet = { answers: reply.answers.map(toPacket), additionals: reply.additionals.map(toPacket) };
@@ -194,7 +202,7 @@ export class MdnsSocket implements AsyncDisposable {
     });
   }
 
-  /** Unicast response to a legacy query, with its id and questions. */
+  /** Sends a unicast response to a legacy query, echoing its ID and questions. */
   respondTo(from: RemoteInfo, id: number, questions: readonly Question[], reply: Reply): void {
     this.#noteLabels(questions, [...reply.answers, ...reply.additionals]);
     const [answers, additionals] = [reply.answers.map(toPacket), reply.additionals.map(toPacket)];
@@ -269,8 +277,8 @@ export class MdnsSocket implements AsyncDisposable {
   }
 
   /**
-   * Ignore packets from outside this link (RFC 6762 §11): Linux delivers multicast of all interfaces on which any program has joined the group, and
-   * anyone can send unicast packets.
+   * Returns false for packets from outside this link, which must be ignored (RFC 6762 §11). Linux delivers multicast
+   * packets from every interface on which any program has joined the group, and anyone can send unicast packets.
    */
   #isFromLink(from: RemoteInfo): boolean {
     if (!this.#isClosed && isFrom(this.#link, from.address)) {
@@ -294,7 +302,7 @@ export function noDrops(): MdnsDrops {
   return { garbled: 0, offLink: 0, wrongPort: 0, tooLarge: 0 };
 }
 
-/** Link-local IPv6 senders are checked by their zone, others by the networks of the link. */
+/** Checks link-local IPv6 senders by their zone, and other senders against the link's subnets. */
 function isFrom(link: MdnsLink, address: string): boolean {
   const [bare = '', zone] = address.split('%');
   if (zone !== undefined && link.interface !== `::%${zone}`) return false;
@@ -305,16 +313,20 @@ function nameOf({ name, family, interface: on }: MdnsLink): string {
   return family === 'IPv6' ? `${name} over IPv6` : `${name} (${on})`;
 }
 
-/** A socket that repairs names in outgoing packets, which the package cannot encode. It takes the labels of each packet from `dotted`. */
+/**
+ * Creates a socket that repairs the names in outgoing packets that the package cannot encode. It takes each packet's
+ * labels from `dotted`.
+ */
 function socketWithWholeLabels(isV6: boolean, dotted: (readonly string[])[]): Socket {
   const socket = createSocket({ type: isV6 ? 'udp6' : 'udp4', reuseAddr: true, ipv6Only: isV6 });
   const bind = socket.bind.bind(socket);
-  // Without `exclusive`, the workers of `node:cluster` would share one socket, and each packet would reach only one of them.
+  // Without `exclusive`, the workers of `node:cluster` would share one socket, and each packet would reach only one of
+  // them.
   socket.bind = ((port: number, address: string | undefined, onBound: () => void) =>
     bind({ port, exclusive: true, ...(address !== undefined && { address }) }, onBound)) as never;
   const send = socket.send.bind(socket) as (...parts: unknown[]) => void;
   socket.send = ((packet: Uint8Array | readonly Uint8Array[], ...rest: unknown[]): void => {
-    // A list is a packet that was repaired before, and waited until the socket was bound.
+    // An array is a packet that has already been repaired and was queued until the socket was bound.
     if (packet instanceof Uint8Array) for (const label of dotted.shift() ?? []) joinLabels(packet, label);
     send(packet, ...rest);
   }) as never;
@@ -322,8 +334,9 @@ function socketWithWholeLabels(isV6: boolean, dotted: (readonly string[])[]): So
 }
 
 /**
- * The package splits names at every dot, but an instance name is a single label that may contain dots. Joining labels replaces a length byte by a
- * dot, so the size stays the same; names are not compressed. Changes `packet`.
+ * Rejoins a label in `packet`, in place. The package splits names at every dot, but an instance name is a single label
+ * that may contain dots. Joining labels replaces a length byte with a dot, so the size stays the same. Names are not
+ * compressed.
  */
 export function joinLabels(packet: Uint8Array, label: string): void {
   const [service] = SERVICE_TYPE.split('.') as [string];
@@ -343,7 +356,7 @@ function toPacket(record: DnsRecord): object {
   return { class: 'IN', ...record, data: record.type === 'TXT' ? [...record.data] : record.data };
 }
 
-/** Validates a record from the package; empty for types that are not used here. */
+/** Validates a record from the package. Returns an empty array for record types that are not used here. */
 function fromPacket(record: unknown): DnsRecord[] {
   const { type, name, ttl, data, flush, class: family } = record as Record<string, unknown>;
   if (typeof name !== 'string' || name.length > NAME_BYTES_MAX || !isTtl(ttl) || family !== 'IN') return [];

@@ -1,6 +1,6 @@
-/** Limits the handling of packets that anyone can send. */
+/** Rate-limits the handling of packets, which anyone can send. */
 
-/** Allows a fixed number per second. */
+/** Allows a fixed number of operations per second. */
 export class RateLimit {
   readonly #max: number;
   #second = 0;

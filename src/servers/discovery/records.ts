@@ -1,9 +1,9 @@
-/** The DNS records of a node, with the service type and names of clusterfunk. */
+/** Builds a node's DNS records, using the same service type and names as clusterfunk. */
 import { createHash } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { Endpoint } from '../../model/endpoint.ts';
 
-/** `serf`: gossip endpoint. `mgmt`: management endpoint. */
+/** `serf` is the gossip endpoint, and `mgmt` is the management endpoint. */
 export type ServiceKind = 'serf' | 'mgmt';
 
 export const SERVICE_TYPE = '_clusterfunk._udp.local';
@@ -21,7 +21,7 @@ export type DnsRecord = PointerRecord | ServiceRecord | TextRecord | AddressReco
 export interface PointerRecord {
   readonly type: 'PTR';
   readonly name: string;
-  /** Seconds. */
+  /** The TTL in seconds. */
   readonly ttl: number;
   readonly data: string;
 }
@@ -31,7 +31,7 @@ export interface ServiceRecord {
   readonly name: string;
   readonly ttl: number;
   readonly data: SrvData;
-  /** The cache-flush bit: replaces all earlier records of this name and type. */
+  /** The cache-flush bit, which makes the record replace all earlier records with the same name and type. */
   readonly flush?: boolean;
 }
 
@@ -68,16 +68,16 @@ export interface ServiceRecords {
   readonly pointer: DnsRecord;
   readonly service: DnsRecord;
   readonly text: DnsRecord;
-  /** Undefined when the host is a DNS name. */
+  /** The address record, or undefined if the host is a DNS name. */
   readonly address: DnsRecord | undefined;
 }
 
-/** `<cluster>_<kind>_<id>`, one label of at most 63 bytes. */
+/** Returns `<cluster>_<kind>_<id>`, a single label of at most 63 bytes. */
 export function instanceLabel(identity: Identity, kind: ServiceKind): string {
   return `${identity.clusterName}_${kind}_${identity.nodeId}`;
 }
 
-/** The instance label of a name with our service type; undefined for other names. */
+/** Returns the instance label of a name with our service type, or undefined for any other name. */
 export function labelOf(name: string): string | undefined {
   const suffix = `.${SERVICE_TYPE}`;
   if (!name.toLowerCase().endsWith(suffix) || name.length === suffix.length) return undefined;
@@ -85,8 +85,9 @@ export function labelOf(name: string): string | undefined {
 }
 
 /**
- * The node behind an instance label, if it is of this cluster. Names may contain underscores: `x_serf_serf_a` can be node `serf_a` of cluster `x`,
- * or node `a` of `x_serf`. The TXT record tells; without it the prefix must do, as in clusterfunk.
+ * Returns the node that an instance label refers to, if it belongs to this cluster. Names may contain underscores, so
+ * `x_serf_serf_a` can be node `serf_a` of cluster `x` or node `a` of cluster `x_serf`. The TXT record resolves the
+ * ambiguity. Without it, only the prefix is checked, as in clusterfunk.
  */
 export function ownerOf(
   label: string,
@@ -134,8 +135,9 @@ export function recordsOf(identity: Identity, kind: ServiceKind, endpoint: Endpo
 }
 
 /**
- * A host name for this node alone: nodes on one machine must not share it, or the goodbye of one would withdraw the address of all. The digest
- * distinguishes names that differ only in characters that host names cannot have.
+ * Returns a host name that is unique to this node. If nodes on one machine shared a host name, one node's goodbye would
+ * withdraw the address for all of them. The digest distinguishes names that differ only in characters that are invalid
+ * in host names.
  */
 function hostName(identity: Identity, address: string): string {
   const digest = createHash('sha256').update(`${identity.clusterName}\0${identity.nodeId}\0${address}`).digest('hex');
@@ -143,7 +145,7 @@ function hostName(identity: Identity, address: string): string {
   return `${readable}-${digest.slice(0, 8)}.local`;
 }
 
-/** The same key for records that differ only in their TTL. */
+/** Returns a key that is equal for records that differ only in their TTL. */
 export function keyOfRecord({ type, name, data }: DnsRecord): string {
   return JSON.stringify([type, name.toLowerCase(), data]);
 }

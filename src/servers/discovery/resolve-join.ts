@@ -1,11 +1,11 @@
-/** Resolves the addresses of `--join`. */
+/** Resolves the addresses given with `--join`. */
 import { lookup, resolveSrv } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { JoinName } from '../../model/join-name.ts';
 
 export interface ResolvedJoin {
-  /** All addresses of all names, without repeats. */
+  /** The addresses of all names, without duplicates. */
   readonly endpoints: readonly Endpoint[];
   /** One message for each name that did not resolve. */
   readonly failures: readonly string[];
@@ -13,16 +13,16 @@ export interface ResolvedJoin {
   readonly named: readonly JoinName[];
 }
 
-/** Replaceable in tests. */
+/** The DNS resolver, which tests can replace. */
 export interface NameService {
   addresses(host: string): Promise<readonly string[]>;
   services(name: string): Promise<readonly { readonly name: string; readonly port: number }[]>;
 }
 
 const GOSSIP_PORT = 7946;
-/** Limit of addresses. */
+/** The maximum number of addresses. */
 const ENDPOINTS_MAX = 1024;
-/** Messages for error codes of name resolution. */
+/** The messages for name resolution error codes. */
 const PROBLEMS: Readonly<Record<string, string>> = {
   ENOTFOUND: 'host not found (ENOTFOUND)',
   ENODATA: 'the host name has no address (ENODATA)',
@@ -36,7 +36,10 @@ const systemNames: NameService = {
   services: (name) => resolveSrv(name),
 };
 
-/** Resolves `host`, `host:port` and SRV names to all their IPv4 and IPv6 addresses. Never rejects: see `failures`. It does not retry. */
+/**
+ * Resolves `host`, `host:port` and SRV names to all their IPv4 and IPv6 addresses. It never rejects or retries, and
+ * reports errors in `failures`.
+ */
 export async function resolveJoin(
   addresses: readonly string[],
   names: NameService = systemNames,

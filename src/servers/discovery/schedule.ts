@@ -1,26 +1,34 @@
-/** Computes the times of queries, announcements and answers. It has no timers, so it can be tested without waiting. */
+/** Computes when to send queries, announcements and answers. It has no timers, so it can be tested without waiting. */
 import { type Random, randomBetween } from '../../base/random.ts';
 
-/** Times of the first queries, in milliseconds after the start: close together, so that nodes which start together find each other. */
+/**
+ * The times of the first queries, in milliseconds after the start. They are closely spaced so that nodes that start
+ * together find each other.
+ */
 export const FIRST_QUERIES_MS: readonly number[] = [0, 100, 300, 550, 1500];
 const BACKOFF_FACTOR = 2;
 const FIRST_PAUSE_MS = 800;
 const PAUSE_MIN_MS = 10_000;
 const PAUSE_MAX_MS = 30_000;
-/** Second announcement (RFC 6762 §8.3). */
+/** The delay before the second announcement (RFC 6762 §8.3). */
 const ANNOUNCE_AGAIN_MS = 1000;
-/** Random delay of answers, to avoid collisions (RFC 6762 §6). */
+/** The range of the random delay before an answer, which avoids collisions (RFC 6762 §6). */
 const ANSWER_DELAY_MS: readonly [number, number] = [20, 120];
-/** Delay when more known answers will follow (RFC 6762 §7.2). */
+/** The range of the delay when more known answers will follow (RFC 6762 §7.2). */
 const CONTINUED_DELAY_MS: readonly [number, number] = [400, 500];
 /**
- * Shortest time between two answers. RFC 6762 §6 says one second, but a lost answer must be repeated before nodes that start together conclude that
- * they are alone.
+ * The minimum interval between two answers. RFC 6762 §6 specifies one second, but a lost answer must be resent before
+ * nodes that start together conclude that they are alone.
  */
 const ANSWER_PAUSE_MS = 250;
-/** Duration of the first search: without answers until then, there are no other nodes. */
+/**
+ * The duration of the first search. If no answers arrive in this time, the node assumes that there are no other nodes.
+ */
 const SEARCH_MS = 800;
-/** Even with late timers, this many queries must have been sent by then, and the last one must have had time for answers. */
+/**
+ * Even if timers fire late, the search does not finish until this many queries have been sent and the last one has had
+ * time to be answered.
+ */
 const SEARCH_QUERIES = 4;
 const SEARCH_AFTER_LAST_MS = 250;
 
@@ -42,35 +50,38 @@ export class Schedule {
     this.#nextQuery = now;
   }
 
-  /** Our records have changed. */
+  /** Schedules announcements after our records have changed. */
   announce(now: number): void {
     this.#announceAt = [now, now + ANNOUNCE_AGAIN_MS];
   }
 
-  /** New nodes may be reachable: query and announce again. */
+  /** Schedules another query and announcement, because new nodes may have become reachable. */
   again(now: number): void {
     this.#nextQuery = now;
     this.announce(now);
   }
 
-  /** A query for our records has arrived. */
+  /** Schedules an answer to a query for our records. */
   answer(now: number, isContinued = false): void {
     const [low, high] = isContinued ? CONTINUED_DELAY_MS : ANSWER_DELAY_MS;
     const at = now + randomBetween(this.#random, low, high);
     this.#answerAt = Math.min(this.#answerAt, Math.max(at, this.#lastSpokenAt + ANSWER_PAUSE_MS));
   }
 
-  /** Another node has sent the same query, and we receive the answers, too: ours can wait (RFC 6762 §7.3). Not during the first search. */
+  /**
+   * Postpones our query when another node has sent the same one, because we receive its answers too (RFC 6762 §7.3).
+   * This does not apply during the first search.
+   */
   heardQuery(now: number): void {
     if (this.#asked > FIRST_QUERIES_MS.length) this.#putOff(now);
   }
 
-  /** Another node knows records that we do not have: send our own query soon. */
+  /** Schedules a query soon, because another node knows records that we do not have. */
   missedSomething(now: number): void {
     this.#nextQuery = Math.min(this.#nextQuery, now + randomBetween(this.#random, FIRST_PAUSE_MS, 2 * FIRST_PAUSE_MS));
   }
 
-  /** Whether to send a query now. The intervals grow. */
+  /** Returns whether to send a query now. The interval between queries increases over time. */
   takeQuery(now: number): boolean {
     if (now < this.#nextQuery) return false;
     this.#asked++;
@@ -81,7 +92,7 @@ export class Schedule {
     return true;
   }
 
-  /** Whether to announce now. */
+  /** Returns whether to send an announcement now. */
   takeAnnouncement(now: number): boolean {
     if ((this.#announceAt[0] ?? Number.POSITIVE_INFINITY) > now) return false;
     this.#announceAt.shift();
@@ -90,7 +101,7 @@ export class Schedule {
     return true;
   }
 
-  /** Whether to send the pending answers now. */
+  /** Returns whether to send the pending answers now. */
   takeAnswer(now: number): boolean {
     if (now < this.#answerAt) return false;
     this.#answerAt = Number.POSITIVE_INFINITY;
@@ -98,7 +109,7 @@ export class Schedule {
     return true;
   }
 
-  /** True once, at the end of the first search. */
+  /** Returns true exactly once, at the end of the first search. */
   takeSearched(now: number): boolean {
     if (this.#isSearchOver || now < this.#searchedAt()) return false;
     this.#isSearchOver = true;

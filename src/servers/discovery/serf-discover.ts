@@ -1,6 +1,7 @@
 /**
- * Finds and joins Serf agents by mDNS, like their option `-discover=NAME`, and answers their queries. Agents send queries from a port of their own
- * and are answered there; nothing is announced unasked. serf-wire.md 21.
+ * Finds and joins Serf agents through mDNS, like Serf's `-discover=NAME` option, and answers their queries. Agents send
+ * queries from a separate port and receive the responses there. There are no unsolicited announcements. See
+ * serf-wire.md 21.
  */
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import { isIP } from 'node:net';
@@ -15,20 +16,23 @@ import { type SerfIdentity, serfAnswers, serfPeersIn, serfService } from './serf
 
 export interface SerfDiscoverOptions extends SerfIdentity {
   readonly interface: MdnsInterface;
-  /** Joins these without a replay of past events; resolves with the number that answered. */
+  /** Joins the endpoints without replaying past events, and resolves with the number that responded. */
   readonly join: (endpoints: readonly Endpoint[]) => Promise<number>;
-  /** Whether there is a live member at this address, which need not be joined. */
+  /** Returns whether a live member already has this address, in which case it need not be joined. */
   readonly isMember: (endpoint: Endpoint) => boolean;
   readonly onWarning: (text: string) => void;
   readonly reportFailure?: ReportFailure;
 }
 
-/** Agents send one query at their start and then one a minute. More at first, since packets can be lost. */
+/**
+ * The times of the first queries. Agents send one query at startup and then one per minute, but this node sends more at
+ * first because packets can be lost.
+ */
 const POLLS_MS: readonly number[] = [0, 1_000, 4_000, 15_000];
 const POLL_MS = 60_000;
-/** Nodes found in one burst are joined in one call, as by agents. */
+/** Nodes that are found in one burst are joined in a single call, as Serf agents do. */
 const QUIET_MS = 100;
-/** Limit of nodes found and not joined yet. */
+/** The maximum number of nodes that have been found but not yet joined. */
 const FOUND_MAX = 256;
 const PACKETS_PER_SECOND_MAX = 200;
 const REPLIES_PER_SECOND_MAX = 20;
@@ -50,7 +54,7 @@ export class SerfDiscover implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Rejects with DiscoveryError when mDNS cannot be used. */
+  /** Starts discovery. Rejects with `DiscoveryError` if mDNS is unavailable. */
   async start(): Promise<void> {
     const { interface: on, onWarning, reportFailure } = this.#options;
     const shared = {
@@ -96,7 +100,7 @@ export class SerfDiscover implements AsyncDisposable {
     await Promise.all([this.#asker?.close(), this.#responder?.close()]);
   }
 
-  /** Agents that started while the interface was down have not been found. */
+  /** Restarts the queries, to find agents that started while the interface was down. */
   #askAnew(): void {
     this.#polls = 0;
     clearTimeout(this.#poll);
@@ -125,7 +129,7 @@ export class SerfDiscover implements AsyncDisposable {
     const { name, endpoint, isMember } = this.#options;
     for (const peer of serfPeersIn(records, name)) {
       const at = formatEndpoint(peer);
-      // Records may have addresses of both IP versions; only those of our own can be reached.
+      // Records may contain addresses of both IP versions, but only those of our own version are reachable.
       const isReached = isIP(peer.host) === (isIP(endpoint.host) || isIP(peer.host));
       const isNews = at !== formatEndpoint(endpoint) && isReached && !isMember(peer);
       if (isNews && this.#found.size < FOUND_MAX) this.#found.set(at, peer);
@@ -135,7 +139,7 @@ export class SerfDiscover implements AsyncDisposable {
     this.#quiet = setTimeout(() => this.#join(), QUIET_MS);
   }
 
-  /** Agents that could not be reached are found again by the next query. */
+  /** Joins the agents that were found. The next query finds any unreachable ones again. */
   #join(): void {
     if (this.#stopping !== undefined || this.#isJoining) return;
     const peers = [...this.#found.values()];

@@ -1,4 +1,7 @@
-/** DNS records of Serf agents with `-discover=NAME`, as HashiCorp's mDNS library writes them. serf-wire.md 21. */
+/**
+ * The DNS records of Serf agents that run with `-discover=NAME`, in the format of HashiCorp's mDNS library. See
+ * serf-wire.md 21.
+ */
 import { isIP } from 'node:net';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { Question } from './announcement.ts';
@@ -7,9 +10,9 @@ import { ALL_SERVICE_TYPES, type DnsRecord, HOST_TTL_S } from './records.ts';
 export interface SerfIdentity {
   /** The value of `-discover`. */
   readonly name: string;
-  /** The node id. */
+  /** The node ID. */
   readonly node: string;
-  /** The host name; agents add no `.local`. */
+  /** The host name. Agents do not append `.local`. */
   readonly host: string;
   /** The gossip endpoint. */
   readonly endpoint: Endpoint;
@@ -19,7 +22,9 @@ export function serfService(name: string): string {
   return `_serf_${name}._tcp.local`;
 }
 
-/** PTR, SRV, address and TXT, in this order. Agents ignore responses without all four. */
+/**
+ * Returns the PTR, SRV, address and TXT records, in that order. Agents ignore a response unless it contains all four.
+ */
 export function serfRecords({ name, node, host, endpoint }: SerfIdentity): DnsRecord[] {
   const service = serfService(name);
   const instance = `${node}.${service}`;
@@ -33,7 +38,7 @@ export function serfRecords({ name, node, host, endpoint }: SerfIdentity): DnsRe
   ];
 }
 
-/** The answer to one question; empty when it is not about this node. */
+/** Returns the records that answer a question, or an empty array if the question is not about this node. */
 export function serfAnswers(identity: SerfIdentity, { name: asked, type }: Question): DnsRecord[] {
   const records = serfRecords(identity);
   const [pointer, service, address, text] = records as [DnsRecord, DnsRecord, DnsRecord, DnsRecord];
@@ -49,7 +54,7 @@ export function serfAnswers(identity: SerfIdentity, { name: asked, type }: Quest
   return isName(address.name) && wants(address.type) ? [address] : [];
 }
 
-/** The gossip endpoints in a response, of instances with both port and address. */
+/** Returns the gossip endpoints of the instances in a response that have both a port and an address. */
 export function serfPeersIn(records: readonly DnsRecord[], name: string): Endpoint[] {
   const suffix = `.${serfService(name)}`.toLowerCase();
   const hosts = new Map<string, string>();

@@ -1,4 +1,7 @@
-/** Cache of the services, hosts and addresses received by mDNS, until they expire. Anyone can send records, so its size is limited. */
+/**
+ * Caches the services, hosts and addresses received through mDNS until they expire. Anyone can send records, so the
+ * cache is bounded.
+ */
 import type { Endpoint } from '../../model/endpoint.ts';
 import {
   type AddressRecord,
@@ -13,14 +16,14 @@ import {
 
 /** A resolved service of our type. */
 export interface FoundService {
-  /** `<cluster>_<kind>_<id>`. */
+  /** The instance label, `<cluster>_<kind>_<id>`. */
   readonly instance: string;
   readonly hostName: string;
   readonly port: number;
   readonly ipv4: readonly string[];
   readonly ipv6: readonly string[];
   readonly text: readonly string[];
-  /** The first address, or a host name for DNS. */
+  /** The first address, or a host name to resolve through DNS. */
   readonly endpoint: Endpoint;
 }
 
@@ -29,14 +32,17 @@ export interface TableChanges {
   readonly gone: readonly FoundService[];
 }
 
-/** Limits; further instances and hosts are ignored. */
+/** Instances and hosts beyond these limits are ignored. */
 const INSTANCES_MAX = 4096;
 const HOSTS_MAX = 4096;
 const ADDRESSES_PER_HOST_MAX = 8;
-/** Longest TTL, whatever the record says. */
+/** The maximum TTL, regardless of the value in the record. */
 const TTL_MAX_S = 86_400;
 
-/** Withdrawn or replaced records are kept for this long (RFC 6762 §10.1, §10.2), since another node may still announce them. */
+/**
+ * Withdrawn or replaced records are kept for this long (RFC 6762 §10.1, §10.2), because another node may still announce
+ * them.
+ */
 const GRACE_MS = 1000;
 
 interface HostAddress {
@@ -53,32 +59,35 @@ interface Instance {
 }
 
 export class ServiceTable {
-  /** By instance label. */
+  /** The instances, keyed by label. */
   readonly #instances: Map<string, Instance> = new Map();
-  /** By lower-case host name, then by address. */
+  /** The addresses, keyed by lowercase host name and then by address. */
   readonly #hosts: Map<string, Map<string, HostAddress>> = new Map();
   readonly #usable: (address: string) => boolean;
-  /** Records that were ignored because of the limits. */
+  /** The number of records that were ignored because of the limits. */
   refused = 0;
 
-  /** `usable`: whether an announced address can be reached from this node. */
+  /** `usable` returns whether an announced address is reachable from this node. */
   constructor(usable: (address: string) => boolean) {
     this.#usable = usable;
   }
 
-  /** All resolved services. */
+  /** Returns all resolved services. */
   found(): FoundService[] {
     return [...this.#instances.values()].flatMap(({ shown }) => (shown === undefined ? [] : [shown]));
   }
 
-  /** Instances without SRV or address records. Unusable addresses count as present. */
+  /** Returns the instances whose SRV or address records are missing. An unusable address counts as present. */
   unresolved(): string[] {
     return [...this.#instances]
       .filter(([, held]) => held.shown === undefined && !this.#isTold(held))
       .map(([label]) => label);
   }
 
-  /** Known answers for our next query: records with more than half of their TTL left (RFC 6762 §7.1). */
+  /**
+   * Returns the known answers for our next query, which are the records with more than half of their TTL left (RFC 6762
+   * §7.1).
+   */
   knownPointers(now: number): DnsRecord[] {
     return [...this.#instances]
       .filter(
@@ -96,7 +105,7 @@ export class ServiceTable {
 
   take(records: readonly DnsRecord[], now: number): TableChanges {
     const untilOf = ({ ttl }: DnsRecord): number => now + (ttl === 0 ? GRACE_MS : Math.min(ttl, TTL_MAX_S) * 1000);
-    // PTR records first: other records of an instance count only after its PTR record.
+    // Process PTR records first, because an instance's other records are accepted only after its PTR record.
     for (const record of records) {
       if (record.type === 'PTR') this.#takePointer(record, untilOf(record), now);
     }
@@ -112,7 +121,7 @@ export class ServiceTable {
     return this.#settle(now);
   }
 
-  /** Time of the next expiry; Infinity for none. */
+  /** Returns the time of the next expiry, or Infinity if there is none. */
   nextExpiry(): number {
     let next = Number.POSITIVE_INFINITY;
     for (const { pointerUntil, service } of this.#instances.values()) {
@@ -166,8 +175,8 @@ export class ServiceTable {
   }
 
   /**
-   * The cache-flush bit (RFC 6762 §10.2) expires records of the same type that are older than a second. Records of one host may come in several
-   * packets.
+   * Applies the cache-flush bit (RFC 6762 §10.2). Only records of the same type that are more than a second old expire,
+   * because one host's records may arrive in several packets.
    */
   #flush(addresses: Map<string, HostAddress>, type: 'A' | 'AAAA', now: number): void {
     for (const [address, { until, heardAt }] of addresses) {
@@ -210,7 +219,7 @@ export class ServiceTable {
     return { found, gone };
   }
 
-  /** Whether all records of the instance have arrived. */
+  /** Returns whether all of the instance's records have arrived. */
   #isTold({ service }: Instance): boolean {
     return service !== undefined && (this.#hosts.get(service.target.toLowerCase())?.size ?? 0) > 0;
   }
@@ -223,7 +232,7 @@ export class ServiceTable {
     const addresses = (lasting.length > 0 ? lasting : all).map(([address]) => address);
     const ipv4 = addresses.filter((address) => !address.includes(':'));
     const ipv6 = addresses.filter((address) => address.includes(':'));
-    // Names outside .local can be resolved by DNS; those inside need an address record.
+    // Names outside .local can be resolved through DNS, but .local names need an address record.
     const host = ipv4[0] ?? ipv6[0] ?? (/\.local$/i.test(target) || !target.includes('.') ? undefined : target);
     if (host === undefined) return undefined;
     return { instance: label, hostName: target, port, ipv4, ipv6, text: held.text, endpoint: { host, port } };

@@ -1,4 +1,7 @@
-/** Nodes of our cluster that are heard by mDNS but cannot be joined: on another interface, or only with an address of the other IP version. */
+/**
+ * Tracks nodes of this cluster that are found through mDNS but cannot be joined, because they are on another interface
+ * or only have an address of the other IP version.
+ */
 import { formatEndpoint, isRoutable } from '../../model/endpoint.ts';
 import { addressTowards, machineInterfaces, type MdnsLink } from './links.ts';
 import { type DnsRecord, type Identity, ownerOf, type ServiceKind } from './records.ts';
@@ -8,13 +11,13 @@ export interface StrandedNode {
   readonly kind: ServiceKind;
   readonly nodeId: string;
   readonly endpoint: { readonly host: string; readonly port: number };
-  /** The interface on which it was heard. */
+  /** The interface on which the node was found. */
   readonly on: string;
-  /** An address of this machine that reaches it; undefined without one. */
+  /** An address of this machine from which the node is reachable, if there is one. */
   readonly reachedFrom: string | undefined;
 }
 
-/** `own`: the address that this node uses. */
+/** Formats the warning about an unreachable node. `own` is the address that this node uses. */
 export function strandedText({ nodeId, endpoint, on, reachedFrom }: StrandedNode, own: string): string {
   const advice =
     reachedFrom === undefined
@@ -26,12 +29,12 @@ export function strandedText({ nodeId, endpoint, on, reachedFrom }: StrandedNode
   );
 }
 
-/** Limit, since anyone can send records. */
+/** The number of tracked nodes is limited because anyone can send records. */
 const STRANDED_MAX = 256;
 
 export class Stranded {
   readonly #identity: Identity;
-  /** Records from interfaces without our address, by interface. */
+  /** The records received on interfaces that do not have our address, keyed by interface. */
   readonly #elsewhere: Map<string, ServiceTable> = new Map();
   readonly #seen: Set<string> = new Set();
   #news: StrandedNode[] = [];
@@ -40,7 +43,7 @@ export class Stranded {
     this.#identity = identity;
   }
 
-  /** Records from a link without our address. */
+  /** Processes records from a link that does not have our address. */
   hear(records: readonly DnsRecord[], { name }: MdnsLink, now: number): void {
     const table = this.#elsewhere.get(name) ?? new ServiceTable(isRoutable);
     this.#elsewhere.set(name, table);
@@ -58,7 +61,7 @@ export class Stranded {
     this.#news.push({ ...owner, endpoint: service.endpoint, on, reachedFrom });
   }
 
-  /** New entries; each node and interface is returned once. */
+  /** Returns the new entries. Each combination of node and interface is returned once. */
   takeNews(): readonly StrandedNode[] {
     return this.#news.splice(0);
   }

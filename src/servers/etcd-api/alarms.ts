@@ -1,11 +1,14 @@
-/** etcd's alarm NOSPACE: it follows from how full the store is, so it ends by itself. */
+/** Implements etcd's NOSPACE alarm. The alarm is derived from how full the store is, so it clears automatically. */
 import type { KvStats } from '../../model/kv.ts';
 import { KV_REQUEST_BYTES_MAX } from '../../wire/kv/limits.ts';
 
-/** Of a quota that hardly takes one such request. */
+/** The threshold as a fraction of the quota, for quotas that barely fit one request of the maximum size. */
 const SHORT_PART = 1 / 2;
 
-/** The store has no room for every request that is allowed: some that would add keys or values are refused. Deletions are not. */
+/**
+ * Returns whether the store is too full for a request of the maximum size, so that some requests that add keys or
+ * values are rejected. Deletions are still accepted.
+ */
 export function isShortOfSpace({ bytes, bytesMax = Number.POSITIVE_INFINITY }: KvStats): boolean {
   return bytesMax - bytes < Math.min(KV_REQUEST_BYTES_MAX, bytesMax * SHORT_PART);
 }

@@ -1,4 +1,6 @@
-/** etcd's service Auth. Users and roles are those of the whole cluster: management and HTTP go by them, too. */
+/**
+ * Implements etcd's Auth service. Users and roles are cluster-wide, and also apply to the management and HTTP ports.
+ */
 import type { AuthChange, AuthRole, AuthView, KeyPermission } from '../../model/auth.ts';
 import { AUTH_ERRORS } from '../../wire/kv/auth-errors.ts';
 import { EtcdError } from './etcd-error.ts';

@@ -1,4 +1,7 @@
-/** etcd's service Cluster. The leader of funknodes adds, promotes and replaces members by itself: here an operator can do it before, or undo it. */
+/**
+ * Implements etcd's Cluster service. The funknode leader adds, promotes and replaces members automatically. This
+ * service lets an operator make such a change earlier, or undo it.
+ */
 import type { Member, ResponseHeader } from '../../gen/etcd-messages.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { EtcdError } from './etcd-error.ts';
@@ -8,7 +11,7 @@ import { etcdIdOf } from './reply-header.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 import { askStore, FRESH_READ } from './store-answers.ts';
 
-/** `host:port` of each. */
+/** Returns the `host:port` part of each URL. */
 function endpointsOf(peerURLs: readonly string[]): string[] {
   const endpoints = peerURLs.map((url) => /^https?:\/\/([^/]+:\d+)$/.exec(url)?.[1] ?? '');
   if (endpoints.length === 0 || endpoints.includes(''))
@@ -18,7 +21,7 @@ function endpointsOf(peerURLs: readonly string[]): string[] {
 
 export function clusterService(context: ServiceContext): Service {
   const { handle, store, header, identity } = context;
-  // As in etcd, these replies tell no revision.
+  // As in etcd, these replies do not include a revision.
   const reply = (): { header: ResponseHeader; members: readonly Member[] } => ({
     header: header.at(0),
     members: membersOf(handle.view(), identity),
@@ -56,7 +59,7 @@ export function clusterService(context: ServiceContext): Service {
       const { node } = known(ID);
       if (membersOf(handle.view(), identity).length === 1)
         refuse('re-configuration failed due to not enough started members');
-      // A leader cannot remove itself: it hands over, and asks the next one.
+      // A leader cannot remove itself, so it transfers leadership and sends the request to its successor.
       if (node === handle.view().leader) await handle.stepDown();
       await handle.removeNode(node);
       return reply();

@@ -1,4 +1,7 @@
-/** etcd's service Election: whoever has the oldest key of the queue leads, and tells a value by it. */
+/**
+ * Implements etcd's Election service. The candidate with the oldest key in the queue is the leader, and publishes a
+ * value through that key.
+ */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { LeaderKey } from '../../gen/etcd-messages.ts';
 import type { KeyValue, Revision } from '../../model/kv.ts';
@@ -9,7 +12,7 @@ import { isStill, LockQueue, type Place } from './lock-queue.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 
 export function electionService({ store, header }: ServiceContext): Service {
-  /** False if the place is gone. */
+  /** Updates the candidate's value and returns the revision, or undefined if its key no longer exists. */
   const proclaim = async (queue: LockQueue, place: Place, value: Uint8Array): Promise<Revision | undefined> => {
     const { key, lease } = place;
     const success = [{ kind: 'put', key, value, prevKv: false, lease }] as const;
@@ -22,7 +25,7 @@ export function electionService({ store, header }: ServiceContext): Service {
     return result.succeeded ? revision : undefined;
   };
 
-  /** Tells who leads and what the leader says, each time that either changes. */
+  /** Streams the leader and its value whenever either changes. */
   const observe = async (call: GrpcCall, request: Uint8Array): Promise<void> => {
     const send = (revision: Revision, kv: KeyValue): boolean =>
       call.send(encodeMessage('v3electionpb.LeaderResponse', { header: header.at(revision), kv }));

@@ -1,9 +1,9 @@
-/** A request that is answered with an error. Clients of etcd recognise errors by their texts. */
+/** Converts errors to gRPC statuses. etcd clients recognize errors by their messages. */
 import { DecodeError, FunkError } from '../../base/errors.ts';
 import { type GrpcStatus, STATUS } from '../../io/grpc/status.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 
-/** What a service throws or rejects with to answer a call with this status. */
+/** The error that a service throws or rejects with to fail a call with a given status. */
 export class EtcdError extends Error {
   readonly status: GrpcStatus;
 
@@ -14,14 +14,14 @@ export class EtcdError extends Error {
   }
 }
 
-/** Ends a call with the status for an error. An unexpected error is also reported. */
+/** Ends a call with the status that corresponds to an error. Unexpected errors are also reported. */
 export function endWithError(call: GrpcCall, error: unknown): void {
   const status = statusOf(error);
   if (status === undefined) call.fail(error);
   else call.end(status);
 }
 
-/** Undefined for an unexpected error. */
+/** Returns the gRPC status for an error, or undefined if the error is unexpected. */
 export function statusOf(error: unknown): GrpcStatus | undefined {
   if (error instanceof EtcdError) return error.status;
   if (error instanceof DecodeError)

@@ -1,4 +1,4 @@
-/** The server for clients of etcd: gRPC, and HTTP/1.1 on the same port. */
+/** The server for etcd clients, which serves gRPC and HTTP/1.1 on the same port. */
 import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import type { AccessControl, Logins } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -19,24 +19,24 @@ import { methodsOf } from './services.ts';
 import type { ContainedFailures } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
-/** For calls under way when the node stops. */
+/** The grace period for in-flight calls when the node stops. */
 const CLOSE_GRACE_MS = 500;
 
 export interface EtcdServerOptions {
   readonly handle: NodeHandle;
   readonly store: StoreAccess;
   readonly access: AccessControl & Logins;
-  /** The listen address; port 0 means any free one. */
+  /** The listen address. Port 0 selects any free port. */
   readonly endpoint: Endpoint;
-  /** The page `/metrics`; undefined: there is none. */
+  /** Renders the `/metrics` page. If this is undefined, the page is not served. */
   readonly metrics: (() => Promise<{ readonly contentType: string; readonly body: string }>) | undefined;
-  /** Of a secured node. */
+  /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
   readonly failures: ContainedFailures;
   readonly admit: AdmitConnection;
 }
 
-/** Events after which replies may have another header. */
+/** The events that can change the reply header. */
 const HEADER_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set<NodeEvent['kind']>([
   'roleChanged',
   'leaderChanged',
@@ -71,7 +71,7 @@ export class EtcdServer {
     this.#grpc = new GrpcServer({ methods, http: this.#http, reportFailure: failures.reporter('etcd_grpc') });
     this.#listener = new TcpListener({
       admit,
-      // Clients of gRPC offer `h2` alone.
+      // gRPC clients offer only `h2`.
       tls: { identity, protocols: ['http/1.1', 'h2'] },
       keepAlive: { keepAlive: true },
       accept: (socket) => this.#grpc.accept(socket, peerOf(socket, identity)),
@@ -84,7 +84,7 @@ export class EtcdServer {
     ];
   }
 
-  /** Rejects with the error of the system. */
+  /** Starts the server. Rejects with the system error if it cannot listen. */
   static async listen(options: EtcdServerOptions): Promise<EtcdServer> {
     const server = new EtcdServer(options);
     try {
@@ -101,7 +101,7 @@ export class EtcdServer {
     return this.#listener.local;
   }
 
-  /** Listens at another address; connections stay. */
+  /** Starts listening at another address, and keeps existing connections open. */
   async moveTo(endpoint: Endpoint): Promise<void> {
     await this.#listener.moveTo(endpoint);
   }
@@ -116,7 +116,7 @@ export class EtcdServer {
   }
 }
 
-/** As etcd does, the node is healthy when it can answer a read that includes all writes. */
+/** As in etcd, the node is healthy if it can serve a linearizable read. */
 const HEALTH: StoreRequest = {
   kind: 'store',
   operation: { kind: 'range', key: utf8('health'), rangeEnd: EMPTY_BYTES, limit: 1, keysOnly: true, countOnly: true },

@@ -1,2 +1,2 @@
-/** The version of etcd whose API this is: clients ask for it before they use what came later. */
+/** The etcd version whose API this server implements. Clients check it before they use newer features. */
 export const ETCD_VERSION = '3.4.0';

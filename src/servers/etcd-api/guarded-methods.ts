@@ -1,6 +1,6 @@
 /**
- * The methods for clients of etcd where users are enforced: each call is checked before its method sees it, and the method then works on the store as the
- * caller may use it. While nothing is enforced, methods are called as they are.
+ * Wraps the etcd methods with access control. When authentication is enforced, each call is checked before it reaches
+ * its method, which then accesses the store with the caller's permissions. Otherwise, the methods are called directly.
  */
 import type { Methods } from '../../gen/etcd-messages.ts';
 import { type AccessControl, decide } from '../../api/access/access-control.ts';
@@ -15,8 +15,11 @@ import { LeaseGrants } from './lease-grants.ts';
 import type { ServiceContext } from './service.ts';
 
 /**
- * What a caller must be, besides what {@link GuardedStore} asks for keys. `anybody`: also without a user. `user`: any user of the cluster. `self`: the user that the
- * request is about, or who has the role that it is about.
+ * The access that a method requires, in addition to the key permissions that {@link GuardedStore} checks.
+ *
+ * - `anybody`: no authentication is required.
+ * - `user`: any user of the cluster.
+ * - `self`: the user that the request is about, or a user with the role that it is about.
  */
 type Demand = 'anybody' | 'user' | 'self' | ManagementRight;
 
@@ -72,17 +75,23 @@ const DEMANDS: Readonly<Record<keyof Methods, Demand>> = {
 };
 
 const WATCH = '/etcdserverpb.Watch/Watch';
-/** They have one request, and are answered when others have left, or again and again. */
+/**
+ * Long-running methods with a single request. They respond only after other holders have left, or they respond
+ * repeatedly.
+ */
 const LASTING: readonly string[] = [
   '/v3lockpb.Lock/Lock',
   '/v3electionpb.Election/Campaign',
   '/v3electionpb.Election/Observe',
 ];
 const UNCHECKED_KEPT = 1_000;
-/** Callers whose methods are kept for their next call. */
+/** The maximum number of callers whose methods are cached for their next call. */
 const CALLERS_MAX = 1_000;
 
-/** Different for any two callers, and made for every call. The token has its length before it, for it may hold anything. */
+/**
+ * Returns a cache key that is unique per caller. It is computed for every call. The token is length-prefixed because it
+ * can contain any characters.
+ */
 function nameOf({ address, identity, token = '' }: Caller): string {
   const who = identity?.kind === 'user' ? identity.user : (identity?.nodeId ?? '');
   return `${address} ${token.length} ${token} ${identity?.kind ?? ''} ${who}`;
@@ -108,7 +117,10 @@ export function guardedMethods(
     return methods;
   };
 
-  /** Calls `allowed` with the method that is meant for the caller, at once if that can be said at once. */
+  /**
+   * Authorizes a call and passes the caller's version of the method to `allowed`, synchronously if the decision is
+   * available immediately.
+   */
   const guard = (path: string, call: GrpcCall, request: Uint8Array, allowed: (method: GrpcMethod) => void): void => {
     const isStream = plain.get(path)?.kind === 'stream';
     const sent = callerOf(call.peer, (name) => call.metadata.get(name));
@@ -173,17 +185,20 @@ export function guardedMethods(
           if (own.kind === 'stream') own.open(call);
           call.resume();
         });
-        // Messages wait until somebody takes them.
+        // Hold back messages until the method has installed its handlers.
         if (!isOpen) call.pause();
       },
     };
   }
 }
 
-/** Calls that began when everybody could do everything, and last: their clients call again when users are enforced, and are checked then. */
+/**
+ * Tracks long-running calls that started before authentication was enforced. They are terminated when it is enabled, so
+ * that their clients call again and are checked.
+ */
 class UncheckedCalls {
   readonly #calls: Set<GrpcCall> = new Set();
-  /** Calls do not tell when they are over: then they are looked through. */
+  /** The size at which finished calls are swept out of the set, because calls do not report when they finish. */
   #sizeMax: number = UNCHECKED_KEPT;
 
   constructor(access: AccessControl) {
@@ -210,12 +225,12 @@ class UncheckedCalls {
   }
 }
 
-/** Whether the method can be called without credentials. */
+/** Returns whether the method can be called without credentials. */
 export function isOpenToAnybody(path: keyof Methods): boolean {
   return DEMANDS[path] === 'anybody';
 }
 
-/** Undefined: anybody may. */
+/** Returns the permission that a call requires, or undefined if anyone may make it. */
 function needOf(path: keyof Methods, request: Uint8Array, access: AccessControl, caller: Caller): Need | undefined {
   const demand = DEMANDS[path];
   if (demand === 'anybody') return undefined;

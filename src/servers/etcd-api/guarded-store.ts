@@ -1,6 +1,7 @@
 /**
- * The store as one caller may use it, for clusters whose users are enforced. The services ask it as they ask the store itself, so each request is checked in
- * one place, whatever method it comes from: transactions within transactions, previous values, and keys that belong to a lease.
+ * A view of the store that is restricted to one caller's permissions, for clusters that enforce authentication.
+ * Services use it exactly like the store itself, so every request is checked in one place regardless of its method,
+ * including nested transactions, previous values, and keys attached to a lease.
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { unreachable } from '../../base/assert.ts';
@@ -59,12 +60,15 @@ export class GuardedStore implements StoreAccess {
     this.#ask(request).catch(failed).then(answered).catch(failed);
   }
 
-  /** Throws an error with etcd's text if the caller may not read these keys. A watch whose right ends is told so, and ends. */
+  /**
+   * Starts a watch. Throws an error with etcd's message if the caller may not read the keys. If the permission is
+   * revoked later, the listener is notified and the watch is closed.
+   */
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): StoreWatch {
     const need: Need = { kind: 'readKeys', range: request };
     const refused = (): Refusal | undefined => {
       const refusal = this.#access.refusal(this.#caller, need);
-      // Without a leader the node does not know users, and what it has is what everybody could read.
+      // Without a leader, the node does not know the users, and the data that it has was readable by everyone.
       return refusal?.kind === 'unready' ? undefined : refusal;
     };
     const refusal = refused();
@@ -77,7 +81,7 @@ export class GuardedStore implements StoreAccess {
       const since = refused();
       if (since === undefined) return;
       close();
-      // Whoever is unknown by now may log in again: clients do so when their stream ends.
+      // A caller whose credentials have become invalid can log in again, which clients do when their stream is closed.
       if (since.kind === 'unknown') listener({ kind: 'ended', reason: since.reason });
       else listener({ kind: 'refused', reason: textOf(since, this.#caller) });
     });
@@ -120,7 +124,7 @@ export class GuardedStore implements StoreAccess {
     }
     if (request.kind === 'readLease' && request.withKeys && answer.kind === 'done' && answer.result.kind === 'lease')
       return (await this.#refusalOfKeys(answer.result.keys, 'readKeys')) ?? answer;
-    // A right that was taken away before the read began: this node may have learned of it only by now.
+    // Check again, because this node may only just have learned that a permission was revoked before the read started.
     const since = isRead(request) ? refusalOf(this.#access, this.#caller, needs) : undefined;
     return since === undefined || since.kind === 'unready' ? answer : { refusal: since };
   }
@@ -143,7 +147,7 @@ export class GuardedStore implements StoreAccess {
     if (result.keys.length > 0) return await this.#refusalOfKeys(result.keys, 'writeKeys');
     const user = this.#userWithoutWrites();
     if (user === undefined || this.#grants.use(id, user)) return undefined;
-    // The user may have been given a permission through another node a moment ago.
+    // The user may have just been granted a permission through another node.
     await this.#access.settle(this.#caller);
     if (this.#userWithoutWrites() === undefined) return undefined;
     return {
@@ -163,7 +167,7 @@ export class GuardedStore implements StoreAccess {
   }
 }
 
-/** A refusal in the words that clients of etcd recognise. */
+/** An access denial with a message that etcd clients recognize. */
 export class AccessError extends EtcdError {
   constructor(refusal: Refusal, caller: Caller) {
     const text = textOf(refusal, caller);
@@ -175,7 +179,7 @@ export class AccessError extends EtcdError {
 export function textOf({ kind }: Refusal, { token, identity }: Caller): string {
   if (kind === 'unready') return 'etcdserver: no leader';
   if (kind === 'forbidden') return AUTH_ERRORS.permissionDenied;
-  // With the second one clients log in again, and repeat the request.
+  // On `invalidToken`, clients log in again and retry the request.
   return token === undefined && identity === undefined ? AUTH_ERRORS.userEmpty : AUTH_ERRORS.invalidToken;
 }
 
@@ -192,7 +196,7 @@ function needsOfRequest(request: StoreRequest): readonly Need[] {
     case 'renewLease':
     case 'readLease':
     case 'listLeases':
-    // The method has made sure that the caller is told of nobody else.
+    // The method has already ensured that the caller sees no information about other users.
     case 'readAuth':
       return KNOWN;
     default:
@@ -203,7 +207,10 @@ function needsOfRequest(request: StoreRequest): readonly Need[] {
 const KNOWN: readonly Need[] = [{ kind: 'known' }];
 const ADMIN: readonly Need[] = [{ kind: 'manage', right: 'admin' }];
 
-/** The method that asks this; some stand for others that ask the same. */
+/**
+ * Returns the gRPC method that issues this request. If several methods issue the same request, one of them represents
+ * all.
+ */
 function methodOf(request: StoreRequest): string {
   if (request.kind !== 'store') return METHODS[request.kind];
   const methods = { range: 'Range', put: 'Put', delete: 'DeleteRange', txn: 'Txn' } as const;

@@ -1,4 +1,7 @@
-/** etcd's service KV. Its methods answer some ten thousand calls a second, so they have no promise and no message as a value between the bytes and the store. */
+/**
+ * Implements etcd's KV service. Its methods handle tens of thousands of calls per second, so they avoid promises and
+ * intermediate message objects between the wire and the store.
+ */
 import type { KvResult, StoreOperation } from '../../model/kv.ts';
 import type { StoreAnswer, StoreRequest } from '../../model/store-request.ts';
 import type { GrpcCall, GrpcMethod } from '../../io/grpc/grpc-call.ts';

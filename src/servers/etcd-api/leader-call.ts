@@ -1,4 +1,4 @@
-/** A call to the leader at its endpoint for clients of etcd. Its package is loaded with the first one. */
+/** Calls the leader at its etcd client endpoint. The gRPC package is loaded on the first call. */
 import { type Client, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { METHODS, type Messages, type Methods } from '../../gen/etcd-messages.ts';
 import { deadlineIn } from '../../io/deadlines.ts';
@@ -11,7 +11,7 @@ import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
 import { EtcdError } from './etcd-error.ts';
 import type { RelayContext } from './leader-relay.ts';
 
-/** Longer than the leader waits for a change of members. */
+/** The call timeout, which is longer than the leader waits for a membership change. */
 const ANSWER_MS = 12_000;
 
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
@@ -20,7 +20,7 @@ type Response<Path extends keyof Methods> = Messages[Methods[Path]['response']];
 /** Open clients by target, each with the number of its calls in flight. */
 export type LeaderClients = Map<string, { readonly client: Client; calls: number }>;
 
-/** Rejects with {@link EtcdError}. */
+/** Sends a request to the leader. Rejects with {@link EtcdError}. */
 export async function askLeader<Path extends keyof Methods>(
   path: Path,
   context: RelayContext,
@@ -63,7 +63,7 @@ function ask(
 ): Promise<Buffer> {
   const asIs = (bytes: Buffer): Buffer => bytes;
   const metadata = new Metadata();
-  // gRPC allows only printable ASCII here, HTTP allows more. No valid token has other characters.
+  // gRPC allows only printable ASCII in metadata, whereas HTTP allows more. No valid token contains other characters.
   for (const [name, value] of Object.entries(headers)) metadata.set(name, value.replaceAll(/[^ -~]/g, '?'));
   const deadline = deadlineIn(ANSWER_MS);
   return new Promise((resolve, reject) => {

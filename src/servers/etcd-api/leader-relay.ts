@@ -1,4 +1,4 @@
-/** Passes requests on to the leader, for what only that can carry out. */
+/** Forwards requests that only the leader can execute to the leader. */
 import type { Messages, Methods } from '../../gen/etcd-messages.ts';
 import { NotLeaderError } from '../../api/handle-errors.ts';
 import { callerOf, passedOn } from '../../api/access/passed-caller.ts';
@@ -7,9 +7,9 @@ import { EtcdError } from './etcd-error.ts';
 import { asEtcdError } from './node-errors.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 
-/** Metadata: how often the request was passed on. */
+/** The metadata key that counts how many times the request has been forwarded. */
 const RELAYED_KEY = 'funknode-relayed';
-/** To the leader, and from one that has just handed over to the next. */
+/** This allows one hop to the leader, and one more if it has just transferred leadership. */
 const RELAYS_MAX = 2;
 
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
@@ -17,7 +17,10 @@ type Response<Path extends keyof Methods> = Messages[Methods[Path]['response']];
 
 export type RelayContext = Pick<ServiceContext, 'handle' | 'identity' | 'leaderClients'>;
 
-/** A method that `answer` carries out on the leader; another node asks the leader. Refusals of the node become errors of etcd. */
+/**
+ * Creates a method that runs `answer` on the leader. Other nodes forward the request to the leader. The node's errors
+ * are converted to etcd errors.
+ */
 export function leaderMethod<Path extends keyof Methods>(
   path: Path,
   context: RelayContext,

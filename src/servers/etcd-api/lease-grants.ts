@@ -1,10 +1,11 @@
 /**
- * Leases that users without any write permission were granted through this node. A lease has no owner, and etcd protects it only through its keys. A user
- * who can write no key has no use for the leases of others, so such a user may renew and revoke only the leases recorded here.
+ * Records the leases that were granted through this node to users who have no write permission. A lease has no owner,
+ * and etcd protects it only through its keys. A user who cannot write any key has no need for other users' leases, so
+ * such a user may renew and revoke only the leases recorded here.
  */
 import type { LeaseId } from '../../model/kv.ts';
 
-/** Beyond this number, the least recently used lease is forgotten. */
+/** The maximum number of recorded leases. Above it, the least recently used one is evicted. */
 const GRANTS_MAX = 10_000;
 
 export class LeaseGrants {
@@ -16,7 +17,7 @@ export class LeaseGrants {
     if (this.#users.size > GRANTS_MAX) this.#users.delete(this.#users.keys().next().value as LeaseId);
   }
 
-  /** Returns whether the user was granted the lease, and then counts it as recently used. */
+  /** Returns whether the lease was granted to the user, and if so marks it as recently used. */
   use(id: LeaseId, user: string): boolean {
     if (this.#users.get(id) !== user) return false;
     this.add(id, user);

@@ -1,11 +1,11 @@
-/** etcd's service Lease. */
+/** Implements etcd's Lease service. */
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
 import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 import { askStore } from './store-answers.ts';
 
-/** Renewals of one stream that are under way; with more, the client waits. */
+/** The maximum number of in-flight renewals per stream. At this limit, the stream is paused. */
 const RENEWALS_MAX = 1_000;
 
 export function leaseService(context: ServiceContext): Service {
@@ -37,7 +37,7 @@ export function leaseService(context: ServiceContext): Service {
   };
 }
 
-/** Each request on the stream renews a lease. The replies come in the order of the requests, since clients count on it. */
+/** Renews a lease for each request on the stream. Replies are sent in request order, because clients rely on it. */
 function keepAlive(call: GrpcCall, context: ServiceContext): void {
   let under = 0;
   let isInputOver = false;
@@ -65,7 +65,7 @@ function keepAlive(call: GrpcCall, context: ServiceContext): void {
   };
 }
 
-/** To an unknown lease the reply is a TTL of 0, not an error. */
+/** Renews a lease and encodes the reply. An unknown lease gets a TTL of 0 instead of an error. */
 async function renewed(message: Uint8Array, { store, header }: ServiceContext): Promise<Uint8Array> {
   const { ID } = decodeMessage('etcdserverpb.LeaseKeepAliveRequest', message);
   const { revision } = store;

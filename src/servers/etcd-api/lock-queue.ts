@@ -1,6 +1,6 @@
 /**
- * The queue behind locks and elections: who waits has a key `NAME/LEASE`, with the lease in hexadecimal digits, and the oldest key is first. Go's package
- * `concurrency` and `etcdctl lock` and `elect` stand in the same queues.
+ * The wait queue behind locks and elections. Each waiter has a key `NAME/LEASE`, with the lease ID in hexadecimal, and
+ * the oldest key is first. Go's `concurrency` package, `etcdctl lock` and `etcdctl elect` share the same queues.
  */
 import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import type { StoreAccess, StoreWatchOutcome } from '../../api/store-access.ts';
@@ -21,26 +21,26 @@ import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { EtcdError } from './etcd-error.ts';
 import { askStore } from './store-answers.ts';
 
-/** Of the lease for a caller that has none. It is not renewed, as in etcd. */
+/** The TTL of the lease that is granted to a caller without one. As in etcd, it is not renewed. */
 const LEASE_SECONDS = 60;
 
 export interface Place {
   readonly key: Uint8Array;
   readonly lease: LeaseId;
-  /** Since when it is there. */
+  /** The revision at which the key was created. */
   readonly createRevision: Revision;
 }
 
 export interface Joined {
   readonly place: Place;
   readonly revision: Revision;
-  /** What was there already, from an earlier call with the same lease. */
+  /** The existing key, if an earlier call with the same lease created one. */
   readonly before: KeyValue | undefined;
 }
 
 export class LockQueue {
   readonly #store: StoreAccess;
-  /** All keys of the queue. */
+  /** The range that covers all keys in the queue. */
   readonly range: KeyRange;
 
   constructor(store: StoreAccess, name: Uint8Array) {
@@ -48,7 +48,7 @@ export class LockQueue {
     this.range = prefixRange(Buffer.concat([name, utf8('/')]));
   }
 
-  /** Takes a place for this lease, or finds the one that it has. */
+  /** Adds a waiter for this lease, or returns the existing one. */
   async join(given: LeaseId, value: Uint8Array): Promise<Joined> {
     const lease = given === NO_LEASE ? await this.#newLease() : given;
     const key = Buffer.concat([this.range.key, utf8(BigInt(lease).toString(16))]);
@@ -63,7 +63,10 @@ export class LockQueue {
     return { place: { key, lease, createRevision: before?.createRevision ?? revision }, revision, before };
   }
 
-  /** Ends when nobody is before this place; the revision is one at which that was so. If the call is over first, a place that it took is given back. */
+  /**
+   * Resolves once no other waiter is ahead, with a revision at which that was true. If the call ends first, the key is
+   * deleted, provided that this call created it.
+   */
   async untilFirst(call: GrpcCall, { place, before }: Joined): Promise<Revision> {
     try {
       for (;;) {
@@ -77,20 +80,23 @@ export class LockQueue {
     }
   }
 
-  /** Deletes the key, if it is still that of this place. */
+  /** Deletes the key if it still belongs to this waiter. */
   async leave(place: Place): Promise<Revision> {
     const { key } = place;
     const success: StoreOperation[] = [{ kind: 'delete', key, rangeEnd: EMPTY_BYTES, prevKv: false }];
     return (await this.transact({ kind: 'txn', compares: [isStill(place)], success, failure: [] })).revision;
   }
 
-  /** The one who is first. */
+  /** Returns the key at the front of the queue. */
   async first(): Promise<{ readonly revision: Revision; readonly kv: KeyValue | undefined }> {
     const { revision, kvs } = await this.read({ ...queryOf(this.range), order: 'ascend', target: 'createRevision' });
     return { revision, kv: kvs[0] };
   }
 
-  /** Ends with the first event of these ranges from `startRevision` on that is enough, and where some may be missing: then look again. */
+  /**
+   * Resolves at the first event in these ranges, starting at `startRevision`, that satisfies `isEnough`. It also
+   * resolves if events may have been lost to compaction, so the caller must check the state again.
+   */
   untilEvent(
     call: GrpcCall,
     ranges: readonly KeyRange[],
@@ -134,7 +140,10 @@ export class LockQueue {
     return (await askStore(this.#store, request, 'lease')).result.id;
   }
 
-  /** The last of those before the place: when it goes, nobody else has to look. */
+  /**
+   * Returns the waiter immediately ahead of this one. Each waiter watches only its predecessor, so a deletion wakes no
+   * other waiter.
+   */
   async #lookAhead({ key, createRevision }: Place): Promise<{ revision: Revision; ahead: KeyValue | undefined }> {
     const { revision, result } = await this.transact({
       kind: 'txn',
@@ -160,7 +169,7 @@ export function isStill({ key, createRevision }: Place): StoreTransaction['compa
   return { key, target: 'createRevision', relation: 'equal', operand: createRevision };
 }
 
-/** The first key only. */
+/** Returns a query for only the first key in the range. */
 function queryOf(range: KeyRange): StoreQuery {
   return { ...range, limit: 1, keysOnly: false, countOnly: false };
 }

@@ -1,4 +1,6 @@
-/** etcd's service Lock: a lock belongs to a lease, and ends with it. */
+/**
+ * Implements etcd's Lock service. A lock is attached to a lease, and is released when the lease expires or is revoked.
+ */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { LockQueue } from './lock-queue.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';

@@ -1,4 +1,4 @@
-/** etcd's service Maintenance. */
+/** Implements etcd's Maintenance service. */
 import type { AlarmMember } from '../../gen/etcd-messages.ts';
 import { nodeIdOf } from '../../model/ids.ts';
 import { isShortOfSpace } from './alarms.ts';
@@ -11,7 +11,7 @@ import { type Service, type ServiceContext, unary } from './service.ts';
 import { sendSnapshot } from './maintenance-snapshot.ts';
 import { askStore } from './store-answers.ts';
 
-/** An empty store has a size, too: its revision and limits, counted as a key is. */
+/** The reported size of an empty store, which accounts for its revision and limits as if they were one key. */
 const EMPTY_STORE_BYTES = 64;
 
 export function maintenanceService(context: ServiceContext): Service {
@@ -57,7 +57,7 @@ export function maintenanceService(context: ServiceContext): Service {
       return { header: header.at(store.revision), alarms: present };
     }),
 
-    // The store keeps itself compact.
+    // This is a no-op, because the store never needs defragmentation.
     ...unary('/etcdserverpb.Maintenance/Defragment', () => ({ header: header.at(store.revision) })),
 
     ...unary('/etcdserverpb.Maintenance/Hash', async () => {

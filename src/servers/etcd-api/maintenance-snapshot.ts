@@ -1,4 +1,4 @@
-/** A backup for `etcdctl snapshot save`: `funknode restore` makes a new cluster of the file. */
+/** Streams a backup for `etcdctl snapshot save`. `funknode restore` creates a new cluster from the file. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { encodePaddedBackup } from '../../wire/raft/backup-file.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
@@ -7,9 +7,14 @@ import { EtcdError, endWithError } from './etcd-error.ts';
 import { asEtcdError } from './node-errors.ts';
 import type { ServiceContext } from './service.ts';
 
-/** A client that reads nothing for so long is cut off: its copy of the state stays in memory meanwhile. */
+/**
+ * The call fails if the client reads nothing for this long, because its copy of the state stays in memory in the
+ * meantime.
+ */
 const STALLED_MS_MAX = 30_000;
-/** Their checksums take some milliseconds; then the node has a turn. */
+/**
+ * The number of bytes to send before yielding to the event loop. Computing their checksums takes a few milliseconds.
+ */
 const BYTES_AT_ONCE: number = 1024 * 1024;
 
 export async function sendSnapshot({ handle, store, header }: ServiceContext, call: GrpcCall): Promise<void> {
@@ -35,7 +40,7 @@ export async function sendSnapshot({ handle, store, header }: ServiceContext, ca
   }
 }
 
-/** Resolves when the client has read what was sent, or is gone. */
+/** Resolves when the client has read what was sent or has disconnected. */
 function writable(call: GrpcCall): Promise<void> {
   if (call.isOver) return Promise.resolve();
   return new Promise((resolve, reject) => {

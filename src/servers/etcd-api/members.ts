@@ -1,4 +1,4 @@
-/** The members of the cluster as clients of etcd see them: whoever is in the Raft group. */
+/** Lists the cluster's members as etcd clients see them, which are the members of the Raft group. */
 import type { Member } from '../../gen/etcd-messages.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { MemberId, NodeId } from '../../model/ids.ts';
@@ -11,7 +11,10 @@ export interface GroupMember extends Member {
   readonly node: NodeId;
 }
 
-/** Voters first, each by name. `identity`: of a secured node, whose cluster is reached by `https`. */
+/**
+ * Returns the voters and then the learners, each sorted by name. `identity` is set on a secured node, whose cluster is
+ * reached over `https`.
+ */
 export function membersOf(view: NodeView, identity?: TlsIdentity): GroupMember[] {
   const { voters, learners } = view.configuration;
   const scheme = identity === undefined || identity.plain === 'sent' ? 'http' : 'https';
@@ -22,7 +25,7 @@ export function memberOf(view: NodeView, id: string, identity?: TlsIdentity): Gr
   return membersOf(view, identity).find((member) => member.ID === id);
 }
 
-/** The node that gossip knows at one of these endpoints for members, be it in the Raft group or not. */
+/** Returns the node that advertises one of these peer endpoints in gossip, whether or not it is in the Raft group. */
 export function nodeAt({ members }: NodeView, endpoints: readonly string[]): NodeId | undefined {
   const found = members.find(({ tags }) => endpoints.includes(tags.get(TAG_EP_RAFT) ?? ''));
   return found !== undefined && isNodeId(found.name) ? found.name : undefined;
@@ -33,7 +36,7 @@ function listed(view: NodeView, members: readonly MemberId[], scheme: string): G
     .map(nodeIdOf)
     .toSorted()
     .map((node) => {
-      // Gossip may have forgotten a member that is gone for good.
+      // Gossip may have forgotten a member that is permanently gone.
       const tags = view.members.find(({ name }) => name === node)?.tags;
       const urls = (tag: string): string[] => {
         const endpoint = tags?.get(tag);

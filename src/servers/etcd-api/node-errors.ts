@@ -1,4 +1,4 @@
-/** What clients of etcd are told when the node refuses a request, in etcd's words where it has them. */
+/** Converts the node's errors for etcd clients, using etcd's messages where they exist. */
 import { FunkError } from '../../base/errors.ts';
 import {
   AlreadyMemberError,
@@ -10,7 +10,7 @@ import {
 import { BusyError } from '../../api/kv/kv-errors.ts';
 import { EtcdError } from './etcd-error.ts';
 
-/** An error that a service may answer with; what is no refusal stays as it is. */
+/** Converts a `FunkError` to an error that a service can respond with. Other errors are returned unchanged. */
 export function asEtcdError(error: unknown): unknown {
   if (!(error instanceof FunkError)) return error;
   if (error instanceof NotLeaderError) return new EtcdError('failedPrecondition', 'etcdserver: not leader');

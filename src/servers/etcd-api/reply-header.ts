@@ -1,4 +1,4 @@
-/** What each reply to a client of etcd begins with: who answers, and the revision of the store. */
+/** The header of every reply to an etcd client, which identifies the responding node and the store's revision. */
 import { createHash } from 'node:crypto';
 import type { ResponseHeader } from '../../gen/etcd-messages.ts';
 import type { ClusterId, NodeId, Term } from '../../model/ids.ts';
@@ -6,14 +6,17 @@ import type { Revision } from '../../model/kv.ts';
 import { encodeMessage } from '../../wire/etcd/message-codec.ts';
 import type { MessageWriter } from '../../wire/etcd/message-writer.ts';
 
-/** Who answers, as far as the node knows it. */
+/** The identity of the responding node, as far as the node knows it. */
 export interface Answering {
   readonly id: NodeId;
   readonly clusterId: ClusterId | undefined;
   readonly term: Term;
 }
 
-/** The number, in decimal digits, by which clients of etcd know a cluster or a member: 64 bits that follow from our id. Never 0, which means none. */
+/**
+ * Returns the decimal ID by which etcd clients know a cluster or member. It is a 64-bit hash of the funknode ID, and is
+ * never 0, which means none.
+ */
 export function etcdIdOf(id: ClusterId | NodeId): string {
   const number = createHash('sha256').update(id).digest().readBigUInt64BE();
   return (number === 0n ? 1n : number).toString();
@@ -23,7 +26,7 @@ export class ReplyHeader {
   readonly #memberId: string;
   #answering: Answering;
   #clusterId = '0';
-  /** The fields that seldom change, encoded. */
+  /** The encoded form of the fields that rarely change. */
   #ids: Uint8Array = new Uint8Array(0);
   #term: Uint8Array = new Uint8Array(0);
 
@@ -33,7 +36,7 @@ export class ReplyHeader {
     this.#encode();
   }
 
-  /** The node has joined a cluster, or sees another term. */
+  /** Updates the header after the node has joined a cluster or the term has changed. */
   update(answering: Answering): void {
     const { clusterId, term } = this.#answering;
     if (answering.clusterId === clusterId && answering.term === term) return;
@@ -41,12 +44,12 @@ export class ReplyHeader {
     this.#encode();
   }
 
-  /** As a value, for {@link encodeMessage}. */
+  /** Returns the header as an object for {@link encodeMessage}. */
   at(revision: Revision): ResponseHeader {
     return { clusterId: this.#clusterId, memberId: this.#memberId, revision, raftTerm: this.#answering.term };
   }
 
-  /** As the first field of a reply. */
+  /** Writes the header as the first field of a reply. */
   write(out: MessageWriter, revision: Revision): void {
     const before = out.size;
     out.raw(this.#term);

@@ -1,4 +1,4 @@
-/** What the services for clients of etcd are made of. */
+/** The building blocks of the etcd services. */
 import { METHODS, type Messages, type Methods } from '../../gen/etcd-messages.ts';
 import type { Logins } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -11,19 +11,25 @@ import { endWithError } from './etcd-error.ts';
 import type { ReplyHeader } from './reply-header.ts';
 import type { LeaderClients } from './leader-call.ts';
 
-/** What a service may use. */
+/** The dependencies that are available to a service. */
 export interface ServiceContext {
   readonly handle: NodeHandle;
   readonly store: StoreAccess;
-  /** The store for the caller of a stream, if it may not do everything. Streams share what they send, so one service has all of them. */
+  /**
+   * Returns the restricted store for a stream's caller, if access control applies. Streams share their encoded
+   * messages, so a single service instance handles all of them.
+   */
   readonly storeFor?: (call: GrpcCall) => StoreAccess | undefined;
   readonly header: ReplyHeader;
-  /** For one reply at a time: `finish` it in the same turn. */
+  /** The shared writer, which encodes one reply at a time. Call `finish` in the same turn. */
   readonly writer: MessageWriter;
   readonly logins: Logins;
-  /** Shared by the calls that are being relayed to the leader. Without it each opens its own connection. */
+  /**
+   * The connections shared by calls that are being relayed to the leader. Without this, each call opens its own
+   * connection.
+   */
   readonly leaderClients?: LeaderClients;
-  /** Of a secured node. */
+  /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
 }
 
@@ -34,11 +40,17 @@ type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
 type Response<Path extends keyof Methods> = Given<Messages[Methods[Path]['response']]>;
 
 /**
- * A method with one request and one response, both as values. To answer with an error, throw an {@link EtcdError}.
+ * Creates a unary method whose request and response are decoded objects. To respond with an error, throw an
+ * {@link EtcdError}.
  *
- *     const service: Service = {
- *       ...unary('/etcdserverpb.Cluster/MemberList', async (request) => ({ header: header.at(store.revision), members: [...] })),
- *     };
+ * ```ts
+ * const service: Service = {
+ *   ...unary('/etcdserverpb.Cluster/MemberList', async (request) => ({
+ *     header: header.at(store.revision),
+ *     members: [...],
+ *   })),
+ * };
+ * ```
  */
 export function unary<Path extends keyof Methods>(
   path: Path,

@@ -1,4 +1,6 @@
-/** Requests to the store whose answers are awaited, and the errors that clients of etcd know for its refusals. */
+/**
+ * Provides promise-based requests to the store, and maps the store's rejections to errors that etcd clients recognize.
+ */
 import { assert } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
@@ -13,7 +15,7 @@ type Code = keyof typeof STATUS;
 
 const NO_LEADER = 'etcdserver: no leader';
 
-/** Those that are no `invalidArgument`. */
+/** The error messages whose status code is not `invalidArgument`. */
 const CODES: ReadonlyMap<string, Code> = new Map<string, Code>([
   [STORE_ERRORS.compacted, 'outOfRange'],
   [STORE_ERRORS.futureRevision, 'outOfRange'],
@@ -34,12 +36,15 @@ const CODES: ReadonlyMap<string, Code> = new Map<string, Code>([
   [NO_LEADER, 'unavailable'],
 ]);
 
-/** Of an error, by the text that clients know. */
+/** Returns the status code for one of etcd's error messages. */
 export function codeOf(text: string): Code {
   return CODES.get(text) ?? 'invalidArgument';
 }
 
-/** Of no matter which key: when it is answered, this node has applied all that was agreed on before. */
+/**
+ * A linearizable read of an arbitrary key. When it completes, this node has applied everything that was committed
+ * before it started.
+ */
 export const FRESH_READ: StoreRequest = {
   kind: 'store',
   operation: {
@@ -53,7 +58,7 @@ export const FRESH_READ: StoreRequest = {
   consistency: 'linearizable',
 };
 
-/** Undefined: the text of the reason is one that clients know. */
+/** The status for each rejection code. Undefined means that the reason is already a message that clients recognize. */
 const REFUSALS: Readonly<Record<StoreRefusal, readonly [Code, string] | undefined>> = {
   INVALID: undefined,
   NO_SPACE: ['resourceExhausted', STORE_ERRORS.noSpace],
@@ -66,10 +71,13 @@ const REFUSALS: Readonly<Record<StoreRefusal, readonly [Code, string] | undefine
   OLD_MEMBER: ['unavailable', 'etcdserver: not capable'],
 };
 
-/** The error for an answer that is no success. What clients do not know by its text alone has our reason behind it. */
+/**
+ * Converts a failed store response to an error. If etcd's message alone does not explain the failure, our reason is
+ * appended.
+ */
 export function errorOfAnswer(answer: Exclude<StoreAnswer, { kind: 'done' }>): EtcdError {
   const { reason } = answer;
-  // No client retries this code, and none takes it for a refusal.
+  // Clients neither retry this code nor treat it as a rejection.
   if (answer.kind === 'unknown' && answer.isCommitted === true)
     return new EtcdError(
       'dataLoss',
@@ -87,7 +95,10 @@ interface Done<Kind extends StoreResult['kind']> {
   readonly result: Extract<StoreResult, { kind: Kind }>;
 }
 
-/** For what is seldom asked. `kind`: of the result that the request has. Rejects with an {@link EtcdError}. */
+/**
+ * Sends a request to the store and waits for its result, for use outside the hot path. `kind` is the expected kind of
+ * result. Rejects with an {@link EtcdError}.
+ */
 export async function askStore<Kind extends StoreResult['kind']>(
   store: StoreAccess,
   request: StoreRequest,

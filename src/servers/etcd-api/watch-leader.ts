@@ -1,7 +1,10 @@
-/** Tells calls that want a leader (`hasleader` in their metadata) when there has been none for too long: their client then asks another node. */
+/**
+ * Notifies calls that require a leader (`hasleader` in their metadata) when there has been no leader for too long.
+ * Their clients then try another node.
+ */
 import type { NodeHandle } from '../../api/node-handle.ts';
 
-/** Three election timeouts of etcd. */
+/** This equals three of etcd's election timeouts. */
 const PATIENCE_MS = 3_000;
 
 export class LeaderPresence {
@@ -14,7 +17,9 @@ export class LeaderPresence {
     this.#handle = handle;
   }
 
-  /** `onLost` is called once, unless the returned function is called before. */
+  /**
+   * Calls `onLost` once when the leader has been missing for too long, unless the returned function is called first.
+   */
   watch(onLost: () => void): () => void {
     const call = (): void => onLost();
     this.#calls.add(call);

@@ -1,33 +1,33 @@
 /**
- * What watches are given, as messages for clients of etcd. Watches that need the same are given the same object one after the other: it is encoded for the
- * first of them, and the number of each watch is sent in front of it.
+ * Encodes watch results as messages for etcd clients. Watches that need the same events receive the same object in
+ * succession. It is encoded only for the first of them, and each watch's ID is sent as a prefix.
  */
 import type { Revision } from '../../model/kv.ts';
 import type { WatchOutcome } from '../../model/store-request.ts';
 import { encodeEvent, encodeWatchId, encodeWatchReply } from './codec/watch-replies.ts';
 import type { ServiceContext } from './service.ts';
 
-/** A reply with more ends with the revision that reaches it. */
+/** A reply is split after the revision that brings it to this size. */
 const REPLY_BYTES = 1024 * 1024;
-/** As in etcd: what it takes in one request, and room for what is around it. */
+/** The fragment size. As in etcd, it is the maximum request size plus an allowance for overhead. */
 const FRAGMENT_BYTES: number = 2 * 1024 * 1024;
 
 export type WatchedEvents = Extract<WatchOutcome, { kind: 'events' }>;
 
 export interface Addressee {
-  /** Of {@link WatchReplies.idField}. */
+  /** The encoded watch ID from {@link WatchReplies.idField}. */
   readonly idField: Uint8Array;
-  /** The client puts large replies together itself. */
+  /** Whether the client reassembles fragmented replies. */
   readonly takesFragments: boolean;
 }
 
-/** Whole revisions. */
+/** A batch of events that consists of complete revisions. */
 interface Part {
-  /** Nothing of the watch lies between its events and this revision. */
+  /** The watch has no further events up to this revision. */
   readonly revision: Revision;
   readonly size: number;
   readonly events: readonly Uint8Array[];
-  /** All of it in one message, once that is wanted. */
+  /** The whole batch as one message, which is encoded on first use. */
   reply: Uint8Array | undefined;
 }
 
@@ -60,7 +60,7 @@ export class WatchReplies {
     return part.reply;
   }
 
-  /** As etcd: each as full as it may be, and all but the last one marked. */
+  /** Sends a batch in fragments. As in etcd, each fragment is as full as possible, and all but the last are marked. */
   #sendFragments({ events, revision }: Part, { idField }: Addressee, send: Send): void {
     let from = 0;
     while (from < events.length) {
@@ -90,7 +90,7 @@ export class WatchReplies {
       size += bytes.length;
       const next = events[at + 1];
       if (next !== undefined && (size < REPLY_BYTES || next.kv.modRevision === event.kv.modRevision)) continue;
-      // A client that is cut off now resumes behind the revision of the reply.
+      // A client that is disconnected at this point resumes after the reply's revision.
       const last = next === undefined ? revision : event.kv.modRevision;
       parts.push({ revision: last, size, events: encoded, reply: undefined });
       [encoded, size] = [[], 0];

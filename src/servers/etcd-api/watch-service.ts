@@ -1,4 +1,4 @@
-/** etcd's service Watch. */
+/** Implements etcd's Watch service. */
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { STATUS } from '../../io/grpc/status.ts';
 import type { Service, ServiceContext } from './service.ts';
@@ -6,11 +6,11 @@ import { LeaderPresence } from './watch-leader.ts';
 import { WatchReplies } from './watch-replies.ts';
 import { WatchStream } from './watch-stream.ts';
 
-/** Between two notices of progress to a quiet watch, as in etcd. */
+/** The interval between progress notifications to an idle watch, as in etcd. */
 const PROGRESS_MS = 600_000;
-/** Streams that were opened together get their notices within so much more. */
+/** The maximum jitter, which spreads out the notifications of streams that were opened together. */
 const SPREAD_MS = 60_000;
-/** Consecutive multiples of it, without their whole parts, lie evenly between 0 and 1: the golden ratio. */
+/** The golden ratio. The fractional parts of its multiples are evenly distributed between 0 and 1. */
 const GOLDEN = 0.618_033_988_749_895;
 
 const NO_LEADER = { code: STATUS.unavailable, message: 'etcdserver: no leader' } as const;

@@ -1,6 +1,7 @@
 /**
- * One stream of etcd's Watch service, with any number of watches. Requests are carried out in the order in which they came, for clients match the replies by
- * it. Replies of a watch are in the order of revisions, and none tells a revision before all events up to it were sent.
+ * One stream of etcd's Watch service, with any number of watches. Requests are executed in arrival order, because
+ * clients match replies by their order. The replies of a watch are ordered by revision, and no reply reports a revision
+ * until all events up to it have been sent.
  */
 import { compareBytes } from '../../base/bytes.ts';
 import type { WatchCreateRequest, WatchResponse } from '../../gen/etcd-messages.ts';
@@ -16,19 +17,22 @@ import type { ServiceContext } from './service.ts';
 import { codeOf, FRESH_READ } from './store-answers.ts';
 import type { Addressee, WatchReplies } from './watch-replies.ts';
 
-/** For replies that concern no watch, or several. */
+/** The watch ID for replies that apply to no watch or to several. */
 const NO_WATCH = -1;
-/** Sent to a client that reads more slowly: with more, its watches pause. A burst of events to a thousand watches is less. */
+/**
+ * The watches are paused when a slow client has more unread data than this. A burst of events to a thousand watches
+ * stays below it.
+ */
 const UNREAD_BYTES_MAX: number = 512 * 1024;
-/** Each takes about a kilobyte. */
+/** The maximum number of watches per stream. Each uses about a kilobyte. */
 const WATCHES_MAX = 100_000;
-/** Requests of the client that wait for their turn; with more it must wait, too. */
+/** The maximum number of queued client requests. At this limit, the stream is paused. */
 const WAITING_MAX = 1_000;
-/** While a client waits for the answer to how far its watches have come, they are looked after in this interval. */
+/** The interval at which the watches are checked while a progress request is pending. */
 const PROGRESS_LOOK_MS = 20;
 const ZERO: Uint8Array = Uint8Array.of(0);
 
-/** Texts of etcd. */
+/** The cancel reasons, which use etcd's messages. */
 const REASONS = {
   emptyRange: 'mvcc: watcher range is empty',
   duplicateId: 'mvcc: duplicate watch ID provided on the WatchStream',
@@ -40,7 +44,7 @@ interface OpenWatch extends Addressee {
   readonly watch: StoreWatch;
   readonly startRevision: Revision;
   readonly wantsProgress: boolean;
-  /** It was sent nothing since the last look. */
+  /** Whether nothing has been sent to the watch since the last progress check. */
   isQuiet: boolean;
 }
 
@@ -56,11 +60,11 @@ export class WatchStream {
   readonly #watches: Map<number, OpenWatch> = new Map();
   #waiting: Waiting[] = [];
   #nextId = 0;
-  /** Sent since the client last had read all. */
+  /** The number of bytes sent since the client last caught up. */
   #unreadBytes = 0;
   #isPaused = false;
   #progressLook: NodeJS.Timeout | undefined;
-  /** Called once, when the stream ends by itself or from outside. */
+  /** Called once when the stream closes, for any reason. */
   onClosed: (() => void) | undefined;
 
   constructor(call: GrpcCall, context: Pick<ServiceContext, 'store' | 'header'>, replies: WatchReplies) {
@@ -86,7 +90,7 @@ export class WatchStream {
     this.#watches.clear();
   }
 
-  /** Tells watches that want it how far they have come, if they were sent nothing since the last call. */
+  /** Sends a progress notification to each watch that requested them and has been idle since the last call. */
   notifyProgress(): void {
     if (this.#unreadBytes > 0) return;
     for (const open of this.#watches.values()) {
@@ -113,7 +117,7 @@ export class WatchStream {
     }
   }
 
-  /** Runs a callback of the store or of a timer. An error in it ends this stream only. */
+  /** Runs a store or timer callback. If it throws, only this stream is closed. */
   #guard(act: () => void): void {
     try {
       act();
@@ -145,8 +149,8 @@ export class WatchStream {
   }
 
   /**
-   * A watch of what comes next begins behind all that any client was answered before, on whatever node: this one may not have it yet. Without a leader it
-   * begins behind what this node has.
+   * Creates a watch. A watch without a start revision starts after every revision that any node has already returned to
+   * a client, even if this node has not applied it yet. Without a leader, it starts after this node's current revision.
    */
   #create(request: WatchCreateRequest): void {
     if (request.startRevision !== 0) {
@@ -187,7 +191,8 @@ export class WatchStream {
     const open: OpenWatch = { watchId, idField, watch, startRevision, wantsProgress, takesFragments, isQuiet: true };
     this.#watches.set(watchId, open);
     if (this.#isPaused) watch.pause();
-    // As etcd, that of the store, also if the watch begins before it. A watch of what comes next begins behind it, even if this node has not come so far.
+    // As in etcd, report the store's revision even if the watch starts earlier. For a watch without a start revision,
+    // report the revision that it starts after, even if this node has not reached it.
     this.#reply({ watchId, created: true }, request.startRevision === 0 ? startRevision - 1 : this.#revision);
   }
 
@@ -219,7 +224,7 @@ export class WatchStream {
       return;
     }
     if (outcome.kind === 'ended') {
-      // The stream ends with it: clients then open all their watches at another node.
+      // Close the whole stream, so that the client reopens all its watches on another node.
       this.end({ code: STATUS.unavailable, message: `etcdserver: server stopped: ${outcome.reason}` });
       return;
     }
@@ -233,12 +238,15 @@ export class WatchStream {
     this.#reply({ watchId, canceled: true, compactRevision, cancelReason: STORE_ERRORS.compacted }, this.#revision);
   }
 
-  /** Only once all watches have everything: the client takes it for each of them. */
+  /**
+   * Responds to a progress request once all watches have caught up, because the client applies the revision to each of
+   * them.
+   */
   #answerProgress(): void {
     const revision = this.#revision;
     for (const open of this.#watches.values()) {
       if (hasReached(open, revision)) continue;
-      // One answer for all who ask meanwhile.
+      // One response covers all progress requests that arrive in the meantime.
       clearTimeout(this.#progressLook);
       this.#progressLook = setTimeout(() => this.#guard(() => this.#answerProgress()), PROGRESS_LOOK_MS).unref();
       return;
@@ -268,13 +276,16 @@ export class WatchStream {
   }
 }
 
-/** As etcd has it there: with the number of the error's code in words. */
+/** Formats a cancel reason as etcd does, including the name of the status code. */
 function asReason(text: string): string {
   const code = codeOf(text);
   return `rpc error: code = ${code.charAt(0).toUpperCase()}${code.slice(1)} desc = ${text}`;
 }
 
-/** A client that is cut off goes on behind the revision that it was told last: that is none before the start of its watch, which may lie in the future. */
+/**
+ * Returns whether `revision` can be reported as the watch's progress. A disconnected client resumes after the last
+ * reported revision, so that must not make it resume before the watch's start revision, which may be in the future.
+ */
 function hasReached({ watch, startRevision }: OpenWatch, revision: Revision): boolean {
   return watch.progress >= revision && startRevision <= revision + 1;
 }

@@ -1,6 +1,6 @@
 /**
- * Converts events of the node to those of a Serf agent, and collects bursts into batches. Scripts and RPC clients get the same batches; a listener
- * that subscribes late still gets the current batch. serf-wire.md 19.2.
+ * Converts node events to Serf agent events, and coalesces bursts into batches. Scripts and RPC clients receive the
+ * same batches, and a listener that subscribes late still receives the current batch. See serf-wire.md 19.2.
  */
 import type {
   AgentEvent,
@@ -14,7 +14,10 @@ import type { NodeEvent } from '../../model/node-event.ts';
 import { Coalescer } from './coalescer.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
-/** Limits of a batch of user events: names, and events of one name. A full batch is delivered at once. */
+/**
+ * The maximum number of names, and of events per name, in a batch of user events. A full batch is delivered
+ * immediately.
+ */
 const NAMES_MAX = 1_024;
 const PER_NAME_MAX = 64;
 
@@ -30,12 +33,12 @@ const MEMBER_NAMES = {
 
 export class AgentEvents {
   readonly #listeners: Set<(event: AgentEvent) => void> = new Set();
-  /** Undefined: no batches. */
+  /** The coalescers, which are undefined if batching is disabled. */
   readonly #members: Coalescer | undefined;
   readonly #users: Coalescer | undefined;
   /** The latest event of each member, by name. */
   #memberBatch: Map<string, { readonly event: MemberEventName; readonly member: Member }> = new Map();
-  /** The last delivered event of each member: the same event is not repeated. */
+  /** The last event delivered for each member, which is used to suppress duplicates. */
   readonly #delivered: Map<string, MemberEventName> = new Map();
   #userBatch: Map<string, UserEvent[]> = new Map();
   readonly #reportFailure: ReportFailure;
@@ -97,7 +100,7 @@ export class AgentEvents {
     this.#members.note();
   }
 
-  /** Keeps the newest event of each name; several may have the same Lamport time. */
+  /** Keeps only the newest events for each name. Several events can have the same Lamport time. */
   #addUser(event: UserEvent, coalescer: Coalescer): void {
     const held = this.#userBatch.get(event.name);
     const newest = held?.[0]?.lamportTime ?? -1;
@@ -130,7 +133,7 @@ export class AgentEvents {
   }
 }
 
-/** As in Serf, a period of 0 disables batches. */
+/** As in Serf, a period of 0 disables batching. */
 function isOn({ windowMs, quietMs }: CoalescerTiming): boolean {
   return windowMs > 0 && quietMs > 0;
 }

@@ -1,6 +1,6 @@
 /**
- * Timers of a batch of events. The first event starts a window, every event restarts a shorter timer; when either ends, the batch is delivered.
- * serf-wire.md 19.2.
+ * The timers for a batch of events. The first event opens a window, and every event restarts a shorter timer. The batch
+ * is delivered when either timer fires. See serf-wire.md 19.2.
  */
 import type { CoalescerTiming } from '../../model/agent-event.ts';
 
@@ -15,7 +15,7 @@ export class Coalescer {
     this.#flush = flush;
   }
 
-  /** Call it for each event that was added to the batch. */
+  /** Must be called for each event that is added to the batch. */
   note(): void {
     this.#window ??= setTimeout(() => this.flush(), this.#timing.windowMs).unref();
     clearTimeout(this.#quiet);

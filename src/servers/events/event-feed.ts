@@ -1,14 +1,15 @@
-/** An async iterator over events of a node. */
+/** An async iterator over a node's events. */
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { CallOptions, NodeHandle } from '../../api/node-handle.ts';
 import { pulled } from '../../api/watch-iterator.ts';
 
-/** Events that are kept for a slow reader; then the oldest are dropped. */
+/** The maximum number of events buffered for a slow reader. Above it, the oldest are dropped. */
 const WAITING_MAX = 10_000;
 
 /**
- * The results of `pick` for each event, in order, from the first `next()` on, which also calls `handleNow`. Ends when the node stops or the loop is left;
- * throws the reason of an aborted signal.
+ * Yields the result of `pick` for each event, in order. It subscribes on the first `next()`, which also calls
+ * `handleNow`. The iteration finishes when the node stops or the caller exits the loop, and throws the signal's reason
+ * if it is aborted.
  */
 export async function* eventFeed<T extends object>(
   handleNow: () => NodeHandle,

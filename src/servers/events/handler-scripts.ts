@@ -1,6 +1,7 @@
 /**
- * Runs the scripts of `--event-handler` as a Serf agent does: one after the other in the system's shell, with the event in environment variables and on
- * stdin. The output of a script is the response to a query. serf-wire.md 19.3.
+ * Runs the `--event-handler` scripts the way a Serf agent does. They run one at a time in the system shell, and receive
+ * the event in environment variables and on stdin. For a query, the script's output is the response. See
+ * serf-wire.md 19.3.
  */
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import type { AgentEvent, AgentEventSource } from '../../model/agent-event.ts';
@@ -12,13 +13,13 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 import { killShell, spawnShell } from '../../io/platform/shell.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
-/** Only the last bytes of the output are kept. serf: maxBufSize. */
+/** Only this many bytes at the end of the output are kept. This is `maxBufSize` in Serf. */
 const OUTPUT_BYTES_MAX = 8 * 1024;
-/** A longer run logs a warning. serf: warnSlow. */
+/** A script that runs longer than this causes a warning. This is `warnSlow` in Serf. */
 const SLOW_MS = 1_000;
-/** Time limit of a script. Serf has none, and a script that hangs would block all later events. */
+/** The script timeout. Serf has none, but a hung script would block all later events. */
 const RUN_MS_MAX = 60_000;
-/** Queued runs; beyond this the oldest is dropped. */
+/** The maximum number of queued runs. Above it, the oldest is dropped. */
 const WAITING_MAX = 1_024;
 
 export interface HandlerScriptsOptions {
@@ -42,7 +43,7 @@ export class HandlerScripts {
   #kill: (() => void) | undefined;
   #isClosed = false;
 
-  /** Subscribes to events at once. */
+  /** Subscribes to events immediately. */
   constructor(options: HandlerScriptsOptions) {
     this.#options = options;
     this.#unsubscribe = options.events((event) => this.#onEvent(event));
@@ -75,7 +76,7 @@ export class HandlerScripts {
       const operation = `the handler of ${next.event.event}`;
       await this.#run(next).catch((error: unknown) => this.#options.reportFailure(error, operation));
     }
-    // In the same tick as the last look at the queue, so that no event is left waiting.
+    // This happens in the same tick as the last check of the queue, so that no event is left waiting.
     this.#running = undefined;
   }
 
@@ -111,7 +112,7 @@ export class HandlerScripts {
       let wasKilled = false;
       const kill = (): void => {
         wasKilled = true;
-        // The shell may have exited while a child keeps its output open: kill the whole group.
+        // Kill the whole process group, because the shell may have exited while a child keeps its output open.
         const refusal = killShell(child);
         if (refusal !== undefined) this.#warn(`handler ${script} could not be killed: ${refusal.message}`);
         // A process that left the group, or that runs as another user, must not block later events.
@@ -127,7 +128,7 @@ export class HandlerScripts {
         resolve({ output: tail.bytes, cut: tail.cut, trouble });
       };
       for (const stream of [child.stdout, child.stderr]) stream.on('data', (bytes: Buffer) => tail.add(bytes));
-      // The script may not read its stdin.
+      // The script might not read its stdin.
       child.stdin.on('error', () => undefined);
       child.stdin.end(input);
       child.once('close', (code, signal) => {
@@ -145,7 +146,10 @@ export class HandlerScripts {
 
 type Shell = ChildProcessWithoutNullStreams & { readonly pid: number };
 
-/** Returns undefined and calls `onError` if the system refuses, for example for lack of descriptors or because the environment is too large. */
+/**
+ * Starts a shell. Returns undefined and calls `onError` if spawning fails, for example because there are no free file
+ * descriptors or the environment is too large.
+ */
 function startShell(
   script: string,
   env: Readonly<Record<string, string>>,
@@ -205,7 +209,7 @@ function memberLine({ name, address, tags }: Member): string {
   return `${clean(name)}\t${address.host}\t${clean(tags.get('role') ?? '')}\t${clean(pairs)}\n`;
 }
 
-/** Escapes tabs and line ends, which separate fields and lines. */
+/** Escapes tabs and newlines, which separate fields and lines. */
 function clean(text: string): string {
   return text.replaceAll('\t', '\\t').replaceAll('\n', '\\n');
 }

@@ -1,6 +1,6 @@
 /**
- * Keeps the history of a node in two files: when the newer one is full, it takes the place of the older one. So between half the limit and all of it is
- * there. Without a folder the newest records stay in memory.
+ * Stores a node's event history in two files. When the newer file is full, it replaces the older one, so between half
+ * and all of the size limit is in use. Without a directory, the most recent records are kept in memory.
  */
 import { appendFile, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,34 +9,37 @@ import type { HistoryKind, HistoryRecord } from '../../model/history.ts';
 import type { History } from '../../model/ports/history.ts';
 import { abbreviated } from '../../model/text/printed-text.ts';
 
-/** Of each of the two files: some 8,000 records. */
+/** The maximum size of each of the two files, which holds about 8,000 records. */
 const FILE_BYTES_MAX: number = 1 << 20;
 const IN_MEMORY_MAX = 1_000;
-/** Of each kind. A cluster that flaps, or a caller who is refused and asks again, must not fill the files: beyond them only the number is kept. */
+/**
+ * The limit for each kind of record, above which only a count is kept. A flapping cluster, or a rejected caller that
+ * keeps retrying, must not fill the files.
+ */
 const RECORDS_PER_MINUTE = 100;
 const MINUTE_MS = 60_000;
 const TEXT_MAX = 1_000;
 
 export interface HistoryFileOptions {
-  /** Undefined: in memory. */
+  /** The directory for the files, or undefined to keep the history in memory. */
   readonly folder: string | undefined;
-  /** In milliseconds since 1970. */
+  /** Returns the time in milliseconds since the Unix epoch. */
   readonly wall: () => number;
-  /** Called once for each kind of failure; the records go on in memory. */
+  /** Called once for each kind of failure. Records continue to be kept in memory. */
   readonly onFailure: (text: string) => void;
-  /** 1 MiB unless given. */
+  /** The maximum size of each file. The default is 1 MiB. */
   readonly fileBytesMax?: number;
 }
 
 export class HistoryFile implements History {
   readonly #options: HistoryFileOptions;
-  /** Without a folder: all. With one: those that are not in the file yet. */
+  /** The records that have not been written to the file yet, or all records if there is no directory. */
   #records: HistoryRecord[] = [];
   #writing: Promise<void> | undefined;
   #failure = '';
   #minute = 0;
   readonly #inMinute: Map<HistoryKind, number> = new Map();
-  /** Of the newer file; undefined before the first write. */
+  /** The size of the newer file, or undefined before the first write. */
   #bytes: number | undefined;
 
   constructor(options: HistoryFileOptions) {
@@ -73,7 +76,7 @@ export class HistoryFile implements History {
     return inOrder([...texts.flatMap(recordsIn), ...this.#records]);
   }
 
-  /** Resolves when all records so far are in the file, or could not be written. */
+  /** Resolves when all records so far have been written, or writing them has failed. */
   async written(): Promise<void> {
     await this.#writing;
   }
@@ -86,7 +89,7 @@ export class HistoryFile implements History {
   }
 
   async #write(folder: string): Promise<void> {
-    // What comes in the same turn of the event loop is written together.
+    // Write all records from the same turn of the event loop together.
     await Promise.resolve();
     while (this.#records.length > 0) {
       const batch = this.#records;
@@ -111,7 +114,7 @@ export class HistoryFile implements History {
     let start = '';
     if (this.#bytes === undefined) {
       this.#bytes = await sizeOf(path);
-      // The process may have ended in the middle of a line.
+      // The previous process may have exited in the middle of a line.
       if (this.#bytes > 0) start = '\n';
     }
     if (this.#bytes > 0 && this.#bytes + text.length > fileBytesMax) {
@@ -160,7 +163,7 @@ async function textOf(path: string): Promise<string> {
   }
 }
 
-/** Lines that are no records, such as one that was cut off by a crash, are left out. */
+/** Parses the records in a file, skipping invalid lines such as one that was truncated by a crash. */
 function recordsIn(text: string): HistoryRecord[] {
   return text.split('\n').flatMap((line) => {
     if (line === '') return [];

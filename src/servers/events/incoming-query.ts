@@ -1,11 +1,14 @@
-/** Serf queries that this node received and can respond to. serf-wire.md 16.3. */
+/** Serf queries that this node has received and can respond to. See serf-wire.md 16.3. */
 import { checkCall, textOrBytes } from '../../base/arguments.ts';
 import { utf8 } from '../../base/bytes.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import { RefusedError } from '../../api/handle-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 
-/** `respond` can be called once, before `deadline` (monotonic milliseconds, as `node.now()`). */
+/**
+ * A Serf query that this node has received. Call `respond` at most once, before `deadline`, which is in monotonic
+ * milliseconds like `node.now()`.
+ */
 export interface IncomingQuery {
   readonly name: string;
   readonly payload: Uint8Array;
@@ -13,11 +16,14 @@ export interface IncomingQuery {
   readonly source: string;
   readonly lamportTime: number;
   readonly deadline: number;
-  /** Text is sent as UTF-8. Rejects with RefusedError when the response is too long (1,024 bytes as encoded), too late, or the second. */
+  /**
+   * Sends the response. A string is encoded as UTF-8. Rejects with `RefusedError` if the encoded response exceeds 1,024
+   * bytes, the deadline has passed, or a response has already been sent.
+   */
   respond(payload: Uint8Array | string): Promise<void>;
 }
 
-/** Undefined for other events. */
+/** Converts a query event to an `IncomingQuery`. Returns undefined for other events. */
 export function incomingQuery(event: NodeEvent, handle: NodeHandle): IncomingQuery | undefined {
   if (event.kind !== 'queryAsked') return undefined;
   const { token, name, payload, source, lamportTime, deadline } = event;

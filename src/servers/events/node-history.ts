@@ -1,4 +1,7 @@
-/** Turns the events of a node into records of its history: what an operator asks about afterwards, in sentences with their cause. */
+/**
+ * Converts a node's events to history records, which describe in sentences what happened and why, for operators to
+ * review later.
+ */
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { HistoryRecord } from '../../model/history.ts';
 import type { History } from '../../model/ports/history.ts';
@@ -8,11 +11,11 @@ import { ShardMoves } from '../../model/shard-moves.ts';
 
 type Note = Omit<HistoryRecord, 'at'>;
 
-/** A refused retry repeats its warning. */
+/** The period in which duplicate warnings are suppressed, because every rejected retry repeats its warning. */
 const REPEATED_MS = 60_000;
 const WARNINGS_MAX = 256;
 
-/** Keeps a history from now on. Returns the function that ends it. */
+/** Starts recording the history. Returns a function that stops it. */
 export function keepHistory(handle: Pick<NodeHandle, 'view' | 'now' | 'subscribe'>, history: History): () => void {
   const start = handle.view();
   const moves = new ShardMoves(() => handle.view(), start);

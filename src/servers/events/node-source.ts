@@ -1,4 +1,4 @@
-/** A `ClusterSource` for a node in this process. It reads the view of the node again only after a change. */
+/** A `ClusterSource` for a node in this process. It rereads the node's view only after a change. */
 import { Listeners } from '../../base/listeners.ts';
 import type { ClusterState, ClusterSource } from '../../model/cluster-source.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
@@ -14,7 +14,7 @@ export class NodeSource implements ClusterSource {
   #soon: Timer | undefined;
   #hasStopped = false;
 
-  /** Subscribes to the node until `close`. */
+  /** Subscribes to the node until `close` is called. */
   constructor(handle: NodeHandle) {
     this.#handle = handle;
     this.#unsubscribe = handle.subscribe((event) => this.#onEvent(event));
@@ -54,7 +54,7 @@ export class NodeSource implements ClusterSource {
     if (event.kind === 'stopped') this.#hasStopped = true;
     if (!changesPicture(event)) return;
     this.#picture = undefined;
-    // One notification for all events of a turn.
+    // Send one notification for all events in a turn.
     this.#soon ??= this.timers.soon(() => {
       this.#soon = undefined;
       this.#listeners.call();

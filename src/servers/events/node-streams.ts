@@ -1,7 +1,8 @@
 /**
- * The rxjs streams of a node, made from its events. They are hot, never fail, and complete when the node has stopped. Events are delivered outside
- * of the turn of the node and from a bounded queue, so subscribers may call the node, and slow ones do not affect it. For exact values use `view`
- * and `owns`. An exception in a subscriber is an unhandled error in rxjs, and ends the process unless it is caught.
+ * Builds a node's RxJS streams from its events. The streams are hot, never emit an error, and complete when the node
+ * stops. Events are delivered from a bounded queue outside the node's turn, so subscribers can call the node and slow
+ * subscribers do not affect it. For up-to-date values, use `view` and `owns`. RxJS treats an exception in a subscriber
+ * as an unhandled error, which terminates the process unless it is caught.
  */
 import { createRequire } from 'node:module';
 import type { Observable, ReplaySubject, Subject } from 'rxjs';
@@ -15,32 +16,47 @@ import { type IncomingQuery, incomingQuery } from './incoming-query.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { timersOf } from '../../api/timers-of.ts';
 
-/** Hot streams that never fail and complete when the node has stopped. Catch exceptions inside subscribers: rxjs rethrows them as uncaught. */
+/**
+ * Hot streams that never emit an error, and complete when the node stops. Catch exceptions inside your subscribers,
+ * because RxJS rethrows them as uncaught exceptions.
+ */
 export interface NodeStreams {
-  /** All events from the moment of subscribing, in order. Beyond 10,000 undelivered events the oldest are dropped. */
+  /**
+   * Emits all events from the time of subscription, in order. If more than 10,000 events are waiting for delivery, the
+   * oldest are dropped.
+   */
   readonly events: Observable<NodeEvent>;
-  /** The current state, then every new one. */
+  /** Emits the current state, and then every new state. */
   readonly states: Observable<NodeState>;
-  /** The current leader, then every change; undefined while there is none. */
+  /** Emits the current leader, and then every change of leader. The value is undefined while there is no leader. */
   readonly leaders: Observable<NodeId | undefined>;
-  /** The current shard map as soon as there is one, then every new one. */
+  /** Emits the current shard map as soon as there is one, and then every new map. */
   readonly shardMaps: Observable<ShardMap>;
-  /** The current members, then a new list after changes; changes that come together make one list. */
+  /**
+   * Emits the current members, and then a new list after each change. Changes that arrive together produce a single
+   * list.
+   */
   readonly members: Observable<readonly MemberView[]>;
-  /** Every current endpoint as `added`, then every change. */
+  /** Emits every current endpoint as `added`, and then every change. */
   readonly endpoints: Observable<EndpointChange>;
-  /** Serf user events, each once, including those of this node. */
+  /** Emits each Serf user event once, including the events that this node sends. */
   readonly userEvents: Observable<NodeEvent & { readonly kind: 'userEvent' }>;
-  /** Serf queries for this node, to be answered with `respond`. */
+  /** Emits the Serf queries addressed to this node. Call `respond` to reply to one. */
   readonly queries: Observable<IncomingQuery>;
-  /** Completes all streams. They also complete when the node has stopped. */
+  /** Completes all streams. They also complete when the node stops. */
   close(): void;
 }
 
-/** Undelivered events; beyond this the oldest are dropped. A turn of the node makes a handful. */
+/**
+ * The maximum number of undelivered events. Above it, the oldest are dropped. One turn of the node produces only a
+ * handful.
+ */
 const QUEUED_MAX = 10_000;
 
-/** Loaded with the first stream: rxjs has two hundred files and takes a tenth of the start time. */
+/**
+ * Loads RxJS when the first stream is needed, because it has two hundred files and would account for a tenth of the
+ * startup time.
+ */
 function loadRxjs(): typeof import('rxjs') {
   return createRequire(import.meta.url)('rxjs') as typeof import('rxjs');
 }
@@ -55,7 +71,7 @@ export function nodeStreams(handle: NodeHandle): NodeStreams {
     leaders: feed.leaders.asObservable(),
     shardMaps: feed.shardMaps.asObservable(),
     members: feed.members.asObservable(),
-    // Table and subscription are taken synchronously, so no change is missed.
+    // The table is read and the subscription is made synchronously, so no change is missed.
     endpoints: defer(() => concat(from(feed.endpointTable.present()), feed.endpoints)),
     userEvents: feed.events.pipe(mergeMap((event) => (event.kind === 'userEvent' ? [event] : []))),
     queries: feed.events.pipe(
@@ -81,7 +97,7 @@ class StreamFeed {
   #queue: NodeEvent[] = [];
   #scheduled = false;
   #closed = false;
-  /** Events were dropped, so the last published values must be compared with the node. */
+  /** Whether events were dropped, in which case the last published values must be compared with the node's view. */
   #lost = false;
   #state: NodeState;
   #leader: NodeId | undefined;
@@ -147,7 +163,7 @@ class StreamFeed {
     if (this.#lost) this.#catchUp();
   }
 
-  /** After dropped events, publishes the current values. */
+  /** Publishes the current values after events have been dropped. */
   #catchUp(): void {
     this.#lost = false;
     const view = this.#handle.view();
@@ -200,7 +216,9 @@ class StreamFeed {
     this.leaders.next(leader);
   }
 
-  /** Once per batch: a push/pull that brings a thousand members makes one new list. */
+  /**
+   * Publishes the members once per batch, so that a push/pull that adds a thousand members produces only one new list.
+   */
   #publishMembers(changed: boolean): void {
     if (changed && !this.#closed) this.members.next(this.#handle.view().members);
   }

@@ -1,11 +1,11 @@
-/** Checks of node ids and addresses in requests. */
+/** Validates node IDs and addresses in requests. */
 import { type Endpoint, noEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { isNodeId, type NodeId } from '../../model/ids.ts';
 import { InvalidRequestError } from '../../api/management/errors.ts';
 
-/** The port of gossip when an address names none. */
+/** The default gossip port, for addresses that do not specify one. */
 const GOSSIP_PORT = 7946;
-/** A join tries each address. */
+/** The number of addresses is limited because a join tries each of them. */
 const ADDRESSES_MAX = 64;
 
 export function requireNodeId(text: string): NodeId {

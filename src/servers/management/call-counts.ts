@@ -1,9 +1,9 @@
-/** Counts answered calls by method and status, for the metrics. */
+/** Counts completed calls by method and status, for the metrics. */
 
 export interface CallCount {
-  /** `package.Service/Method`. */
+  /** The method, in the form `package.Service/Method`. */
   readonly method: string;
-  /** A gRPC status name, or the code of the Error inside an answer of clusterfunk's service. */
+  /** A gRPC status name, or the code of the `Error` field in a response from clusterfunk's service. */
   readonly code: string;
   readonly count: number;
 }

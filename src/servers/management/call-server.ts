@@ -1,6 +1,6 @@
 /**
- * The server of the management port: clusterfunk's services, `funk.v1`, health and reflection by gRPC. It uses the node through its handle only; the
- * methods are in `handlers/`.
+ * The gRPC server of the management port, which provides clusterfunk's services, `funk.v1`, health checks and
+ * reflection. It accesses the node only through its handle. The methods are in `handlers/`.
  */
 import { type ConnectionInjector, Server, ServerCredentials, type ServiceDefinition } from '@grpc/grpc-js';
 import type { Socket } from 'node:net';
@@ -22,7 +22,7 @@ import { StreamRegistry } from './stream-registry.ts';
 import { containingHost } from './contained-service.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
-/** Each client of the key-value store has one. */
+/** The maximum number of Exchange streams. Each client of the key-value store opens one. */
 const EXCHANGES_MAX = 1_024;
 
 export class CallServer implements Disposable {
@@ -34,7 +34,7 @@ export class CallServer implements Disposable {
   readonly #exchanges: StreamRegistry = new StreamRegistry(EXCHANGES_MAX);
   readonly #reportFailure: ReportFailure;
   readonly #endHealth: () => void;
-  /** For other servers of the node. */
+  /** Lets the node's other servers call the methods in-process. */
   readonly local: LocalMethods;
 
   constructor(options: ManagementServerOptions, maps: MapHistory) {
@@ -77,10 +77,11 @@ export class CallServer implements Disposable {
   }
 
   /**
-   * Ends streams and sends GOAWAY to every client; each connection ends with its last call.
+   * Ends all streams and sends GOAWAY to every client. Each connection closes when its last call finishes.
    *
-   * The callback of `tryShutdown` is not used: since Node 24 an HTTP/2 server closes its sessions itself (nodejs/node#57586), and gRPC then reports the
-   * end while calls are still open. The listener's connections are reliable on all versions.
+   * The `tryShutdown` callback is not used. Since Node.js 24, an HTTP/2 server closes its own sessions
+   * (nodejs/node#57586), so gRPC reports that shutdown is complete while calls are still open. Tracking the listener's
+   * connections is reliable on all versions.
    */
   end(): void {
     this.#endHealth();
@@ -89,7 +90,7 @@ export class CallServer implements Disposable {
     this.#server.tryShutdown(() => undefined);
   }
 
-  /** Ends the calls that are still open. */
+  /** Cancels the calls that are still open. */
   cut(): void {
     this.#server.forceShutdown();
   }

@@ -1,4 +1,4 @@
-/** Makes messages of clusterfunk's service from a view. Pure functions. */
+/** Pure functions that build the messages of clusterfunk's service from a view. */
 import type { ShardInfo } from '../../gen/managepb/ShardInfo.ts';
 import type { NodeInfo } from '../../gen/managepb/NodeInfo.ts';
 import { nodeIdOf } from '../../model/ids.ts';
@@ -10,7 +10,7 @@ import { NotOperationalError } from '../../api/management/errors.ts';
 
 export type RaftState = 'Voter' | 'Nonvoter' | 'Staging' | '';
 
-/** The text of clusterfunk for a cluster that is not Operational. */
+/** clusterfunk's error message for a cluster that is not Operational. */
 export const NOT_OPERATIONAL = 'Cluster is not in operational state';
 
 export function requireOperational(view: NodeView): void {
@@ -20,7 +20,7 @@ export function requireOperational(view: NodeView): void {
   if (view.state !== 'Operational' && !isDrained) throw new NotOperationalError(NOT_OPERATIONAL);
 }
 
-/** Every Raft member by node id. In a joint configuration a node of either half votes. */
+/** Returns the state of every Raft member, by node ID. In a joint configuration, a node in either half is a voter. */
 export function raftStates(configuration: Configuration): ReadonlyMap<string, RaftState> {
   const states = new Map<string, RaftState>();
   for (const learner of [...configuration.learnersNext, ...configuration.learners])
@@ -29,7 +29,7 @@ export function raftStates(configuration: Configuration): ReadonlyMap<string, Ra
   return states;
 }
 
-/** All members of gossip and of Raft, sorted by id. */
+/** Returns all gossip and Raft members, sorted by ID. */
 export function nodeInfos(view: NodeView): readonly NodeInfo[] {
   const raft = raftStates(view.configuration);
   const known = new Set<string>(view.members.map((member) => member.name));
@@ -45,19 +45,19 @@ export function nodeInfos(view: NodeView): readonly NodeInfo[] {
   return [...gossiped, ...forgotten].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
 }
 
-/** The number of members that are alive by gossip. */
+/** Returns the number of members that gossip considers alive. */
 export function aliveCount(view: NodeView): number {
   return view.members.filter((member) => member.status === 'alive').length;
 }
 
-/** Shards per owner, in the order of the map's owners; owners without shards included. */
+/** Returns the number of shards per owner, in the order of the map's owners, including owners that have no shards. */
 export function shardCounts(map: ShardMap): readonly number[] {
   const counts = new Array<number>(map.owners.length).fill(0);
   for (const owner of map.ownerOf) counts[owner] = (counts[owner] ?? 0) + 1;
   return counts;
 }
 
-/** Every shard weighs one: funknode balances by count. */
+/** Every shard has a weight of 1, because funknode balances by count. */
 export function shardInfos(map: ShardMap): readonly ShardInfo[] {
   const counts = shardCounts(map);
   return map.owners.map((owner, at) => ({

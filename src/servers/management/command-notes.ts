@@ -1,13 +1,13 @@
-/** Notes in the history of the node what operators have asked it to change, and how that ended. */
+/** Records operator commands and their outcomes in the node's event history. */
 import type { AccessControl } from '../../api/access/access-control.ts';
 import { findPolicy } from '../../api/management/methods.ts';
 import type { Caller } from '../../model/access.ts';
 import type { History } from '../../model/ports/history.ts';
 
-/** Fields of requests that name whom or what a command is about. None of them is a secret. */
+/** The request fields that identify the subject of a command. None of them contains a secret. */
 const NAMED = ['nodeId', 'name', 'operation', 'holder', 'reason', 'user'] as const;
 
-/** `problem`: why it failed; undefined if it did not. */
+/** Records a command. `problem` is the reason why it failed, or undefined if it succeeded. */
 export function noteCommand(
   { history, access }: { readonly history: History | undefined; readonly access: AccessControl },
   method: string,
@@ -40,7 +40,7 @@ function callerName(access: AccessControl, caller: Caller): string {
   return user ?? node ?? caller.address;
 }
 
-/** `TakeRestartPermit`: take restart permit. */
+/** Converts a method name to words, for example `TakeRestartPermit` to "take restart permit". */
 function wordsOf(method: string): string {
   return method.replaceAll(/(?<=.)([A-Z])/g, ' $1').toLowerCase();
 }

@@ -3,7 +3,7 @@ import type { Server, ServiceDefinition, UntypedHandleCall, UntypedServiceImplem
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 import { INTERNAL_ERROR } from '../../api/management/status.ts';
 
-/** The part of a server to which services are added. */
+/** The part of the server interface that is used to add services. */
 export type ServiceHost = Pick<Server, 'addService'>;
 
 type Method = (call: { emit(event: 'error', status: object): boolean }, callback?: (status: object) => void) => void;

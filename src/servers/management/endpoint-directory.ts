@@ -1,26 +1,26 @@
-/** Endpoints that members publish in `ep.*` tags, and aliases for some of these tags. */
+/** Lists the endpoints that members publish in `ep.*` tags, and the aliases of some of these tags. */
 import type { MemberStatus } from '../../model/member.ts';
 import type { MemberView } from '../../model/node-view.ts';
 import { ENDPOINT_ALIASES, TAG_SERVICE_NAME } from '../../model/tags.ts';
 
 export interface DirectoryEntry {
   readonly node: string;
-  /** `meta.serviceName`, empty when the member has none. */
+  /** The value of `meta.serviceName`, or an empty string if the member has none. */
   readonly service: string;
   readonly name: string;
   readonly address: string;
-  /** For an alias, the tag that it stands for; else empty. */
+  /** The tag that an alias stands for, or an empty string if this is not an alias. */
   readonly aliasOf: string;
   readonly status: MemberStatus;
 }
 
 export interface DirectoryQuery {
-  /** Part of the name, with or without `ep.`; empty for all. */
+  /** A substring of the name, with or without `ep.`. An empty string matches all endpoints. */
   readonly fragment: string;
   readonly members: 'alive' | 'all';
 }
 
-/** Sorted by node, then by name. */
+/** Returns the matching endpoints, sorted by node and then by name. */
 export function lookUpEndpoints(members: readonly MemberView[], query: DirectoryQuery): readonly DirectoryEntry[] {
   return members
     .filter((member) => query.members === 'all' || member.status === 'alive')
@@ -29,7 +29,7 @@ export function lookUpEndpoints(members: readonly MemberView[], query: Directory
     .sort((a, b) => compare(a.node, b.node) || compare(a.name, b.name));
 }
 
-/** The address that `member` publishes under `name` or its alias; empty when there is none. */
+/** Returns the address that `member` publishes under `name` or its alias, or an empty string if there is none. */
 export function endpointOf(member: MemberView, name: string): string {
   return member.tags.get(name) ?? member.tags.get(ENDPOINT_ALIASES[name] ?? '') ?? '';
 }

@@ -1,4 +1,4 @@
-/** Requests of `funk.v1.Kv`, each checked for the keys that it reads and writes. */
+/** Executes `funk.v1.Kv` requests, checking the caller's permissions for the keys that each one reads and writes. */
 import { errorOfRefusal } from '../../api/access/access-errors.ts';
 import { decide, refusalOf } from '../../api/access/access-control.ts';
 import { needsOfKvRequest, needsOfResult } from '../../api/access/key-needs.ts';
@@ -12,10 +12,13 @@ import type { HandlerContext } from './rpc.ts';
 
 type Context = Pick<HandlerContext, 'handle' | 'access'> & Partial<Pick<HandlerContext, 'issuer'>>;
 
-/** Of each node, the log index of the last session that was opened through it: a non-member knows no other. */
+/**
+ * For each node, the log index of the last session that was opened through it. This is the only index that a non-member
+ * knows.
+ */
 const openedAt: WeakMap<NodeHandle, number> = new WeakMap();
 
-/** As the handle's method `kv`. Rejects besides with the errors of `access-errors.ts`. */
+/** Works like the handle's `kv` method, but can also reject with the errors in `access-errors.ts`. */
 export function askKv(
   context: Context,
   caller: Caller,
@@ -41,15 +44,15 @@ async function askChecked(
   const needs = needsOfKvRequest(asked);
   const isStale = asked.kind === 'read' && asked.consistency === 'stale';
   const refusal = isStale ? refusalOf(access, caller, needs) : await decide(access, caller, needs);
-  // Without a leader the node does not know of users, and what it has is what everybody could read.
+  // Without a leader, the node does not know the users, and the data that it has was readable by everyone.
   if (refusal !== undefined && !(isStale && refusal.kind === 'unready')) {
     access.record(caller, `${KV_SERVICE}/${methodOf(asked)}`, refusal);
     throw errorOfRefusal(refusal);
   }
-  // Now the caller is known, also by a password.
+  // At this point the caller has been authenticated, even if it used a password.
   const done = await handle.kv(hasSession ? withOwnSession(asked, owner()) : asked, options);
-  // A right that was taken away before the read began: this node may have learned of it only by now.
-  // And a request with the session and number of another one gets its stored reply.
+  // Check again, because this node may only just have learned that a permission was revoked before the read started.
+  // Also, a request that reuses another request's session and sequence number receives that request's stored reply.
   const since = refusalOf(access, caller, asked.kind === 'read' ? needs : needsOfResult(done.result));
   if (since !== undefined && since.kind !== 'unready') {
     const hasLostPermission = asked.kind === 'mutate' && refusalOf(access, caller, needs) !== undefined;
@@ -63,7 +66,7 @@ async function askChecked(
   return { ...done, result: { kind: 'session', session: markedSession(done.result.session, owner()) } };
 }
 
-/** That of the request alone; on a stream several of them come together. */
+/** Returns the method that corresponds to this request alone. A stream carries several requests together. */
 function methodOf(request: KvRequest): string {
   if (request.kind === 'read') return 'Range';
   if (request.kind !== 'mutate') return request.kind === 'openSession' ? 'OpenSession' : 'CloseSession';

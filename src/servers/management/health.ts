@@ -1,4 +1,4 @@
-/** grpc.health.v1: the server and its services are SERVING while the node is Operational. */
+/** Implements grpc.health.v1. The server and its services are SERVING while the node is Operational. */
 import { type sendUnaryData, type ServerUnaryCall, type ServerWritableStream, status } from '@grpc/grpc-js';
 import type { NodeState } from '../../model/node-state.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -20,7 +20,7 @@ interface Answer {
 }
 type Watch = ServerWritableStream<Question, Answer>;
 
-/** Adds the service; returns the function that tells its watchers that the server stops. */
+/** Adds the health service. Returns a function that notifies its watchers that the server is stopping. */
 export function addHealth(options: {
   readonly server: ServiceHost;
   readonly handle: NodeHandle;

@@ -1,6 +1,6 @@
 /**
- * Forwards calls to the leader, or to a named node, at the management endpoint that gossip publishes. A forwarded call is never forwarded again. The
- * channel to the leader is kept open until another node leads.
+ * Forwards calls to the leader or to a named node, using the management endpoint that it publishes in gossip. A
+ * forwarded call is never forwarded again. The channel to the leader stays open until the leader changes.
  */
 import { type Client, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { deadlineIn, earlierDeadline } from '../../io/deadlines.ts';
@@ -28,11 +28,11 @@ import { type HandlerContext, HOPS_KEY, type UnaryCall } from './rpc.ts';
 import { FUNK_CODE_KEY } from '../../api/management/status.ts';
 import { type CallableMethod, type CallTerms, callUnary } from '../../api/management/unary-call.ts';
 
-/** For the connection. */
+/** The timeout for establishing the connection. */
 const CONNECT_BOUND_MS = 2_000;
 /** This is shorter than the default timeout of a method (`methods.ts`), so that the caller gets the reason. */
 const FORWARD_BOUND_MS = 8_000;
-/** The tag of clusterfunk's first versions. */
+/** The tag that early versions of clusterfunk use. */
 const TAG_EP_MANAGEMENT_OLD = 'ep.management';
 
 interface LeaderChannel {
@@ -51,25 +51,29 @@ export class LeaderForwarder implements Disposable {
   #forwarded = 0;
   #closed = false;
 
-  /** `identity`: of a secured node. */
+  /** `identity` is set if the node is secured. */
   constructor(handle: NodeHandle, identity?: TlsIdentity) {
     this.#handle = handle;
     this.#connect = new SecureConnect(identity);
   }
 
-  /** Number of forwarded calls. */
+  /** The number of forwarded calls. */
   get forwarded(): number {
     return this.#forwarded;
   }
 
-  /** The address of the cached channel; undefined when there is none. */
+  /** The address of the cached channel, or undefined if there is none. */
   get connectedTo(): string | undefined {
     return this.#channel?.address;
   }
 
   /**
-   * Resolves with the leader's answer. Rejects: NotLeaderError (none is known, or the call was forwarded already),
-   * LeaderUnreachableError (nothing changed), OutcomeUnknownError, ForwardedRefusal.
+   * Resolves with the leader's response. Rejects with one of these errors:
+   *
+   * - `NotLeaderError` if no leader is known or the call has already been forwarded.
+   * - `LeaderUnreachableError` if the leader cannot be reached, in which case nothing was changed.
+   * - `OutcomeUnknownError` if the leader did not respond.
+   * - `ForwardedRefusal` if the leader rejected the request.
    */
   async forward<Request, Response>(
     call: UnaryCall<unknown>,
@@ -89,8 +93,8 @@ export class LeaderForwarder implements Disposable {
   }
 
   /**
-   * Resolves with the answer of `node`, over a connection for this call alone. Rejects as `forward` does, but with UnknownNodeError and
-   * NodeUnreachableError (nothing changed) in place of the leader's errors.
+   * Resolves with the response from `node`, using a dedicated connection for this call. Rejects like `forward`, but
+   * with `UnknownNodeError` and `NodeUnreachableError` (nothing was changed) instead of the leader errors.
    */
   async forwardTo<Request, Response>(
     call: UnaryCall<unknown>,
@@ -159,7 +163,7 @@ export class LeaderForwarder implements Disposable {
     return this.#channel;
   }
 
-  /** Open calls keep the connection until they are answered. */
+  /** Closes the channel. Open calls keep the connection alive until they complete. */
   #drop(): void {
     this.#channel?.client.close();
     this.#channel = undefined;
@@ -171,7 +175,10 @@ function managementOf(tags: ReadonlyMap<string, string>): Endpoint | undefined {
   return published === undefined ? undefined : parseEndpoint(published);
 }
 
-/** Why this node cannot reach the management endpoint of another one that has opened it for its own machine alone; undefined if it may. */
+/**
+ * Returns an explanation if another node's management endpoint is reachable only from its own machine and this node
+ * runs elsewhere. Otherwise returns undefined.
+ */
 function closedTo({ endpoints }: NodeView, tags: ReadonlyMap<string, string> | undefined): string | undefined {
   const management = tags && managementOf(tags);
   const [theirs, ours] = [parseEndpoint(tags?.get(TAG_EP_SERF) ?? ''), endpoints.get(TAG_EP_SERF)];
@@ -196,7 +203,7 @@ export async function atNode<Request extends { readonly nodeId: string }, Respon
   return await context.forwarder.forwardTo(call, { node: requireNodeId(nodeId), boundMs }, method, call.request);
 }
 
-/** Calls `here` when this node leads; else the leader answers. */
+/** Calls `here` if this node is the leader. Otherwise forwards the call to the leader. */
 export async function atLeader<Request, Response>(
   context: HandlerContext,
   call: UnaryCall<Request>,
@@ -209,7 +216,7 @@ export async function atLeader<Request, Response>(
     try {
       return await here();
     } catch (error) {
-      // Leadership was lost meanwhile: the new leader is asked instead.
+      // If leadership was lost in the meantime, forward the call to the new leader.
       if (!(error instanceof NotLeaderError) || error.leader === undefined || error.leader === view.id) throw error;
       leader = error.leader;
     }
@@ -217,7 +224,10 @@ export async function atLeader<Request, Response>(
   return await context.forwarder.forward(call, leader, method, call.request);
 }
 
-/** The request had been sent: without an answer of the other node it may have taken effect. */
+/**
+ * Converts the error of a forwarded call. The request has been sent, so it may have taken effect if the other node did
+ * not respond.
+ */
 function refusalOf(error: ServiceError): Error {
   const funkCode = String(error.metadata?.get(FUNK_CODE_KEY)[0] ?? '');
   if (funkCode === '') {

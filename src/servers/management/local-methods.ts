@@ -1,4 +1,4 @@
-/** The methods of the management port for other servers of this node, without a connection. */
+/** Lets this node's other servers call the management methods in-process, without a connection. */
 import { type ServiceDefinition, status } from '@grpc/grpc-js';
 import { errorOfRefusal } from '../../api/access/access-errors.ts';
 import type { LocalAnswer, LocalCall } from '../../api/local-calls.ts';
@@ -11,7 +11,7 @@ import type { Handlers } from './services.ts';
 
 type Definition = ServiceDefinition[string];
 
-/** For the answer of another node. */
+/** The timeout for a response from another node. */
 const OTHER_BOUND_MS = 4_000;
 /** No other header is passed on. In particular, only a voter's gRPC call may name the user for whom it acts. */
 const CREDENTIAL_HEADERS: readonly string[] = ['authorization', 'token'];
@@ -53,7 +53,8 @@ export class LocalMethods {
     if (refusal !== undefined) return refused(statusResponse(errorOfRefusal(refusal)).code, refusal.reason);
     let request: unknown;
     try {
-      // Through bytes and back: so absent fields get their defaults, and strange ones an error.
+      // Serialize and deserialize the request, so that absent fields get their defaults and invalid ones cause an
+      // error.
       request = definition.requestDeserialize(definition.requestSerialize(fields));
     } catch (error) {
       return refused(status.INVALID_ARGUMENT, errorMessage(error));

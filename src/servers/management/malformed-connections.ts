@@ -1,7 +1,7 @@
 /** Counts connections to the management port that violate TLS or HTTP/2, and logs them at a limited rate. */
 import type { Logger } from '../../model/ports/logger.ts';
 
-/** Shortest time between two log lines about malformed connections. */
+/** The minimum interval between two log lines about malformed connections. */
 const LOG_EVERY_MS = 10_000;
 
 export class MalformedConnections {

@@ -1,8 +1,8 @@
-/** The last shard maps of this node, so that a watcher that reconnects gets only the changes. */
+/** Keeps this node's most recent shard maps, so that a watcher that reconnects receives only the changes. */
 import type { ShardMap } from '../../model/shard-map.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 
-/** Enough for a rolling restart of a few nodes. Each map takes 100 kB with 10,000 shards. */
+/** This is enough for a rolling restart of a few nodes. With 10,000 shards, each map takes 100 kB. */
 export const MAPS_KEPT = 16;
 
 export class MapHistory implements Disposable {
@@ -19,7 +19,7 @@ export class MapHistory implements Disposable {
     });
   }
 
-  /** Undefined when it is unknown or too old. */
+  /** Returns the map with this version, or undefined if it is unknown or too old. */
   ofVersion(version: number): ShardMap | undefined {
     return this.#maps.find((map) => map.version === version);
   }

@@ -1,4 +1,7 @@
-/** Filters members by regular expressions for name, status and tags, which must match the whole value, as in Serf. */
+/**
+ * Filters members by regular expressions for name, status and tags. As in Serf, an expression must match the whole
+ * value.
+ */
 import { compilePattern, PATTERN_LENGTH_MAX } from '../../base/pattern.ts';
 import type { ListMembersRequest__Output } from '../../gen/funk/v1/ListMembersRequest.ts';
 import type { Member } from '../../gen/funk/v1/Member.ts';
@@ -6,10 +9,17 @@ import { InvalidRequestError } from '../../api/management/errors.ts';
 
 type Test = (text: string) => boolean;
 
-/** Each expression is compiled and matched against every member while the node waits. */
+/**
+ * The number of filters is limited because each expression is compiled and matched against every member, which blocks
+ * the node.
+ */
 const TAG_FILTERS_MAX = 64;
 
-/** An empty expression matches everything. @throws {InvalidRequestError} for an invalid expression. */
+/**
+ * Creates a filter from a request. An empty expression matches everything.
+ *
+ * @throws {InvalidRequestError} if an expression is invalid.
+ */
 export function memberFilter({ name, status, tags }: ListMembersRequest__Output): (member: Member) => boolean {
   if (tags.length > TAG_FILTERS_MAX)
     throw new InvalidRequestError(`a request may filter by at most ${TAG_FILTERS_MAX} tags`);

@@ -1,4 +1,4 @@
-/** What each method of the management port needs, and the check before any of them is called. */
+/** Defines the permission that each management method requires, and checks it before the method is called. */
 import {
   type Metadata,
   ServerInterceptingCall,
@@ -15,13 +15,16 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 
 /** The standard gRPC services have no generated types, so they are not in the method table. */
 const STANDARD_METHODS: ReadonlyMap<string, Permission> = indexByMethod<Permission>({
-  // The state alone, as `/readyz` tells it.
+  // Health checks reveal only the state, as `/readyz` does.
   'grpc.health.v1.Health': { Check: 'anybody', Watch: 'anybody', List: 'anybody' },
   'grpc.reflection.v1.ServerReflection': { ServerReflectionInfo: 'known' },
   'grpc.reflection.v1alpha.ServerReflection': { ServerReflectionInfo: 'known' },
 });
 
-/** Undefined: anybody may call it. `path`: `/package.Service/Method`. */
+/**
+ * Returns the permission that a method requires, or undefined if anyone may call it. `path` has the form
+ * `/package.Service/Method`.
+ */
 export function needOfMethod(path: string): Need | undefined {
   const method = path.slice(1);
   // An unknown method requires the highest permission.
@@ -30,7 +33,7 @@ export function needOfMethod(path: string): Need | undefined {
   return permission === 'known' ? { kind: 'known' } : { kind: 'manage', right: permission };
 }
 
-/** For a stream: calls `end` when its caller loses the right to it. Returns the function that ends this. */
+/** Calls `end` when the caller of a stream loses permission to use it. Returns a function that stops watching. */
 export function whileAllowed(
   access: AccessControl,
   caller: Caller,
@@ -48,7 +51,9 @@ function isChange(need: Need): boolean {
   return need.kind === 'manage' && need.right !== 'read';
 }
 
-/** Decides about a call, and records it where that is due. Undefined: it may be performed. */
+/**
+ * Authorizes a call, and records denials and changes in the audit log. Resolves with undefined if the call is allowed.
+ */
 export async function refusalOfMethod(
   access: AccessControl,
   caller: Caller,
@@ -57,13 +62,17 @@ export async function refusalOfMethod(
   const need = access.isEnforced ? needOfMethod(path) : undefined;
   if (need === undefined) return undefined;
   const decided = await decide(access, caller, [need]);
-  // Without a leader nobody knows of users, and a cluster without users is managed then, too.
+  // Without a leader, the node cannot know whether the cluster has users, and a cluster without users must still be
+  // manageable.
   const refusal = decided?.kind === 'unready' && need.kind === 'manage' ? undefined : decided;
   if (refusal !== undefined || isChange(need)) access.record(caller, path.slice(1), refusal);
   return refusal;
 }
 
-/** Refuses calls before their request is read or decoded. While nothing is enforced, calls pass as they are. */
+/**
+ * Creates an interceptor that rejects calls before their request is read or decoded. While authentication is not
+ * enforced, calls pass through unchanged.
+ */
 export function checkingCalls(
   access: AccessControl,
   callerOf: (call: ServerInterceptingCallInterface, metadata: Metadata) => Caller,
@@ -71,7 +80,7 @@ export function checkingCalls(
 ): ServerInterceptor {
   return ({ path }, call) => {
     const need = access.isEnforced ? needOfMethod(path) : undefined;
-    // A call that is not checked needs nothing around it, though the type asks for that.
+    // An unchecked call needs no wrapper, although the return type requires one.
     if (need === undefined) return call as ServerInterceptingCall;
     const listener = new ServerListenerBuilder()
       .withOnReceiveMetadata((metadata, next) => {

@@ -1,4 +1,7 @@
-/** Makes messages of `funk.v1` from a view. Pure functions. Instants become ages, since the receiver has another clock. */
+/**
+ * Pure functions that build `funk.v1` messages from a view. Timestamps are converted to ages, because the receiver has
+ * a different clock.
+ */
 import type { Member } from '../../gen/funk/v1/Member.ts';
 import type { RestartPermit as RestartPermitMessage } from '../../gen/funk/v1/RestartPermit.ts';
 import type { ShardMap as ShardMapMessage } from '../../gen/funk/v1/ShardMap.ts';
@@ -16,7 +19,7 @@ import { endpointOf } from './endpoint-directory.ts';
 
 const NEVER = -1;
 
-/** `now` is monotonic milliseconds, of the clock that the view's instants are of. */
+/** `now` is in monotonic milliseconds, on the same clock as the view's timestamps. */
 export function statusMessage(view: NodeView, now: number): Status {
   const map = view.shardMap;
   const own = map?.owners.findIndex((owner) => owner.node === view.id && owner.boot === view.boot) ?? -1;
@@ -71,7 +74,7 @@ function votersDown(view: NodeView): number {
   return [...raftStates(view.configuration)].filter(([node, state]) => state === 'Voter' && !alive.has(node)).length;
 }
 
-/** All members of gossip and of Raft, sorted by name. */
+/** Returns all gossip and Raft members, sorted by name. */
 export function memberMessages(view: NodeView, now: number): readonly Member[] {
   const known = new Set<string>(view.members.map((member) => member.name));
   const raft = raftStates(view.configuration);
@@ -102,7 +105,7 @@ export function memberMessage(view: NodeView, member: MemberView, now: number): 
     address: formatEndpoint(member.address),
     memberId: member.memberId ?? '',
     ageMs: age(now, member.knownSince),
-    // This node answers the request, so it is alive.
+    // This node is serving the request, so it is alive.
     heardMsAgo: isSelf ? 0 : member.lastHeard === undefined ? NEVER : age(now, member.lastHeard),
     tags: [...member.tags].map(([name, value]) => ({ name, value })),
     managementAddress: endpointOf(member, TAG_EP_MANAGEMENT),
@@ -117,7 +120,10 @@ function isDrained({ status, tags }: MemberView): boolean {
 }
 
 export interface ShardMapParts {
-  /** `owners`: only owners and their shard counts; `all`: owner, epoch and standbys of each shard, too; `packed`: these in compact form. */
+  /**
+   * `owners` includes only the owners and their shard counts. `all` adds the owner, epoch and standbys of each shard,
+   * and `packed` adds the same data in compact form.
+   */
   readonly parts: 'owners' | 'all' | 'packed';
 }
 
@@ -158,19 +164,19 @@ function waitingMessage(waiting: Waiting, now: number): WaitingMessage {
   };
 }
 
-/** The role of another member, by its tags and the Raft configuration. */
+/** Derives another member's role from its tags and the Raft configuration. */
 function roleOf(member: MemberView, leader: string | undefined): NodeRole {
   if (member.name === leader) return 'Leader';
   if (member.raft === 'Voter') return 'Follower';
   if (member.raft !== '') return 'NonVoter';
   const kind = member.tags.get(TAG_ROLE);
   if (kind === 'non-member') return 'NonMember';
-  // A voter outside the configuration follows without a vote. clusterfunk's nodes have no tag for their role.
+  // A voter that is not in the configuration follows the log without voting. clusterfunk nodes have no role tag.
   if (kind === 'voter' || kind === 'non-voter' || member.tags.has(TAG_EP_RAFT)) return 'NonVoter';
   return 'NonMember';
 }
 
-/** Whole milliseconds, never negative. */
+/** Returns the elapsed time in whole milliseconds, which is never negative. */
 function age(now: number, since: number): number {
   return Math.max(0, Math.round(now - since));
 }

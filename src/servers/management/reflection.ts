@@ -1,6 +1,6 @@
 /**
- * gRPC server reflection, v1 and v1alpha. The descriptors are made at the first call: that takes longer than the rest of the server's start, and most
- * servers never need them.
+ * Implements gRPC server reflection, v1 and v1alpha. The descriptors are built on the first call, because that takes
+ * longer than the rest of the server's startup and most servers never need them.
  */
 import { type ServerDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js';
 import type { PackageDefinition } from '@grpc/proto-loader';
@@ -15,7 +15,10 @@ interface Reflection {
   readonly respond: (request: unknown) => unknown;
 }
 
-/** The private part of `ReflectionService` that we use. Its `addToServer` reads files, which an application's bundle does not have. */
+/**
+ * The private part of `ReflectionService` that we use. Its `addToServer` reads files, which an application's bundle
+ * does not have.
+ */
 interface ReflectionInternals {
   readonly v1: { handleServerReflectionRequest(request: unknown): unknown };
 }
@@ -41,7 +44,7 @@ export function addReflection(server: ServiceHost, report: ReportFailure): void 
   }
 }
 
-/** The service with undecoded messages, so that it needs no definitions yet. */
+/** Defines the service with raw byte messages, so that the definitions need not be loaded yet. */
 function bytesService(path: string): ServiceDefinition {
   const same = (bytes: Buffer): Buffer => bytes;
   return {
@@ -82,7 +85,7 @@ function answer(
     try {
       request = method.requestDeserialize(bytes);
     } catch (error) {
-      // The text of grpc-js for an unreadable message.
+      // Use the same error message as grpc-js does for a malformed request.
       call.emit('error', { code: status.INTERNAL, details: `Error deserializing request: ${String(error)}` });
       return;
     }

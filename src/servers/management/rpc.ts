@@ -1,4 +1,4 @@
-/** Makes gRPC methods of plain functions: adds deadline, cancellation, error statuses and counters. */
+/** Wraps plain functions as gRPC methods, adding deadlines, cancellation, error statuses and counters. */
 import {
   type handleServerStreamingCall,
   type Metadata,
@@ -35,10 +35,10 @@ import type { Protos } from '../../api/management/protos.ts';
 import { grpcStatus, INTERNAL_ERROR, isForeseen, statusResponse } from '../../api/management/status.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 
-/** Metadata key: how often the call was forwarded. */
+/** The metadata key that counts how many times the call has been forwarded. */
 export const HOPS_KEY = 'funk-hops';
 
-/** What has changed, what needs a restart, and what was refused. */
+/** Reloads the settings, and returns those that changed, those that require a restart, and those that were rejected. */
 export type Reload = () => Promise<Readonly<Record<'changed' | 'needsRestart' | 'refused', readonly string[]>>>;
 
 export interface HandlerContext {
@@ -50,9 +50,9 @@ export interface HandlerContext {
   readonly access: AccessControl;
   readonly logger: Logger | undefined;
   readonly reportFailure: ReportFailure;
-  /** For users, roles and tokens. Every node has one. */
+  /** The store that holds users, roles and tokens. Every node has one. */
   readonly store: StoreAccess | undefined;
-  /** Undefined: the node is not secured. */
+  /** The TLS identity, or undefined if the node is not secured. */
   readonly identity: TlsIdentity | undefined;
   readonly issuer: CertificateIssuer | undefined;
   readonly history: History | undefined;
@@ -63,10 +63,10 @@ export interface HandlerContext {
 export interface UnaryCall<Request> {
   readonly request: Request;
   readonly caller: Caller;
-  /** How often the call was forwarded. */
+  /** The number of times that the call has been forwarded. */
   readonly hops: number;
   readonly deadline: Date | number;
-  /** Aborted when the caller hangs up or the time of the method is up. */
+  /** A signal that is aborted when the caller disconnects or the method times out. */
   readonly signal: AbortSignal;
 }
 
@@ -76,7 +76,7 @@ export type UnaryHandler<Request, Response> = (
 ) => Response | Promise<Response>;
 
 export interface UnaryRpc<Request, Response> {
-  /** `package.Service/Method`. */
+  /** The method, in the form `package.Service/Method`. */
   readonly method: string;
   readonly handler: UnaryHandler<Request, Response>;
 }
@@ -86,7 +86,7 @@ export type UnaryResult<Response> =
   | { readonly failure?: undefined; readonly response: Response }
   | { readonly failure: StatusObject };
 
-/** A gRPC method that answers with what the handler returns, or with the status of what it throws. */
+/** Creates a gRPC method that responds with the handler's result, or with the status for the error that it throws. */
 export function unary<Request, Response>(
   context: HandlerContext,
   rpc: UnaryRpc<Request, Response>,
@@ -124,7 +124,7 @@ export async function runUnary<Request, Response>(
   }, methodTimeoutMs(method));
   let response: Response;
   try {
-    // The caller is answered also when the handler does not heed the signal.
+    // Respond to the caller even if the handler ignores the signal.
     response = await abortable<Response>(aborter.signal, (resolve, reject) => {
       Promise.resolve()
         .then(() => handler(context, call))
@@ -145,14 +145,20 @@ export async function runUnary<Request, Response>(
   return { response };
 }
 
-/** Writes the answers of a call. The signal is aborted when the caller hangs up or the server stops. */
+/**
+ * A function that writes the responses of a call. The signal is aborted when the caller disconnects or the server
+ * stops.
+ */
 export type StreamHandler<Request, Response> = (
   context: HandlerContext,
   call: ServerWritableStream<Request, Response>,
   signal: AbortSignal,
 ) => Promise<void>;
 
-/** A gRPC method that streams what the handler writes, and ends with the status of what it throws. */
+/**
+ * Creates a gRPC method that streams what the handler writes. If the handler throws, the stream ends with the status
+ * for that error.
+ */
 export function streaming<Request, Response>(
   context: HandlerContext,
   streams: StreamRegistry,
@@ -212,14 +218,17 @@ export function reportUnforeseen(context: HandlerContext, method: string, error:
   if (!isForeseen(error)) context.reportFailure(error, method);
 }
 
-/** The caller's `host:port`, with an IPv4 address written as such and an IPv6 one in brackets. */
+/**
+ * Formats the caller's `host:port`. An IPv4-mapped address is written as IPv4, and an IPv6 address is enclosed in
+ * brackets.
+ */
 export function peerText(peer: string): string {
   const colon = peer.lastIndexOf(':');
   const host = peer.slice(0, colon).replace(/^::ffff:(?=\d+\.)/i, '');
   return host.includes(':') && !host.startsWith('[') ? `[${host}]${peer.slice(colon)}` : `${host}${peer.slice(colon)}`;
 }
 
-/** Who calls a method, also one with streams. `identity`: of this node. */
+/** Identifies the caller of a unary or streaming method. `identity` is this node's TLS identity. */
 export function callerOf(
   call: Pick<ServerUnaryCall<unknown, unknown>, 'getPeer' | 'getAuthContext'>,
   metadata: Metadata,
@@ -250,14 +259,14 @@ function describe<Request, Response>(
   return {
     request: call.request,
     caller: callerOf(call, call.metadata, identity),
-    // An invalid value counts as forwarded: the call goes no further.
+    // Treat an invalid value as already forwarded, so that the call is not forwarded again.
     hops: Number.isSafeInteger(hops) ? hops : 1,
     deadline: call.getDeadline(),
     signal,
   };
 }
 
-/** The error code inside an answer of clusterfunk's services. */
+/** Returns the error code in a response from clusterfunk's services, if there is one. */
 function errorCodeIn(response: unknown): string | undefined {
   if (typeof response !== 'object' || response === null || !('error' in response)) return undefined;
   const error = response.error;

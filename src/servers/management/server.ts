@@ -1,6 +1,6 @@
 /**
- * The port for management. What answers there is loaded with the first connection (`call-server.ts`): an idle node would pay a third of its start and a
- * quarter of its memory for it.
+ * The management port. Its gRPC server (`call-server.ts`) is loaded on the first connection, because it would account
+ * for a third of an idle node's startup time and a quarter of its memory.
  */
 import type { Socket } from 'node:net';
 import type { Endpoint } from '../../model/endpoint.ts';
@@ -24,58 +24,64 @@ import { MalformedConnections } from './malformed-connections.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
-/** Calls under way get this long when the server stops; then they are cut, for grpc-js would wait for ever for an open stream. */
+/**
+ * The grace period for in-flight calls when the server stops. They are canceled afterward, because grpc-js would wait
+ * forever for an open stream.
+ */
 const STOP_GRACE_MS = 5_000;
 
 export interface ManagementServerOptions {
   readonly handle: NodeHandle;
-  /** Where to listen; port 0 takes any free one. */
+  /** The listen address. Port 0 selects any free port. */
   readonly endpoint: Endpoint;
-  /** Limits connections; without it all are accepted. */
+  /** Limits connections. Without it, all connections are accepted. */
   readonly admit?: AdmitConnection | undefined;
   readonly logger?: Logger;
   readonly reportFailure: ReportFailure;
-  /** 5 s unless given. */
+  /** The grace period for in-flight calls on stop. The default is 5 s. */
   readonly stopGraceMs?: number;
   readonly watch?: WatchLimits;
-  /** Of the node, for users, roles and tokens. */
+  /** The node's store, which holds users, roles and tokens. */
   readonly store?: StoreAccess;
-  /** Everybody may do everything unless given. */
+  /** The access control. By default, every caller has full access. */
   readonly access?: AccessControl;
-  /** Of a secured node. */
+  /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
   readonly issuer?: CertificateIssuer | undefined;
-  /** What has happened in the cluster; commands are noted there. */
+  /** The cluster's event history, in which commands are recorded. */
   readonly history?: History | undefined;
   readonly reload?: Reload | undefined;
   readonly securing?: Securing | undefined;
 }
 
 export interface ManagementStats {
-  /** By method and code. A code is a gRPC status, or the one inside an answer of clusterfunk's service. */
+  /**
+   * The call counts by method and code. A code is a gRPC status, or the error code in a response from clusterfunk's
+   * service.
+   */
   readonly requests: readonly CallCount[];
-  /** Calls forwarded to another node. */
+  /** The number of calls forwarded to another node. */
   readonly forwarded: number;
-  /** Open streams: watchers of the node and of its health. */
+  /** The number of open streams, such as those that watch the node or its health. */
   readonly streams: number;
   readonly connections: number;
   readonly connectionsAccepted: number;
   readonly connectionsRefused: number;
-  /** Connections that sent no HTTP/2. */
+  /** The number of connections that sent something other than HTTP/2. */
   readonly connectionsMalformed: number;
 }
 
 export interface ManagementServer extends AsyncDisposable {
-  /** Where it listens: the given host and the bound port. */
+  /** The listen address, which consists of the given host and the bound port. */
   readonly endpoint: Endpoint;
   /** Moves the listening socket; open calls go on. After a rejection with EndpointUnusableError it listens nowhere. */
   moveTo(endpoint: Endpoint): Promise<void>;
-  /** Serves a connection that another port of the node has accepted. */
+  /** Serves a connection that was accepted on another of the node's ports. */
   take(socket: Socket): void;
   stats(): ManagementStats;
-  /** Performs a method for another server of the node. */
+  /** Calls a method in-process, on behalf of another of the node's servers. */
   readonly ask: AskManagement;
-  /** Ends streams, and waits for open calls up to `stopGraceMs`. Again: the same promise. */
+  /** Ends all streams, and waits up to `stopGraceMs` for open calls. Repeated calls return the same promise. */
   close(): Promise<void>;
 }
 
@@ -103,10 +109,10 @@ export async function createManagementServer(options: ManagementServerOptions): 
   }
 }
 
-/** Of gRPC. */
+/** The gRPC status code for an unavailable service. */
 const UNAVAILABLE = 14;
 
-/** The server of the calls, loaded when the first connection comes. */
+/** Loads the call server lazily, when the first connection arrives. */
 class LoadedCalls {
   readonly #options: ManagementServerOptions;
   readonly #maps: MapHistory;
@@ -151,13 +157,13 @@ class LoadedCalls {
     return this.#loading;
   }
 
-  /** Another connection tries again: there may have been too many open files. */
+  /** Lets the next connection retry, because the failure may be temporary, such as too many open files. */
   #onFailure(error: unknown): void {
     this.#loading = undefined;
     this.#options.logger?.log('error', 'management', { text: `it cannot be loaded: ${String(error)}` });
   }
 
-  /** Connections that still wait for the server are closed. */
+  /** Ends the call server. Connections that are still waiting for it to load are closed. */
   end(): void {
     this.#isEnded = true;
     this.loaded?.end();

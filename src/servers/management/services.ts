@@ -1,4 +1,4 @@
-/** The handlers of each service's methods. */
+/** Maps each service's methods to their handlers. */
 import type {
   handleBidiStreamingCall,
   handleServerStreamingCall,

@@ -1,4 +1,4 @@
-/** Converts settings and plans of shard placement to messages of `funk.v1`, and back. Pure functions. */
+/** Pure functions that convert shard placement settings and plans to and from `funk.v1` messages. */
 import type { PlanShardsResponse } from '../../gen/funk/v1/PlanShardsResponse.ts';
 import type { ShardSettings as SettingsMessage } from '../../gen/funk/v1/ShardSettings.ts';
 import type { ShardSettingsChange__Output } from '../../gen/funk/v1/ShardSettingsChange.ts';
@@ -36,7 +36,7 @@ export function planMessage(report: ShardPlanReport, leaderId: NodeId): PlanShar
   };
 }
 
-/** Throws {@link InvalidRequestError} for a malformed change. The leader checks the values. */
+/** Parses a settings change. Throws {@link InvalidRequestError} if it is malformed. The leader validates the values. */
 export function changeOfMessage(message: ShardSettingsChange__Output | null): ShardSettingsChange {
   if (message === null) return {};
   return {
@@ -67,7 +67,7 @@ function ruleMessage({ from, to, node }: ShardRule): { from: number; to: number;
   return { from, to, nodeId: selectorText(node) ?? node };
 }
 
-/** Nodes may also be named by a tag. */
+/** Parses an avoidance rule, which can also select nodes by tag. */
 function avoidedOf({ from, to, nodeId }: { from: number; to: number; nodeId: string }): ShardRule {
   return { from, to, node: selectorId(nodeId) ?? requireNodeId(nodeId) };
 }

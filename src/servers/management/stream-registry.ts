@@ -1,6 +1,6 @@
 /** Counts and limits the open streams, and ends them when the server stops. */
 
-/** Beyond it new streams are refused. */
+/** The maximum number of open streams. Further streams are refused. */
 export const STREAMS_MAX = 256;
 
 export interface EndableStream {
@@ -19,7 +19,7 @@ export class StreamRegistry {
     return this.#open.size;
   }
 
-  /** Adds a stream and returns the function that removes it; undefined at the limit. */
+  /** Adds a stream and returns a function that removes it. Returns undefined if the limit has been reached. */
   enter(stream: EndableStream): (() => void) | undefined {
     if (this.#open.size >= this.#max) return undefined;
     this.#open.add(stream);

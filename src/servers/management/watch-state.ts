@@ -1,6 +1,6 @@
 /**
- * The state that a watcher has received. Changes are computed by comparing it with the newest view, so a slow watcher costs bounded memory however
- * much has changed.
+ * Tracks the state that a watcher has received. Changes are computed by comparing it with the latest view, so a slow
+ * watcher uses bounded memory no matter how much has changed.
  */
 import type { Status } from '../../gen/funk/v1/Status.ts';
 import type { WatchResponse } from '../../gen/funk/v1/WatchResponse.ts';
@@ -11,18 +11,18 @@ import { shardMapDelta } from '../../api/management/map-delta.ts';
 import { memberMessages, shardMapMessage, statusMessage } from './node-messages.ts';
 import { settingsMessage } from './shard-messages.ts';
 
-/** Notices kept for a slow watcher; beyond it the oldest are dropped. */
+/** The maximum number of notices kept for a slow watcher. Above it, the oldest are dropped. */
 export const NOTICES_MAX = 64;
-/** When more members changed at once, the whole list is sent. */
+/** If more members than this have changed, the full list is sent. */
 const MEMBER_CHANGES_MAX = 32;
 
-/** In which form the watcher gets shard maps. */
+/** The format in which the watcher receives shard maps. */
 export interface MapFormat {
-  /** Send maps as differences from the one before. */
+  /** Whether to send each map as a delta from the previous one. */
   readonly deltas: boolean;
-  /** Send whole maps in compact form. */
+  /** Whether to send full maps in compact form. */
   readonly packed: boolean;
-  /** The map that the watcher has already. */
+  /** The map that the watcher already has. */
   readonly since: ShardMap | undefined;
 }
 
@@ -30,7 +30,7 @@ export class WatchState {
   readonly #format: MapFormat;
   #isFirst = true;
   #status = '';
-  /** Per member name: the sent message without its ages, as JSON. */
+  /** The last message sent for each member, as JSON without the age fields, keyed by member name. */
   readonly #members = new Map<string, string>();
   #map: ShardMap | undefined;
   #settingsVersion = 0;
@@ -41,7 +41,7 @@ export class WatchState {
     this.#map = format.since;
   }
 
-  /** Keeps events that do not show in a view, as notices. */
+  /** Queues a notice for an event that is not reflected in the view. */
   note(event: NodeEvent): void {
     const text = noticeText(event);
     if (text === undefined) return;
@@ -49,7 +49,7 @@ export class WatchState {
     this.#notices.push({ notice: { kind: event.kind, text } });
   }
 
-  /** The messages that bring the watcher up to `view`; the first time, the whole state. */
+  /** Returns the messages that bring the watcher up to date with `view`. The first call returns the full state. */
   bringUpTo(view: NodeView, now: number): readonly WatchResponse[] {
     const messages = [
       ...this.#statusChange(view, now),
@@ -108,14 +108,14 @@ function isSameMap(map: ShardMap, shown: ShardMap | undefined): boolean {
   return map.version === shown?.version && map.committedAt === shown.committedAt;
 }
 
-/** Without fields that change all the time and are not worth a message by themselves. */
+/** Clears the fields that change constantly and do not justify a message on their own. */
 function withoutProgress(status: Status): Status {
   const waiting = status.waiting ? { ...status.waiting, forMs: 0 } : null;
   const pauses = (status.pauses ?? []).map((pause) => ({ ...pause, endsInMs: 0 }));
   return { ...status, stateForMs: 0, commitIndex: 0, appliedIndex: 0, waiting, pauses };
 }
 
-/** Text for events that no later view shows; undefined for others. */
+/** Returns the text for an event that no later view reflects, or undefined for other events. */
 function noticeText(event: NodeEvent): string | undefined {
   switch (event.kind) {
     case 'warning':

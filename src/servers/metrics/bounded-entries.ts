@@ -2,7 +2,7 @@
 
 const OTHER = 'other';
 
-/** At most `namesMax` entries, and the sum of the others. */
+/** Returns at most `namesMax` entries, plus one entry with the sum of the rest. */
 export function boundedEntries(counts: Readonly<Record<string, number>>, namesMax: number): [string, number][] {
   const all = Object.entries(counts);
   if (all.length <= namesMax) return all;

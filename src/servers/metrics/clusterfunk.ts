@@ -1,5 +1,6 @@
 /**
- * Five metrics under their names in clusterfunk. They break the naming rules of Prometheus, so they are served separately, at /metrics/clusterfunk.
+ * Exposes five metrics under their clusterfunk names. They violate the Prometheus naming conventions, so they are
+ * served separately at /metrics/clusterfunk.
  */
 import type { Families } from './families.ts';
 

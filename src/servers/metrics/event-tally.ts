@@ -1,14 +1,20 @@
-/** Metrics that are computed from events: time in each state, number of state changes, duration of reshardings, and flapping members. */
+/**
+ * Computes metrics from events: the time spent in each state, the number of state changes, the duration of resharding,
+ * and flapping members.
+ */
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeState } from '../../model/node-state.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { Histogram } from '../../base/histogram.ts';
 
-/** A member that fails and is back within this time is flapping (the same value as in Serf). */
+/** A member that fails and rejoins within this time counts as flapping. Serf uses the same value. */
 const FLAP_MS = 60_000;
-/** Limit of remembered failed members; the oldest are dropped. */
+/** The maximum number of failed members to remember. Above it, the oldest are dropped. */
 const FAILED_REMEMBERED_MAX = 1_024;
-/** Histogram bounds. A new shard map takes some ten milliseconds; with a dead owner, about its lease (0.9 s). */
+/**
+ * The histogram bucket bounds. A new shard map takes tens of milliseconds, or about one lease duration (0.9 s) if an
+ * owner has died.
+ */
 const RESHARD_SECONDS: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 0.75, 1, 1.5, 2.5, 5, 10];
 
 export class EventTally {
@@ -16,7 +22,7 @@ export class EventTally {
   readonly eventCounts: Record<NodeEvent['kind'], number> = perEvent();
   readonly reshardSeconds: Histogram = new Histogram(RESHARD_SECONDS);
   memberFlaps = 0;
-  /** Start of the counting, on the clock of the node handle. */
+  /** The time at which counting started, on the node handle's clock. */
   readonly since: number;
   readonly #handle: NodeHandle;
   readonly #stateMs: Record<NodeState, number> = perState();
@@ -39,7 +45,7 @@ export class EventTally {
     this.#unsubscribe();
   }
 
-  /** Milliseconds in each state since {@link since}, including the current one. */
+  /** Returns the milliseconds spent in each state since {@link since}, including the current state. */
   stateMs(now: number): Readonly<Record<NodeState, number>> {
     return { ...this.#stateMs, [this.#state]: this.#stateMs[this.#state] + Math.max(0, now - this.#stateAt) };
   }

@@ -1,6 +1,7 @@
 /**
- * Defines metrics: a name, a description, and a function that reads the value from one snapshot of the node. All values of a scrape are from the
- * same snapshot. A missing value (`undefined` or NaN) makes a metric without samples, not zero.
+ * Defines metrics, each with a name, a description, and a function that reads its value from a snapshot of the node.
+ * All values in a scrape come from the same snapshot. A missing value (`undefined` or NaN) produces a metric without
+ * samples instead of a zero.
  */
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import type { NodeStats } from '../../model/node-stats.ts';
@@ -18,22 +19,22 @@ import type {
 import { present } from '../../base/assert.ts';
 import type { ListenerUsage } from '../../model/connection-budget.ts';
 
-/** The snapshot of a scrape. */
+/** The snapshot of the node that is taken for one scrape. */
 export interface Reading {
   readonly view: NodeView;
   readonly stats: NodeStats;
-  /** Monotonic time of the node handle. */
+  /** The node handle's monotonic time. */
   readonly nowMs: number;
-  /** Unix milliseconds. */
+  /** The Unix time in milliseconds. */
   readonly wallMs: number;
   readonly tally: EventTally;
   readonly servers: ServerNumbers;
   readonly version: string;
-  /** Of a secured node. */
+  /** The certificate's validity, if the node is secured. */
   readonly certificate: CertificateTime | undefined;
 }
 
-/** Statistics of the servers. */
+/** The statistics of the node's servers. */
 export interface ServerNumbers {
   readonly management: ManagementReading | undefined;
   readonly discovery: DiscoveryReading | undefined;
@@ -45,7 +46,7 @@ export interface ServerNumbers {
 }
 
 type Value = number | undefined;
-/** Label values in the order of the label names, then the value. */
+/** The label values in the order of the label names, followed by the sample's value. */
 type Sample = readonly [...string[], number];
 type HistogramValues = Awaited<ReturnType<Histogram['get']>>;
 
@@ -91,7 +92,10 @@ export class Families {
     });
   }
 
-  /** `name` ends in `_total`. The node counts; the value is copied. */
+  /**
+   * Defines a counter, whose `name` must end in `_total`. The node does the counting, and the value is copied on each
+   * scrape.
+   */
   counter(name: string, help: string, value: (reading: Reading) => Value): void {
     const read = this.#read;
     const counter = new Counter({
@@ -126,8 +130,9 @@ export class Families {
   }
 
   /**
-   * Counters named like a gauge plus `_total`. OpenMetrics names the family of a counter without that suffix, and family names must be unique. So
-   * there these have the type `unknown`, whose family keeps the whole name. The series are the same in both formats.
+   * Defines counters whose name is a gauge's name plus `_total`. OpenMetrics omits that suffix from a counter's family
+   * name, and family names must be unique. In OpenMetrics these counters therefore have the type `unknown`, whose
+   * family keeps the full name. The series are the same in both formats.
    */
   countersBesideGauge(...[name, help, labelNames, samples]: Parameters<Families['counters']>): void {
     const contentType: string = this.#registry.contentType;
@@ -139,7 +144,7 @@ export class Families {
     Object.assign(present(this.#registry.getSingleMetric(name), 'the metric must be registered'), { type: 'unknown' });
   }
 
-  /** Always 1; the information is in the labels. */
+  /** Defines an info metric, whose value is always 1 and whose labels carry the information. */
   info(
     name: string,
     help: string,
@@ -154,11 +159,11 @@ export class Families {
   }
 }
 
-/** A histogram with values that were counted elsewhere, such as in the thread that writes the log. */
+/** A histogram whose values are collected elsewhere, for example in the thread that writes the log. */
 class ReadHistogram extends Histogram {
   readonly #name: string;
   readonly #value: () => CumulativeBuckets | undefined;
-  /** Used only for the fields around the samples. */
+  /** An empty histogram that supplies every field except the samples. */
   readonly #frame: Histogram;
 
   constructor(name: string, help: string, value: () => CumulativeBuckets | undefined) {

@@ -1,4 +1,4 @@
-/** Counters of the HTTP endpoint. Paths, codes and reasons are from fixed sets. */
+/** The HTTP endpoint's counters. Paths, codes and reasons come from fixed sets. */
 import type { HttpReading } from './server-stats.ts';
 
 export type HttpPath =

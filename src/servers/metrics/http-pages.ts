@@ -1,4 +1,4 @@
-/** The responses of the HTTP endpoint by path, as pure functions. */
+/** Pure functions that produce the HTTP endpoint's response for each path. */
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { SystemClock } from '../../io/system-clock.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
@@ -21,9 +21,9 @@ export interface PageSources {
   readonly loop: LoopWatch;
   readonly lease: LeaseWatch;
   readonly scrapeList: ScrapeList;
-  /** Undefined with `--metrics none`. */
+  /** The metrics, or undefined with `--metrics none`. */
   readonly metrics: MetricsSource | undefined;
-  /** Of a secured node. */
+  /** The TLS identity, if the node is secured. */
   readonly identity: TlsIdentity | undefined;
 }
 
@@ -42,12 +42,12 @@ const PATHS: readonly HttpPath[] = [
   '/status.json',
 ];
 
-/** The path if it is known, else `other`. */
+/** Returns the path if it is known, and `other` otherwise. */
 export function knownPath(pathname: string): HttpPath {
   return PATHS.find((path) => path === pathname) ?? 'other';
 }
 
-/** `accept`: the header of the request. */
+/** Renders a page. `accept` is the request's Accept header. */
 export async function pageOf(path: HttpPath, accept: string, sources: PageSources): Promise<Page> {
   switch (path) {
     case '/':
@@ -69,7 +69,7 @@ export async function pageOf(path: HttpPath, accept: string, sources: PageSource
   }
 }
 
-/** OpenMetrics if the header accepts it and does not prefer plain text (RFC 9110 §12.5.1). */
+/** Selects OpenMetrics if the header accepts it and does not prefer plain text (RFC 9110 §12.5.1). */
 export function formatFor(accept: string): MetricsFormat {
   let openMetrics = 0;
   let text = 0;
@@ -96,7 +96,7 @@ function healthPage({ loop, lease }: PageSources): Page {
   return { status: 503, contentType: TEXT, body: 'the node loop is stalled\n' };
 }
 
-/** For callers who may not see more. */
+/** Returns only the readiness and the state, for callers that are not allowed to see the details. */
 export function readinessAlone({ handle }: PageSources): Page {
   const { status } = readyPage(handle);
   const body = JSON.stringify({ ready: status === 200, state: handle.view().state });
@@ -108,7 +108,7 @@ function readyPage(handle: NodeHandle, identity?: TlsIdentity): Page {
   const certificate = identity && certificateTime(identity.material, new SystemClock().wall());
   const { state, role, waiting } = view;
   const answer = {
-    // The disk hangs, and with it everything that writes (raft.md 12.4).
+    // A stalled disk blocks everything that writes (raft.md 12.4).
     ready: state === 'Operational' && view.ailment !== 'disk',
     node: view.id,
     state,

@@ -1,6 +1,6 @@
 /**
- * The HTTP endpoint of a node: metrics, health, readiness and service discovery, all read-only. Malformed requests are counted, and logged a few
- * times a minute at most.
+ * A node's read-only HTTP endpoint, which serves metrics, health, readiness and service discovery. Malformed requests
+ * are counted, and logged at most a few times per minute.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -23,33 +23,33 @@ import { ScrapeList, type ScrapeMemory } from './scrape-list.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
-/** Pages of another part of the node at the same port. */
+/** Pages that another component of the node serves on the same port. */
 export interface MorePages {
-  /** Whether it answers this request. */
+  /** Returns whether this component handles the request. */
   takes(request: IncomingMessage): boolean;
-  /** Resolves with the status of its answer. */
+  /** Handles the request and resolves with the HTTP status code. */
   answer(request: IncomingMessage, response: ServerResponse): Promise<number>;
-  /** Ends answers that would go on for ever. */
+  /** Ends responses that would otherwise stream indefinitely. */
   close(): void;
 }
 
 export interface HttpServerOptions {
   readonly handle: NodeHandle;
-  /** The listen address; port 0 means any free one. */
+  /** The listen address. Port 0 selects any free port. */
   readonly endpoint: Endpoint;
-  /** Limits connections; without it all are accepted. */
+  /** Limits connections. Without it, all connections are accepted. */
   readonly admit?: AdmitConnection | undefined;
-  /** Undefined: `/metrics` returns 404. */
+  /** The metrics. If this is undefined, `/metrics` returns 404. */
   readonly metrics: MetricsSource | undefined;
   readonly logger: Logger;
   readonly reportFailure: ReportFailure;
-  /** File that keeps the nodes of `/sd` across restarts; default: none. */
+  /** The file that preserves the nodes listed at `/sd` across restarts. By default, they are not saved. */
   readonly scrapeMemory?: ScrapeMemory | undefined;
-  /** Everybody may see all pages unless given. */
+  /** Controls access to the pages, which are public by default. */
   readonly access?: AccessControl | undefined;
-  /** `/healthz` fails after so long without a lease; 0 or undefined: never. */
+  /** The time without a lease after which `/healthz` fails. 0 or undefined disables this check. */
   readonly leaselessMs?: number;
-  /** Of a secured node. */
+  /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
   readonly console?: MorePages | undefined;
 }
@@ -57,24 +57,27 @@ export interface HttpServerOptions {
 export interface HttpServer extends AsyncDisposable {
   /** The listen address, with the actual port. */
   readonly local: Endpoint;
-  /** Listens at another address; responses under way are completed. Rejects with EndpointUnusableError: then it listens nowhere. */
+  /**
+   * Listens at another address; responses under way are completed. Rejects with EndpointUnusableError: then it listens
+   * nowhere.
+   */
   moveTo(endpoint: Endpoint): Promise<void>;
-  /** For `ServerStats.http`. */
+  /** Returns the statistics for `ServerStats.http`. */
   stats(): HttpReading;
-  /** Stops listening and closes all connections, after a short time for responses under way. */
+  /** Stops listening and closes all connections, after a short grace period for in-flight responses. */
   close(): Promise<void>;
 }
 
-/** Time limit for the headers of a request. */
+/** The timeout for receiving a request's headers. */
 const HEADERS_TIMEOUT_MS = 5_000;
 const REQUEST_TIMEOUT_MS = 10_000;
-/** Longer than 1.5 usual scrape intervals of 15 s, so that scrapers can reuse their connection. */
+/** This is more than 1.5 times the usual scrape interval of 15 s, so that scrapers can reuse their connection. */
 const KEEP_ALIVE_MS = 30_000;
 const HEADER_BYTES_MAX = 8_192;
-/** Node.js starts to answer all pipelined requests at once; one packet can hold thousands. */
+/** Node.js starts handling all pipelined requests immediately, and one packet can hold thousands of them. */
 const PIPELINED_MAX = 32;
 const CLOSE_GRACE_MS = 1_000;
-/** Between two log lines about malformed requests; the next one has their number. */
+/** The minimum interval between log lines about malformed requests. The next line reports how many occurred. */
 const GARBAGE_LOG_MS = 10_000;
 
 /** Rejects with EndpointUnusableError. */
@@ -116,7 +119,7 @@ class RunningServer implements HttpServer {
       onMalformed: () => this.#onGarbage('malformed'),
       onAcceptError: (error) => options.logger.log('error', 'httpServerFailed', { error: error.message }),
     });
-    // A server that does not listen checks its time limits only after this event.
+    // A server that is not listening enforces its timeouts only after this event.
     this.#server.emit('listening');
     this.#server.on('request', (request, response) => this.#onRequest(request, response));
     this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket));
@@ -166,7 +169,7 @@ class RunningServer implements HttpServer {
     const grace = setTimeout(() => this.#server.closeAllConnections(), CLOSE_GRACE_MS);
     const connectionsEnded = this.#listener.close();
     this.#server.closeIdleConnections();
-    // Ends its checks of time limits.
+    // This stops the server's periodic timeout checks.
     this.#server.close();
     await connectionsEnded;
     clearTimeout(grace);
@@ -194,7 +197,7 @@ class RunningServer implements HttpServer {
     });
   }
 
-  /** Closes a connection that has too many unanswered requests. */
+  /** Returns whether to handle the request, and closes a connection that has too many pending requests. */
   #admit(socket: Duplex, response: ServerResponse): boolean {
     if (socket.destroyed) return false;
     const count = this.#unanswered.get(socket) ?? 0;
@@ -238,12 +241,12 @@ class RunningServer implements HttpServer {
 
   #onGarbage(reason: GarbageReason): void {
     this.#counts.onGarbage(reason);
-    // A closed connection is not malformed.
+    // A connection that was reset is not logged as malformed.
     if (reason !== 'reset') this.#garbage.note(reason);
   }
 }
 
-/** Logs the first at once, then one line in ten seconds at most. */
+/** Logs the first malformed request immediately, and then at most one line every ten seconds. */
 class GarbageLog {
   readonly #logger: Logger;
   readonly #handle: NodeHandle;
@@ -292,7 +295,7 @@ function send(request: IncomingMessage, response: ServerResponse, page: Page): v
     'X-Content-Type-Options': 'nosniff',
     ...(page.status === 401 ? { 'WWW-Authenticate': AUTHENTICATE } : {}),
     ...(page.status === 405 ? { Allow: 'GET, HEAD' } : {}),
-    // The body is not read, so the connection is closed.
+    // Close the connection, because the request body is not read.
     ...(hasBody(request) ? { Connection: 'close' } : {}),
   });
   response.end(request.method === 'HEAD' ? undefined : body);
@@ -316,7 +319,7 @@ function garbageReason(code: string | undefined): GarbageReason {
   }
 }
 
-/** Closes the connection after a moment, even if the client does not. */
+/** Closes the connection after a short delay, even if the client does not. */
 function destroyLater(socket: Duplex): void {
   const timer = setTimeout(() => socket.destroy(), CLOSE_GRACE_MS).unref();
   socket.once('close', () => clearTimeout(timer));

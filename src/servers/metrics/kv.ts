@@ -1,4 +1,4 @@
-/** The key-value store, and requests to it on this node. */
+/** Metrics for the key-value store and the requests to it on this node. */
 import type { Families } from './families.ts';
 
 export function registerKv(families: Families): void {

@@ -1,14 +1,14 @@
-/** Tells a node that has had no lease for so long that its process should be replaced. */
+/** Detects that a node has been without a lease for so long that its process should be replaced. */
 import type { NodeHandle } from '../../api/node-handle.ts';
 
 export class LeaseWatch {
   readonly #handle: NodeHandle;
   readonly #longestMs: number;
   readonly #unsubscribe: () => void;
-  /** By the clock of the node. The first lease is awaited, too. */
+  /** The time since which the node has had no lease, on the node's clock. Waiting for the first lease counts too. */
   #since: number;
 
-  /** 0: there is no limit. */
+  /** A `longestMs` of 0 disables the check. */
   constructor(handle: NodeHandle, longestMs: number) {
     this.#handle = handle;
     this.#longestMs = longestMs;
@@ -19,7 +19,7 @@ export class LeaseWatch {
   }
 
   get isLost(): boolean {
-    // Nodes that only gossip never have one.
+    // Nodes that only take part in gossip never hold a lease.
     const { holdsLease, kind } = this.#handle.view();
     if (this.#longestMs === 0 || holdsLease || kind === 'non-member') return false;
     return this.#handle.now() - this.#since >= this.#longestMs;

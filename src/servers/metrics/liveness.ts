@@ -1,4 +1,4 @@
-/** Liveness pings. */
+/** Metrics for liveness pings. */
 import type { Families } from './families.ts';
 
 export function registerLiveness(families: Families): void {

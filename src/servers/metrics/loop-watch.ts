@@ -1,6 +1,6 @@
 /**
- * Detects a node loop that hangs. Gossip wakes the loop several times a second, so its counter must change between checks. Checks are counted, not
- * seconds, so that a suspended process gets a chance to catch up.
+ * Detects a hung node loop. Gossip wakes the loop several times a second, so its counter must change between checks.
+ * The limit is a number of checks instead of a duration, so that a suspended process gets a chance to catch up.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 
@@ -28,7 +28,7 @@ export class LoopWatch {
     return !this.#stopped && this.#still < LOOKS_WITHOUT_A_TURN_MAX;
   }
 
-  /** One check; a timer does this every 2.5 seconds. */
+  /** Performs one check. A timer calls this every 2.5 seconds. */
   look(): void {
     const { turns } = this.#handle.stats().loop;
     this.#still = turns === this.#turns ? this.#still + 1 : 0;

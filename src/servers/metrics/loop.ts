@@ -1,4 +1,4 @@
-/** The event loop of the node. */
+/** Metrics for the node's event loop. */
 import type { Families } from './families.ts';
 
 export function registerLoop(families: Families): void {

@@ -1,4 +1,4 @@
-/** The pages with metrics, written by prom-client. Loaded with the first scrape. */
+/** Renders the metrics pages with prom-client. This module is loaded on the first scrape. */
 import { Registry, type RegistryContentType } from 'prom-client';
 import { registerClusterfunk } from './clusterfunk.ts';
 import { Families, type Reading } from './families.ts';
@@ -17,7 +17,7 @@ import { registerSharding } from './sharding.ts';
 import { registerStorage } from './storage.ts';
 import { registerSwim } from './swim.ts';
 
-/** Name and description of a metric, without samples. */
+/** A metric's name and description, without samples. */
 export interface FamilyDescription {
   readonly name: string;
   readonly type: string;
@@ -26,12 +26,12 @@ export interface FamilyDescription {
 }
 
 export class MetricPages {
-  /** One registry per format, since prom-client renames counters permanently when it writes OpenMetrics. */
+  /** One registry per format, because prom-client permanently renames counters when it writes OpenMetrics. */
   readonly #registries: Map<MetricsFormat, Registry> = new Map();
   readonly #clusterfunk: Registry = new Registry();
   readonly #read: () => Reading;
 
-  /** `read`: the snapshot of the present scrape. */
+  /** `read` returns the snapshot for the current scrape. */
   constructor(read: () => Reading) {
     this.#read = read;
     registerClusterfunk(new Families(this.#clusterfunk, read));
@@ -41,7 +41,7 @@ export class MetricPages {
     return written(page === 'clusterfunk' ? this.#clusterfunk : this.#registryOf(page));
   }
 
-  /** All metrics of `/metrics`, in this order. */
+  /** Describes all metrics at `/metrics`, in the order in which they appear. */
   async describe(): Promise<FamilyDescription[]> {
     const families = await this.#registryOf('text').getMetricsAsJSON();
     return families.map(({ name, type, help, values }) => ({
@@ -83,7 +83,7 @@ async function written(registry: Registry): Promise<RenderedMetrics> {
   return { contentType: registry.contentType, body: await registry.metrics() };
 }
 
-/** The type of prom-client allows only one format per registry, its code allows both. */
+/** prom-client's types fix the format of a registry, but its implementation supports both. */
 function asOpenMetrics(registry: Registry<RegistryContentType>): void {
   registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE);
 }

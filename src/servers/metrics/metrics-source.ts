@@ -1,4 +1,7 @@
-/** The interface between HTTP server and metrics. In a file of its own, so that a node without metrics does not load prom-client. */
+/**
+ * The interface between the HTTP server and the metrics. It is in a separate file so that a node without metrics does
+ * not load prom-client.
+ */
 
 export type MetricsFormat = 'text' | 'openmetrics';
 

@@ -1,4 +1,7 @@
-/** All metrics of a node. Nothing is sampled in the background: each scrape takes one snapshot of the node. */
+/**
+ * Provides all of a node's metrics. Nothing is sampled in the background. Instead, each scrape takes one snapshot of
+ * the node.
+ */
 import { present } from '../../base/assert.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { certificateTime } from '../../io/tls/certificate-time.ts';
@@ -11,12 +14,12 @@ import type { ServerStats } from './server-stats.ts';
 
 export interface NodeMetricsOptions {
   readonly handle: NodeHandle;
-  /** Version of the package. */
+  /** The package version. */
   readonly version: string;
-  /** Unix milliseconds. */
+  /** Returns the Unix time in milliseconds. */
   readonly wall: () => number;
   readonly servers?: ServerStats;
-  /** Of a secured node. */
+  /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
 }
 
@@ -39,7 +42,7 @@ export class NodeMetrics implements MetricsSource {
     return this.#written('clusterfunk');
   }
 
-  /** All metrics of `/metrics`, in this order. */
+  /** Describes all metrics at `/metrics`, in the order in which they appear. */
   async describe(): Promise<FamilyDescription[]> {
     const pages = await this.#loaded();
     this.#take();

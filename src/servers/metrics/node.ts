@@ -1,4 +1,4 @@
-/** State and identity of the node. */
+/** Metrics for the node's state and identity. */
 import type { NodeRole, NodeState } from '../../model/node-state.ts';
 import type { NodeView, Waiting } from '../../model/node-view.ts';
 import { TAG_CLUSTER_ID, TAG_SERVICE_NAME, TAG_YIELDS } from '../../model/tags.ts';

@@ -1,4 +1,4 @@
-/** Streams between nodes, for Raft and shard leases. */
+/** Metrics for the streams between nodes, which carry Raft messages and shard leases. */
 import type { Families } from './families.ts';
 
 export function registerPeers(families: Families): void {

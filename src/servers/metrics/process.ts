@@ -1,9 +1,15 @@
-/** Metrics of the process by prom-client: memory, handles, garbage collection, event-loop lag, and CPU time since the first scrape. */
+/**
+ * Process metrics from prom-client, which cover memory, handles, garbage collection, event loop lag and CPU time.
+ * Collection starts with the first scrape, but CPU time is counted from the start of the process.
+ */
 import { collectDefaultMetrics, type Registry } from 'prom-client';
 import { TIMER_MS_MAX } from '../../base/timer-limit.ts';
 import type { Families } from './families.ts';
 
-/** Left out: gauges with names of counters, which `promtool check metrics` and OpenMetrics parsers refuse. */
+/**
+ * These gauges are omitted because they are named like counters, which `promtool check metrics` and OpenMetrics parsers
+ * reject.
+ */
 const MISNAMED: readonly string[] = [
   'nodejs_active_handles_total',
   'nodejs_active_requests_total',
@@ -11,8 +17,8 @@ const MISNAMED: readonly string[] = [
 ];
 
 /**
- * Left out: they need a timer that wakes the process every 50 ms, which doubled the CPU time of an idle node. `funknode_loop_delay_p99_seconds`
- * uses the timers of the node instead.
+ * These metrics are omitted because they need a timer that wakes the process every 50 ms, which doubles an idle node's
+ * CPU time. `funknode_loop_delay_p99_seconds` uses the node's own timers instead.
  */
 const SAMPLED: readonly string[] = ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99'].map(
   (which) => `nodejs_eventloop_lag_${which}_seconds`,

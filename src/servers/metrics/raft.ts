@@ -1,8 +1,8 @@
-/** Raft. No samples on a node without a log. */
+/** Metrics for Raft. They have no samples on a node without a log. */
 import { boundedEntries } from './bounded-entries.ts';
 import type { Families } from './families.ts';
 
-/** At most seven voters and one learner at a time; more would be a bug. */
+/** There are at most seven voters and one learner at a time, so exceeding this limit would be a bug. */
 const FOLLOWERS_MAX = 16;
 
 const AILMENT_VALUES = { none: 0, loop: 1, disk: 2 } as const;

@@ -1,4 +1,7 @@
-/** Requests that routers of the application forwarded to owners of shards, up to a second old. */
+/**
+ * Metrics for the requests that the application's routers forward to shard owners. The values can be up to a second
+ * old.
+ */
 import type { Families } from './families.ts';
 
 export function registerRouting(families: Families): void {

@@ -1,6 +1,6 @@
 /**
- * Saves the other nodes for Prometheus in the data directory. After a restart, a node that has died meanwhile is still listed, so that alerts on it
- * continue.
+ * Saves the other nodes' Prometheus targets in the data directory. After a restart, a node that has died in the
+ * meantime is still listed, so that alerts about it keep firing.
  */
 import { readFile } from 'node:fs/promises';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -13,29 +13,31 @@ const REMEMBERED_MS = 86_400_000;
 
 interface Remembered {
   readonly target: ScrapeTarget;
-  /** When it was last alive, Unix milliseconds. */
+  /** The time at which the node was last seen alive, in Unix milliseconds. */
   readonly seenMs: number;
 }
 
 export interface ScrapeMemory {
-  /** The file. */
+  /** The path of the file in which the list is saved. */
   readonly path: string;
-  /** Unix milliseconds. */
+  /** Returns the Unix time in milliseconds. */
   readonly wall: () => number;
 }
 
 export class ScrapeList {
   readonly #handle: NodeHandle;
   readonly #memory: ScrapeMemory | undefined;
-  /** By node. */
+  /** The remembered targets, keyed by node. */
   readonly #others: Map<string, Remembered>;
-  /** Members seen by gossip in this run: they are removed here when gossip removes them. */
+  /**
+   * The members that gossip has seen since this node started. They are removed from the list when gossip removes them.
+   */
   readonly #seen: Set<string> = new Set();
   readonly #timer: NodeJS.Timeout | undefined;
   #saved = '';
   #saving: Promise<void> = Promise.resolve();
 
-  /** Without `path`, nothing is saved. An unreadable file is replaced. */
+  /** Loads the saved list. Without `memory`, nothing is saved. An unreadable file is replaced. */
   static async open(handle: NodeHandle, memory: ScrapeMemory | undefined): Promise<ScrapeList> {
     const text = memory === undefined ? '' : await readFile(memory.path, 'utf8').catch(() => '');
     return new ScrapeList(handle, memory, parse(text));
@@ -63,7 +65,7 @@ export class ScrapeList {
       if (name !== view.id) this.#others.set(name, { target, seenMs });
     }
     const addresses = new Set(known.flatMap(({ targets }) => targets));
-    // Another node has this address now.
+    // Skip a remembered node if another node has taken over its address.
     const remembered = [...this.#others].filter(
       ([name, { target }]) => !present.has(name) && !target.targets.some((address) => addresses.has(address)),
     );
@@ -80,7 +82,7 @@ export class ScrapeList {
   #save({ path }: ScrapeMemory): void {
     this.targets();
     const text = JSON.stringify([...this.#others.values()]);
-    // Small changes of the time are not written; it is updated once an hour.
+    // Round the times, so that they cause a write only once an hour.
     const facts = JSON.stringify(
       [...this.#others.values()].map(({ target, seenMs }) => [target, Math.floor(seenMs / 3_600_000)]),
     );
@@ -102,7 +104,7 @@ function parse(text: string): Remembered[] {
     const read: unknown = JSON.parse(text);
     return Array.isArray(read) ? read.filter(isRemembered) : [];
   } catch {
-    // The file is damaged.
+    // The file is corrupt.
     return [];
   }
 }

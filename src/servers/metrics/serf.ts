@@ -1,4 +1,4 @@
-/** Serf: members and Lamport clocks. */
+/** Metrics for Serf members and Lamport clocks. */
 import type { MemberStatus } from '../../model/member.ts';
 import type { MemberView } from '../../model/node-view.ts';
 import type { Families } from './families.ts';

@@ -1,6 +1,6 @@
 /**
- * Statistics of the servers of a node. Servers do not import each other: `node/` passes functions that read them. A server that does not run is
- * undefined and has no samples.
+ * The statistics of a node's servers. Servers do not import each other, so `node/` passes in functions that read the
+ * statistics. A server that is not running is undefined and has no samples.
  */
 import type { ListenerUsage } from '../../model/connection-budget.ts';
 
@@ -8,9 +8,9 @@ export interface ServerStats {
   readonly management?: () => ManagementReading | undefined;
   readonly discovery?: () => DiscoveryReading | undefined;
   readonly http?: () => HttpReading | undefined;
-  /** The Serf agent RPC. */
+  /** Returns the statistics of the Serf agent RPC server. */
   readonly serfRpc?: () => SerfRpcReading | undefined;
-  /** Internal errors by entry point. */
+  /** Returns the number of internal errors per entry point. */
   readonly failures?: () => LabelledCounts;
   readonly reloadFailures?: () => number;
   readonly listeners?: () => readonly ListenerUsage[];
@@ -20,7 +20,7 @@ export type LabelledCounts = readonly (readonly [label: string, count: number])[
 
 export interface ManagementReading {
   readonly requests: readonly { readonly method: string; readonly code: string; readonly count: number }[];
-  /** Calls forwarded to the leader. */
+  /** The number of calls forwarded to the leader. */
   readonly forwarded: number;
   readonly streams: number;
   readonly connections: number;
@@ -30,7 +30,7 @@ export interface ManagementReading {
 }
 
 export interface DiscoveryReading {
-  /** Nodes of our cluster that mDNS currently finds. */
+  /** The number of this cluster's nodes that are currently visible through mDNS. */
   readonly found: number;
   readonly dropped: Readonly<Record<string, number>>;
 }
@@ -38,7 +38,7 @@ export interface DiscoveryReading {
 export interface HttpReading {
   readonly connections: number;
   readonly requests: readonly { readonly path: string; readonly code: string; readonly count: number }[];
-  /** Connections without valid HTTP, or beyond the limit. */
+  /** The number of connections that did not send valid HTTP or exceeded the connection limit, by reason. */
   readonly garbage: Readonly<Record<string, number>>;
 }
 
@@ -46,9 +46,9 @@ export interface SerfRpcReading {
   readonly open: number;
   readonly accepted: number;
   readonly requests: number;
-  /** Records dropped because clients were too slow. */
+  /** The number of records dropped because clients were too slow. */
   readonly recordsLost: number;
   readonly wrongKeys: number;
-  /** Connections closed by the node, by reason. */
+  /** The number of connections closed by the node, by reason. */
   readonly cut: Readonly<Record<string, number>>;
 }

@@ -1,6 +1,6 @@
 /**
- * The list of nodes for Prometheus, in the format of its HTTP service discovery (`http_sd_configs`). Every node returns all nodes, so Prometheus
- * needs only one address.
+ * Lists the nodes in the format of Prometheus HTTP service discovery (`http_sd_configs`). Every node returns all nodes,
+ * so Prometheus needs only one address.
  */
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { MemberStatus } from '../../model/member.ts';
@@ -13,19 +13,19 @@ export interface ScrapeTarget {
 }
 
 const TAG_EP_METRICS = 'ep.metrics';
-/** Accepted values of the label: tags come from other nodes, and label values must be from a fixed set. */
+/** The accepted label values. Tags come from other nodes, and label values must come from a fixed set. */
 const KINDS: readonly string[] = ['voter', 'non-voter', 'non-member'];
 
 /**
- * All members that publish `ep.metrics` or `ep.http`, except those that have left. Failed ones stay, since alerts use `up == 0`, unless another
- * node has their address.
+ * Returns all members that publish `ep.metrics` or `ep.http`, except those that have left. Failed members stay listed
+ * because alerts use `up == 0`, unless another node has taken over their address.
  */
 export function scrapeTargets(view: NodeView): ScrapeTarget[] {
   const taken = new Set(view.members.flatMap((member) => (member.status === 'alive' ? addressOf(member) : [])));
   return view.members.flatMap((member) => {
     const target = isGone(member.status) ? undefined : addressOf(member);
     if (target === undefined || (member.status === 'failed' && taken.has(target))) return [];
-    // Not `role` or `kind`: Prometheus would rename the same labels of our own metrics.
+    // The label is not named `role` or `kind`, because Prometheus would then rename those labels on our own metrics.
     const kind = member.tags.get(TAG_ROLE) ?? '';
     return [
       {
@@ -36,7 +36,7 @@ export function scrapeTargets(view: NodeView): ScrapeTarget[] {
   });
 }
 
-/** It has left. */
+/** Returns whether the member has left. */
 export function isGone(status: MemberStatus): boolean {
   return status === 'left' || status === 'none';
 }

@@ -1,8 +1,10 @@
-/** Management, discovery, HTTP and the Serf agent RPC. No samples for servers that do not run. */
+/**
+ * Metrics for the management, discovery, HTTP and Serf agent RPC servers. Servers that are not running have no samples.
+ */
 import { boundedEntries } from './bounded-entries.ts';
 import type { Families } from './families.ts';
 
-/** Methods and codes are from fixed sets; this limit is for safety. */
+/** Methods and codes come from fixed sets, so this limit is only a safeguard. */
 const METHOD_CODES_MAX = 400;
 const REASONS_MAX = 32;
 

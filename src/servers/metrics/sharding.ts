@@ -1,4 +1,4 @@
-/** Shard map, shard leases, and changes of the map. */
+/** Metrics for the shard map, shard leases and map changes. */
 import type { Families } from './families.ts';
 
 export function registerSharding(families: Families): void {

@@ -1,10 +1,13 @@
-/** The status page: the members as this node sees them, as HTML and JSON. Values from other nodes are escaped. */
+/**
+ * Renders the status page, which shows the members as this node sees them, as HTML or JSON. Values from other nodes are
+ * escaped.
+ */
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import { TAG_DRAINED, TAG_ROLE, TAG_SERVICE_NAME } from '../../model/tags.ts';
 import { formatShortDuration } from '../../model/text/durations.ts';
 
-/** Rows of the HTML page; the JSON has all. */
+/** The maximum number of rows in the HTML page. The JSON lists all members. */
 const ROWS_MAX = 2_000;
 
 export interface StatusReading {
@@ -14,7 +17,7 @@ export interface StatusReading {
   readonly state: string;
   readonly role: string;
   readonly leader: string | null;
-  /** Number of members by state. */
+  /** The number of members in each state. */
   readonly counts: Readonly<Record<string, number>>;
   readonly members: readonly MemberReading[];
 }
@@ -24,17 +27,19 @@ export interface MemberReading {
   readonly status: string;
   readonly address: string;
   readonly isDrained: boolean;
-  /** `meta.serviceName`; empty for a plain Serf agent. */
+  /** The value of `meta.serviceName`, which is empty for a plain Serf agent. */
   readonly service: string;
-  /** `voter`, `non-voter`, `non-member`, or empty. */
+  /** One of `voter`, `non-voter` and `non-member`, or an empty string. */
   readonly kind: string;
-  /** Milliseconds since this node first saw it. */
+  /** The number of seconds since this node first saw the member. */
   readonly knownSeconds: number;
-  /** Published endpoints by name. */
+  /** The published endpoints, by name. */
   readonly endpoints: Readonly<Record<string, string>>;
 }
 
-/** `now`: on the clock of the view. Live members first, then the others, each sorted by name. */
+/**
+ * Builds the status, with live members first and then the others, each sorted by name. `now` is on the view's clock.
+ */
 export function statusReading(view: NodeView, now: number): StatusReading {
   const own = view.members.find((member) => member.name === view.id);
   const members = [...view.members].sort((a, b) => Number(isGone(a)) - Number(isGone(b)) || (a.name < b.name ? -1 : 1));
@@ -70,7 +75,7 @@ function memberReading(member: MemberView, now: number): MemberReading {
   };
 }
 
-/** `links`: other pages of this endpoint. No scripts, styles or external content. */
+/** Renders the page without scripts, styles or external content. `links` lists the endpoint's other pages. */
 export function statusHtml(reading: StatusReading, links: readonly string[]): string {
   const { node, cluster, service, state, role, leader, counts, members } = reading;
   const shown = members.slice(0, ROWS_MAX).map(memberRow);

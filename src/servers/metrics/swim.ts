@@ -1,8 +1,8 @@
-/** SWIM: failure detector and gossip transport. */
+/** Metrics for the SWIM failure detector and the gossip transport. */
 import { boundedEntries } from './bounded-entries.ts';
 import type { Families } from './families.ts';
 
-/** Reasons of dropped packets are from a fixed set; this limit is for safety. */
+/** The reasons for dropped packets come from a fixed set, so this limit is only a safeguard. */
 const REASONS_MAX = 48;
 
 export function registerSwim(families: Families): void {

@@ -1,4 +1,4 @@
-/** Routing for servers in the style of fetch: a request is served here or by the owner of its shard. */
+/** Routing for fetch-style servers. A request is served either locally or by the owner of its shard. */
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
@@ -15,11 +15,14 @@ import type { Here } from './shard-router.ts';
 
 interface FetchCall {
   readonly request: Request;
-  /** The second argument of the server's call. */
+  /** The second argument that the server passes to its handler. */
   readonly connection: unknown;
 }
 
-/** Where servers put the caller's address: our own form, then Deno's, Bun's and that of `@hono/node-server`. */
+/**
+ * The places where servers put the caller's address: our own format, followed by those of Deno, Bun and
+ * `@hono/node-server`.
+ */
 interface Connection {
   readonly remoteAddress?: unknown;
   readonly remoteAddr?: { readonly hostname?: unknown };
@@ -27,12 +30,18 @@ interface Connection {
   readonly incoming?: { readonly socket?: { readonly remoteAddress?: unknown } };
 }
 
-/** Status codes of responses without a body; the constructor of Response refuses one. */
+/** The status codes of responses that have no body. The `Response` constructor rejects a body for them. */
 const BODYLESS: readonly number[] = [204, 205, 304];
-/** The caller has closed the connection (nginx's "client closed request"). Nobody receives this response. */
+/**
+ * The status for a caller that has closed the connection (nginx's "client closed request"). This response is never
+ * delivered.
+ */
 const GONE = 499;
 
-/** Rejects only with the error of `handle`, which the server or framework turns into its own error page. */
+/**
+ * Serves a request. Rejects only with an error from `handle`, which the server or framework turns into its own error
+ * page.
+ */
 export async function serveFetch(
   { router, bring }: HttpHost,
   call: FetchCall,
@@ -60,7 +69,7 @@ export async function serveFetch(
     router.failures.inHandler(error, request.method);
     throw error;
   } finally {
-    // The body may still be streaming, but the handler has decided under the fencing token.
+    // The body may still be streaming, but the handler has already made its decisions under the fencing token.
     here?.end();
   }
 }
@@ -73,7 +82,7 @@ function headOf(call: FetchCall, shardOf: ShardOf<Request>): RequestHead {
   addForwardedFor(headers, callerAddress(call));
   const source = request.body;
   if (source !== null && headers['content-length'] === undefined) headers['transfer-encoding'] = 'chunked';
-  // Servers give a GET no body even if it had one, and the owner would wait for it.
+  // Servers drop the body of a GET request, so remove the header or the owner would wait for that body.
   if (source === null && headers['content-length'] !== '0') delete headers['content-length'];
   const body = (): RequestBody => {
     if (request.bodyUsed || source?.locked === true) {
@@ -104,7 +113,11 @@ function callerAddress({ request, connection }: FetchCall): string | undefined {
   return typeof address === 'string' && isIP(address) !== 0 ? address : undefined;
 }
 
-/** @throws {RangeError} for a status outside 200 to 599, which a Response cannot have. */
+/**
+ * Converts the owner's response to a `Response`.
+ *
+ * @throws {RangeError} if the status is outside the range of 200 to 599 that a `Response` allows.
+ */
 function responseOf(message: IncomingMessage, method: string): Response {
   const status = message.statusCode ?? 502;
   const isBodyless = method === 'HEAD' || BODYLESS.includes(status);
@@ -122,7 +135,10 @@ function responseOf(message: IncomingMessage, method: string): Response {
   }
 }
 
-/** Not `Readable.toWeb`: in Node.js 20 it throws an uncaught exception when the stream is cancelled while data arrives. */
+/**
+ * Converts a response body to a web stream. `Readable.toWeb` is not used, because in Node.js 20 it throws an uncaught
+ * exception if the stream is canceled while data is arriving.
+ */
 function webStream(message: IncomingMessage): ReadableStream<Uint8Array> {
   const chunks: AsyncIterator<Buffer, undefined> = message[Symbol.asyncIterator]();
   return new ReadableStream({
@@ -135,7 +151,10 @@ function webStream(message: IncomingMessage): ReadableStream<Uint8Array> {
   });
 }
 
-/** A copy, since headers of a Response may be frozen. A network error or a switch of protocols cannot be copied. */
+/**
+ * Returns a copy of the response with additional headers, because a `Response`'s headers may be immutable. A network
+ * error or a protocol switch cannot be copied, and is returned unchanged.
+ */
 function signed(response: Response, headers: Readonly<Record<string, string>>): Response {
   if (response.status < 200 || response.status > 599) return response;
   const all = new Headers(response.headers);

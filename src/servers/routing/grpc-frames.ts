@@ -1,4 +1,7 @@
-/** Messages in the body of a gRPC call: a byte that says whether it is compressed, its size in 32 bits, and the message (gRPC over HTTP/2, "Length-Prefixed-Message"). */
+/**
+ * Encodes and decodes the messages in the body of a gRPC call. Each consists of a compression flag byte, a 32-bit size,
+ * and the message itself (gRPC over HTTP/2, "Length-Prefixed-Message").
+ */
 
 const HEAD_BYTES = 5;
 const NO_BYTES: Buffer = Buffer.alloc(0);
@@ -23,7 +26,11 @@ export class FrameReader {
     this.#messageBytesMax = messageBytesMax;
   }
 
-  /** Returns the messages that are complete with this chunk. @throws {FrameError} for a message that is too long or compressed. */
+  /**
+   * Returns the messages that this chunk completes.
+   *
+   * @throws {FrameError} if a message is too long or compressed.
+   */
   push(chunk: Buffer): Buffer[] {
     this.#parts.push(chunk);
     this.#held += chunk.length;
@@ -32,7 +39,7 @@ export class FrameReader {
     return messages;
   }
 
-  /** Whether the body ended inside a message. */
+  /** Whether the data received so far ends in the middle of a message. */
   get isInside(): boolean {
     return this.#held > 0;
   }

@@ -1,4 +1,7 @@
-/** Routing for grpc-js servers: which methods are routed by what, and the interceptor that does it. */
+/**
+ * Routing for grpc-js servers. This module defines how each method is routed, and provides the interceptor that routes
+ * the calls.
+ */
 import {
   type Metadata,
   type MethodDefinition,
@@ -18,13 +21,13 @@ import { GRPC_ARGUMENTS } from './routing-arguments.ts';
 import type { ShardRouter } from './shard-router.ts';
 
 /**
- * How the shard of a call is found: from its only or first message, or from its metadata alone. Return an integer from 0 to `shardCount` - 1; any
- * other value or an exception refuses the call with INVALID_ARGUMENT. It must be synchronous, and may be called again when the number of shards
- * changes.
+ * Determines the shard of a call, either from its first (or only) message or from its metadata alone. The function must
+ * return an integer from 0 to `shardCount` - 1. If it returns anything else or throws, the call is rejected with
+ * INVALID_ARGUMENT. It must be synchronous, and may be called again if the number of shards changes.
  */
 export type MethodRoute<Request> =
   | {
-      /** Returns the shard of a call from its only or first message. */
+      /** Returns the shard of a call from its first (or only) message. */
       shardOf(request: Request, shardCount: number): number;
     }
   | {
@@ -44,15 +47,15 @@ export type ServiceRoutes<Service extends ServiceDefinition> = {
 
 export interface GrpcRoutingOptions {
   /**
-   * The size of the largest response message that is forwarded, in bytes. The server's own limit applies to requests.
-   * Default: 16 MiB.
+   * The maximum size of a forwarded response message, in bytes. Requests are subject to the server's own limit. The
+   * default is 16 MiB.
    */
   readonly messageBytesMax?: number;
 }
 
 const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Removes a fencing token that the caller sent, which {@link servedOwnership} would take for this node's. */
+/** Removes any fencing token that the caller sent, which {@link servedOwnership} would mistake for this node's. */
 const UNROUTED: Responder = {
   start: (next) =>
     next({
@@ -64,13 +67,16 @@ const UNROUTED: Responder = {
 };
 
 /**
+ * Routes the calls to a grpc-js server to the owners of their shards.
+ *
  * ```ts
  * const routing = new GrpcRouting(new ShardRouter(node, { service: 'shop' }));
  * const server = new Server({ interceptors: [routing.interceptor] });
  * server.addService(routing.service(ShopService, { Buy: { shardOf: (order, count) => shardOfString(order.customer, count) } }), handlers);
  * ```
  *
- * Handlers are called only for shards that this node owns at that time. Methods without a route are always served here.
+ * Handlers are called only for shards that this node owns at the time of the call. Methods without a route are always
+ * served locally.
  */
 export class GrpcRouting implements Disposable {
   static {
@@ -88,7 +94,10 @@ export class GrpcRouting implements Disposable {
     this.#messageBytesMax = options.messageBytesMax ?? MESSAGE_BYTES_MAX;
   }
 
-  /** For the option `interceptors` of the server. Without it, handlers of routed methods receive undecoded messages. */
+  /**
+   * The interceptor to pass in the server's `interceptors` option. Without it, the handlers of routed methods receive
+   * undecoded messages.
+   */
   get interceptor(): ServerInterceptor {
     return (method, call) => {
       const route = this.#routes.get(method.path);
@@ -98,12 +107,15 @@ export class GrpcRouting implements Disposable {
     };
   }
 
-  /** Connections to owners that are open. */
+  /** The number of open connections to shard owners. */
   get connections(): number {
     return this.#sessions.open;
   }
 
-  /** The definition to add to the server in place of `service`: messages of routed methods are decoded only on the node that serves them. */
+  /**
+   * Returns the definition to add to the server instead of `service`. With it, the messages of routed methods are
+   * decoded only on the node that serves them.
+   */
   service<Service extends ServiceDefinition>(service: Service, routes: ServiceRoutes<Service>): Service {
     const unknown = Object.keys(routes).find((name) => !Object.hasOwn(service, name));
     if (unknown !== undefined)
@@ -135,7 +147,10 @@ export class GrpcRouting implements Disposable {
   }
 }
 
-/** Shard and fencing token of a routed call, from `call.metadata` in its handler; undefined in other methods. */
+/**
+ * Returns the shard and fencing token of a routed call. Pass `call.metadata` from within the handler. Returns undefined
+ * for methods that are not routed.
+ */
 export function servedOwnership(metadata: Metadata): Ownership | undefined {
   checkCall({ metadata: fields({ get: callback }) }, metadata);
   const shard = metadata.get(HEADER_SHARD)[0];

@@ -1,4 +1,4 @@
-/** Routing for the requests of an `http` server: served here, or forwarded to the owner of their shard. */
+/** Routing for `http` servers. A request is either served locally or forwarded to the owner of its shard. */
 import type { IncomingMessage, InformationEvent, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { finished } from 'node:stream';
@@ -16,10 +16,10 @@ interface Exchange {
   readonly response: ServerResponse;
 }
 
-/** One `close` listener for each connection, however many requests are pipelined on it. */
+/** Lets each connection have a single `close` listener, regardless of how many requests are pipelined on it. */
 const closeListeners: WeakMap<Socket, Set<() => void>> = new WeakMap();
 
-/** Never rejects. */
+/** Serves or forwards a request. Never rejects. */
 export async function serveRequest(
   { router, bring }: HttpHost,
   exchange: Exchange,
@@ -46,10 +46,11 @@ export async function serveRequest(
   };
   try {
     earlierHeaders = response.getHeaderNames();
-    // For example a write after the end, which would otherwise be an uncaught exception.
+    // Handle errors such as a write after end, which would otherwise be uncaught exceptions.
     response.on('error', fail);
     const { signal, whenOver } = watch(exchange);
-    // Middleware that listens to the body must not make it flow past while the owner is looked for.
+    // Pause the body, because middleware that listens to it would otherwise drain it while the owner is being looked
+    // up.
     const wasFlowing = request.readableFlowing === true;
     if (wasFlowing) request.pause();
     const head = incomingHead(request, shardOf, { signal, withBody: true });
@@ -66,7 +67,10 @@ export async function serveRequest(
   }
 }
 
-/** `signal`: the caller has gone before its request and response were complete. `whenOver`: the response has ended, in whatever way. */
+/**
+ * Monitors a request. `signal` is aborted if the caller disconnects before the request and response are complete.
+ * `whenOver` registers a callback that runs when the response has ended for any reason.
+ */
 function watch({ request, response }: Exchange): { signal: AbortSignal; whenOver: (end: () => void) => void } {
   const gone = new AbortController();
   let isOver = false;
@@ -81,7 +85,8 @@ function watch({ request, response }: Exchange): { signal: AbortSignal; whenOver
   };
   if (request.socket.destroyed || response.destroyed) abort();
   else {
-    // The response of a pipelined request gets no `close` while it waits for its turn, and an upload may outlast its response.
+    // A pipelined request's response emits no `close` while it is waiting for its turn, and an upload may outlast its
+    // response.
     const unwatch = onClose(request.socket, abort);
     response.once('close', () => {
       if (response.writableFinished) end();
@@ -110,8 +115,9 @@ function onClose(socket: Socket, listener: () => void): () => void {
 }
 
 /**
- * Passes an interim response on. It is dropped for HTTP/1.0, which has none, and while the connection is busy with an earlier response or not being
- * read. `writeEarlyHints` is not used, because it refuses valid links and repeated headers.
+ * Forwards an interim response. It is dropped for HTTP/1.0, which has no interim responses, and while the connection is
+ * busy with an earlier response or is not being read. `writeEarlyHints` is not used, because it rejects valid links and
+ * repeated headers.
  */
 function inform({ request, response }: Exchange, { statusCode, statusMessage, rawHeaders }: InformationEvent): void {
   const { socket } = response;
@@ -125,13 +131,14 @@ function relay(answer: IncomingMessage, { request, response }: Exchange, fail: (
   const headers = endToEnd(pairsOf(answer.rawHeaders));
   const hasBody = request.method !== 'HEAD' && statusCode !== 204 && statusCode !== 304;
   const coding = answer.headers['transfer-encoding'] ?? '';
-  // Only a chunked body has trailers; Node.js throws for the header on any other response.
+  // Only a chunked body can have trailers, and Node.js throws if any other response has this header.
   if (!hasBody || !response.useChunkedEncodingByDefault || headers['content-length'] !== undefined)
     delete headers['trailer'];
   else if (/,\s*chunked$/i.test(coding)) headers['transfer-encoding'] = coding;
   try {
     response.writeHead(statusCode, reasonPhrase(statusCode, statusMessage), headers);
-    // The first event of a stream may be far off. `flushHeaders` would send them as UTF-8.
+    // Send the headers now, because a stream's first event may take a long time. `flushHeaders` would encode them as
+    // UTF-8.
     if (hasBody && !answer.complete && answer.readableLength === 0) response.write('', 'latin1');
   } catch (error) {
     answer.destroy();
@@ -151,7 +158,10 @@ function relay(answer: IncomingMessage, { request, response }: Exchange, fail: (
   answer.pipe(response, { end: false });
 }
 
-/** `earlierHeaders`: those that middleware set before the router, such as CORS headers. They stay. */
+/**
+ * Sends an error response. `earlierHeaders` are the headers that middleware set before the router ran, such as CORS
+ * headers, and they are preserved.
+ */
 function refuse({ request, response }: Exchange, error: RouteError, earlierHeaders: readonly string[]): void {
   if (response.writableEnded) return;
   if (response.headersSent) {
@@ -160,7 +170,8 @@ function refuse({ request, response }: Exchange, error: RouteError, earlierHeade
   }
   for (const name of response.getHeaderNames()) if (!earlierHeaders.includes(name)) response.removeHeader(name);
   const { status, headers, body } = httpRefusal(error);
-  // The connection cannot be reused if the rest of the body is not read, or if a failed attempt to respond has left its framing in doubt.
+  // The connection cannot be reused if the rest of the body is not read, or if a failed attempt to respond has left its
+  // framing in doubt.
   if (!request.complete || error.reason === 'handler-failed' || error.reason === 'not-forwardable')
     response.setHeader('connection', 'close');
   response.writeHead(status, reasonPhrase(status), headers).end(request.method === 'HEAD' ? undefined : body);

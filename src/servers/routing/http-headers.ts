@@ -1,4 +1,4 @@
-/** Headers that a router forwards: all except hop-by-hop headers (RFC 9110, 7.6.1). */
+/** Selects the headers that a router forwards, which are all except the hop-by-hop headers (RFC 9110, 7.6.1). */
 import { STATUS_CODES } from 'node:http';
 
 export type HeaderValues = Record<string, string | string[]>;
@@ -15,8 +15,8 @@ const HOP_BY_HOP: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * By lower-case name, repeated ones as lists, without hop-by-hop headers and those that `Connection` names. The object has no prototype, because
- * `constructor` and `__proto__` are valid header names.
+ * Returns the headers by lowercase name, with repeated headers as arrays. Hop-by-hop headers and those listed in
+ * `Connection` are omitted. The object has no prototype, because `constructor` and `__proto__` are valid header names.
  */
 export function endToEnd(raw: Iterable<readonly [string, string]>): HeaderValues {
   const pairs = [...raw].map(([name, value]) => [name.toLowerCase(), value] as const);
@@ -34,26 +34,30 @@ export function endToEnd(raw: Iterable<readonly [string, string]>): HeaderValues
   }
   const length = kept['content-length'];
   if (length !== undefined) {
-    // It goes last: Node.js re-encodes a `Content-Disposition` that follows it, and throws if that is not UTF-8.
+    // Move this header to the end, because Node.js re-encodes a `Content-Disposition` header that follows it, and
+    // throws if that is not UTF-8.
     delete kept['content-length'];
     kept['content-length'] = length;
   }
   return kept;
 }
 
-/** Appends the caller's address. An unknown one is written as `unknown`, so that the last entry is never one that the caller chose. */
+/**
+ * Appends the caller's address. An unknown one is written as `unknown`, so that the last entry is never one that the
+ * caller chose.
+ */
 export function addForwardedFor(headers: HeaderValues, address: string | undefined): void {
   headers['x-forwarded-for'] = [headers['x-forwarded-for'] ?? [], address ?? 'unknown'].flat().join(', ');
 }
 
-/** Pairs of name and value from Node's `rawHeaders` or `rawTrailers`. */
+/** Returns the name-value pairs from Node's `rawHeaders` or `rawTrailers`. */
 export function pairsOf(raw: readonly string[]): [string, string][] {
   const pairs: [string, string][] = [];
   for (let at = 0; at + 1 < raw.length; at += 2) pairs.push([raw[at] as string, raw[at + 1] as string]);
   return pairs;
 }
 
-/** One pair for each value. */
+/** Returns one name-value pair for each value. */
 export function flatHeaders(headers: Readonly<HeaderValues>): [string, string][] {
   return Object.entries(headers).flatMap(([name, values]) =>
     [values].flat().map((value): [string, string] => [name, value]),
@@ -65,7 +69,7 @@ export function reasonPhrase(status: number, received?: string): string {
   return received !== undefined && /^[\t\x20-\x7e\x80-\xff]*$/.test(received) ? received : (STATUS_CODES[status] ?? '');
 }
 
-/** The status line and headers of a response, for writing to a socket. */
+/** Formats the status line and headers of a response, for writing to a socket. */
 export function formatHead(
   status: number,
   phrase: string | undefined,

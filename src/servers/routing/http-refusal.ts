@@ -1,4 +1,4 @@
-/** HTTP responses for requests that a router refuses. */
+/** Builds the HTTP responses for requests that a router rejects. */
 import { refusalHeaders, type RouteError } from '../../api/routing/route-error.ts';
 import type { RouteReason } from '../../api/routing/route-headers.ts';
 
@@ -8,7 +8,7 @@ export interface HttpRefusal {
   readonly body: string;
 }
 
-/** All other reasons are 503: a retry may succeed. */
+/** All other reasons map to 503, because a retry may succeed. */
 const STATUS: Readonly<Partial<Record<RouteReason, number>>> = {
   moved: 421,
   'bad-key': 400,
@@ -18,7 +18,10 @@ const STATUS: Readonly<Partial<Record<RouteReason, number>>> = {
   'handler-failed': 500,
   'not-forwardable': 502,
 };
-/** Seconds. A hand-over of a shard takes a fraction of a second, and a lease ends after about one. */
+/**
+ * The Retry-After value in seconds. A shard handover takes a fraction of a second, and a lease expires after about one
+ * second.
+ */
 const RETRY_AFTER = '1';
 
 export function statusOfRefusal(reason: RouteReason): number {

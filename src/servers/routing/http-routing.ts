@@ -1,4 +1,7 @@
-/** Routing for HTTP/1.1: a handler for `http` servers, one for their upgrades (WebSocket), and one in the style of fetch. */
+/**
+ * Routing for HTTP/1.1, with handlers for `http` servers, for their upgrade requests (WebSocket), and for fetch-style
+ * servers.
+ */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { checkCall } from '../../base/arguments.ts';
@@ -35,8 +38,9 @@ import {
 import { serveUpgrade } from './upgrade-routing.ts';
 
 /**
- * The shard of a request, from its method, URL and headers: an integer from 0 to `shardCount` - 1. Undefined: it belongs to no shard and is served
- * here. Any other value or an exception refuses the request with 400. It must be synchronous.
+ * Determines the shard of a request from its method, URL and headers. Return an integer from 0 to `shardCount` - 1, or
+ * undefined if the request belongs to no shard and should be served locally. If the function returns anything else or
+ * throws, the request is rejected with 400. It must be synchronous.
  */
 export type ShardOf<Request> = (request: Request, shardCount: number) => number | undefined;
 
@@ -47,8 +51,8 @@ export interface HttpRoutingOptions {
    */
   readonly answerTimeoutMs?: number;
   /**
-   * The maximum number of concurrent requests and tunnels that are forwarded to one owner. Further ones are rejected
-   * with 503. Default: 10,000.
+   * The maximum number of concurrent requests and tunnels that are forwarded to one owner. Additional requests are
+   * rejected with 503. Default: 10,000.
    */
   readonly forwardedMax?: number;
   /** Returns a request's label in metrics, which must come from a small fixed set. Default: the HTTP method. */
@@ -56,38 +60,46 @@ export interface HttpRoutingOptions {
 }
 
 const ANSWER_TIMEOUT_MS = 60_000;
-/** Each takes a connection, and Linux has about 28,000 ephemeral ports for one destination. */
+/** Each forwarded request needs a connection, and Linux has about 28,000 ephemeral ports per destination. */
 const FORWARDED_MAX = 10_000;
 
-/** Method, URL and headers of a request, independent of the kind of server. */
+/** A request's method, URL and headers, in a form that is independent of the kind of server. */
 export interface RequestHead {
   readonly method: string;
   readonly url: string;
   readonly header: HeaderReader;
   readonly headers: HeaderValues;
   readonly shardOf: (shardCount: number) => number | undefined;
-  /** As in {@link OwnerRequest}. */
+  /** The request body. See {@link OwnerRequest}. */
   readonly body: OwnerRequest['body'];
   readonly signal: AbortSignal;
-  /** Value of the header `Upgrade`. */
+  /** The value of the `Upgrade` header. */
   readonly upgrade: string | undefined;
-  /** As in {@link OwnerRequest}. */
+  /** Receives interim responses. See {@link OwnerRequest}. */
   readonly onInformation?: OwnerRequest['onInformation'];
 }
 
-/** What each kind of server needs from {@link HttpRouting}. */
+/** The interface that {@link HttpRouting} provides to each kind of server. */
 export interface HttpHost {
   readonly router: ShardRouter;
   bring(head: RequestHead): Promise<Brought>;
 }
 
-/** `here`: this node serves it. `unrouted`: it belongs to no shard. `answered`: the response of its owner has begun. */
+/**
+ * The result of routing a request.
+ *
+ * - `here`: this node serves it.
+ * - `unrouted`: it belongs to no shard.
+ * - `answered`: its owner has started to respond.
+ */
 export type Brought =
   | Here
   | { readonly kind: 'unrouted' }
   | { readonly kind: 'answered'; readonly away: Away; readonly answer: OwnerAnswer };
 
 /**
+ * Routes HTTP requests to the owners of their shards.
+ *
  * ```ts
  * const routing = new HttpRouting(new ShardRouter(node, { service: 'shop' }));
  * const userOf = ({ url }) => decodeURIComponent(new URL(url, 'http://shop').pathname.split('/')[2] ?? ''); // /users/<id>/...
@@ -115,25 +127,29 @@ export class HttpRouting implements Disposable {
     this.#options = options;
   }
 
-  /** HTTP connections to owners that are open. */
+  /** The number of open HTTP connections to shard owners. */
   get connections(): number {
     return this.#agents.open + this.#upgraded.size;
   }
 
   /**
-   * A listener for `createServer`. `handle` is called for requests that this node serves, with the fencing token; without it for requests of no
-   * shard. If it throws or rejects, that request fails with 500.
+   * Returns a request listener for `createServer`. `handle` is called for each request that this node serves. It
+   * receives the ownership with the fencing token, or undefined if the request belongs to no shard. If it throws or
+   * rejects, that request fails with 500.
    */
   handler(
     shardOf: ShardOf<IncomingMessage>,
     handle: (request: IncomingMessage, response: ServerResponse, ownership: Ownership | undefined) => void,
   ): RequestListener {
-    // An Express or Connect application would take the ownership for its `next` callback, and call it.
+    // An Express or Connect application would mistake the ownership for its `next` callback and call it.
     const serve: typeof handle = 'use' in handle ? (request, response) => handle(request, response, undefined) : handle;
     return (request, response) => void serveRequest(this.#host, { request, response }, shardOf, serve);
   }
 
-  /** A listener for the event `upgrade` of a server. Connections to other owners are tunnelled until either side closes. */
+  /**
+   * Returns a listener for a server's `upgrade` event. Connections for shards that another node owns are tunneled to
+   * that node until either side closes.
+   */
   upgrade(
     shardOf: ShardOf<IncomingMessage>,
     handle: (request: IncomingMessage, socket: Duplex, head: Buffer, ownership: Ownership | undefined) => void,
@@ -143,8 +159,9 @@ export class HttpRouting implements Disposable {
   }
 
   /**
-   * The same for servers in the style of fetch. Never rejects, unless `handle` does. `connection` gives the caller's address for `X-Forwarded-For`:
-   * `{ remoteAddress }`, or the second argument that Deno, Bun or `@hono/node-server` pass to a handler.
+   * Returns a handler for fetch-style servers, which works like `handler`. It rejects only if `handle` does.
+   * `connection` supplies the caller's address for `X-Forwarded-For`, and is either `{ remoteAddress }` or the second
+   * argument that Deno, Bun or `@hono/node-server` passes to a handler.
    */
   fetch(
     shardOf: ShardOf<Request>,
@@ -164,8 +181,8 @@ export class HttpRouting implements Disposable {
   }
 
   /**
-   * Resolves when it is clear that this node serves the request, or when the response of the owner begins. Rejects: RouteError,
-   * RouteAbandonedError.
+   * Routes a request. Resolves once it is known that this node serves the request, or when the owner starts to respond.
+   * Rejects with `RouteError` or `RouteAbandonedError`.
    */
   async bring(head: RequestHead): Promise<Brought> {
     let ask: RouteAsk | undefined;
@@ -194,7 +211,7 @@ export class HttpRouting implements Disposable {
           askOwner(router, this.#agents, placed, this.#forwarded(head, placed, trace));
         const answer = await (trace === undefined ? send() : trace.send(send));
         const { reason, map } = routeAnswerOf(answer.message);
-        // The header alone is no proof: an application may have copied it from another response.
+        // Check the status too, because an application may have copied the header from another response.
         const isRefused = isForAnotherNode(reason) && answer.message.statusCode === statusOfRefusal(reason);
         if (!isRefused || head.body !== undefined) {
           router.onAway(ask, placed);
@@ -218,7 +235,8 @@ export class HttpRouting implements Disposable {
     const { hops, map, wantsRedirect } = readRouteRequest(head.header);
     const method = this.#label(head);
     return {
-      // NaN is refused as a bad key: a request that had a shard before must still have one when the number of shards changes.
+      // NaN is rejected as a bad key. A request that had a shard must still have one after the number of shards
+      // changes.
       shardOf: (count) => synchronous(head.shardOf(count)) ?? Number.NaN,
       hops,
       map,
@@ -234,7 +252,7 @@ export class HttpRouting implements Disposable {
     };
   }
 
-  /** A label is no reason to fail a request. */
+  /** Returns the request's metrics label. An error in `methodOf` does not fail the request. */
   #label(head: RequestHead): string {
     try {
       return String(this.#options.methodOf?.(head) ?? head.method);
@@ -251,16 +269,17 @@ export class HttpRouting implements Disposable {
       [HEADER_HOPS]: String(hops + 1),
       [HEADER_MAP]: String(away.map),
     };
-    // These come first, because a server ignores headers beyond its `maxHeadersCount`, and they replace the caller's.
+    // The routing headers come first, because a server ignores headers beyond its `maxHeadersCount`. They also override
+    // the caller's values.
     const headers = Object.assign(Object.create(null) as HeaderValues, routing, head.headers, routing);
     delete headers[HEADER_REDIRECT];
-    // The server of this node has already answered it.
+    // This node's server has already responded to the `Expect` header.
     delete headers['expect'];
-    // Only a chunked body has trailers; Node.js throws for the header on any other request.
+    // Only a chunked body can have trailers, and Node.js throws if any other request has this header.
     if (headers['transfer-encoding'] === undefined) delete headers['trailer'];
-    // A server uses the first, and Node.js refuses to send more.
+    // Servers use the first `Host` header, and Node.js refuses to send more than one.
     if (Array.isArray(headers['host'])) headers['host'] = headers['host'][0] as string;
-    // A response to HEAD is complete with its headers, while its handler may occupy the connection for good.
+    // A HEAD response is complete after its headers, but its handler may occupy the connection indefinitely.
     if (head.method === 'HEAD') headers['connection'] = 'close';
     if (head.upgrade !== undefined) Object.assign(headers, { connection: 'Upgrade', upgrade: head.upgrade });
     trace?.writeTo((name, value) => {
@@ -293,7 +312,7 @@ function isOfNoShard(head: RequestHead, shardCount: number): boolean {
   try {
     return synchronous(head.shardOf(shardCount)) === undefined;
   } catch {
-    // The key is invalid, or there is no shard map yet: `place` reports which.
+    // Either the key is invalid or there is no shard map yet. `place` reports the exact reason.
     return false;
   }
 }

@@ -1,4 +1,7 @@
-/** What a router needs from a request of an `http` server, which middleware such as that of Express may have changed. */
+/**
+ * Extracts the data that a router needs from an `http` server's request, which middleware such as Express may have
+ * modified.
+ */
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { addForwardedFor, endToEnd, pairsOf } from './http-headers.ts';
@@ -6,7 +9,7 @@ import type { RequestHead, ShardOf } from './http-routing.ts';
 import type { RequestBody } from './owner-exchange.ts';
 import { encodeParsedBody } from './parsed-body.ts';
 
-/** `withBody`: false if the body, if any, is not in the request's stream. */
+/** `withBody` is false if the request's stream does not contain the body. */
 export function incomingHead(
   request: IncomingMessage,
   shardOf: ShardOf<IncomingMessage>,
@@ -19,7 +22,7 @@ export function incomingHead(
   const hasBody = withBody && (coding !== undefined || Number(headers['content-length'] ?? 0) > 0);
   const kept = endToEnd(pairsOf(rawHeaders));
   addForwardedFor(kept, request.socket.remoteAddress);
-  // Node.js removes only the chunks; other codings still apply to the body.
+  // Node.js removes only the chunked encoding. Any other transfer codings still apply to the body.
   if (hasBody && kept['content-length'] === undefined)
     kept['transfer-encoding'] = coding !== undefined && /,\s*chunked$/i.test(coding) ? coding : 'chunked';
   return {
@@ -36,7 +39,7 @@ export function incomingHead(
 
 function takeBody(request: IncomingMessage): RequestBody {
   const trailers = (): [string, string][] => pairsOf(request.rawTrailers);
-  // The rest of a discarded body is read, or the caller could not finish sending and might never read the response.
+  // Drain a discarded body, because otherwise the caller could not finish sending and might never read the response.
   if (!request.readableDidRead) return { stream: request, trailers, discard: () => request.resume() };
   const { bytes, contentType } = encodeParsedBody(request);
   const isChunked = request.headers['transfer-encoding'] !== undefined;

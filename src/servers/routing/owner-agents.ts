@@ -1,4 +1,7 @@
-/** Keep-alive HTTP/1.1 connections to the owners of shards: one pool for each endpoint, closed when the endpoint is no longer published. */
+/**
+ * Manages keep-alive HTTP/1.1 connections to shard owners. Each endpoint has one pool, which is closed when the
+ * endpoint is no longer published.
+ */
 import { Agent as PlainAgent } from 'node:http';
 import { Agent as TlsAgent, type RequestOptions } from 'node:https';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
@@ -6,10 +9,16 @@ import { GRACE_MS } from './owner-connections.ts';
 import { RouteError } from '../../api/routing/route-error.ts';
 import type { ShardRouter } from './shard-router.ts';
 
-/** Shorter than the 5 s after which Node's servers close an idle connection, so that no request is sent into a closing one. */
+/**
+ * This is shorter than the 5 s after which Node.js servers close an idle connection, so that no request is sent on a
+ * connection that is closing.
+ */
 const IDLE_MS = 2_000;
 
-/** The server name follows the caller's `Host`, which must not choose the pool: callers could then open any number of pools. */
+/**
+ * Ignores the server name when choosing a pool. The name comes from the caller's `Host` header, so callers could
+ * otherwise create any number of pools.
+ */
 class SharedTlsAgent extends TlsAgent {
   override getName(options: RequestOptions = {}): string {
     return super.getName({ ...options, servername: '' });
@@ -24,14 +33,14 @@ export class OwnerAgents implements Disposable {
   readonly #forwardedMax: number;
   readonly #unsubscribe: () => void;
 
-  /** `forwardedMax`: concurrent requests and tunnels to one owner. */
+  /** `forwardedMax` is the maximum number of concurrent requests and tunnels to one owner. */
   constructor(router: ShardRouter, forwardedMax: number) {
     this.#forwardedMax = forwardedMax;
     this.#router = router;
     this.#unsubscribe = router.onEndpointGone((address) => this.#onGone(address));
   }
 
-  /** Connections that are open, in use or kept. */
+  /** The number of open connections, both active and idle. */
   get open(): number {
     return [...this.#agents.values(), ...this.#leaving].reduce(
       (sum, { sockets, freeSockets }) => sum + countOf(sockets) + countOf(freeSockets),
@@ -39,7 +48,11 @@ export class OwnerAgents implements Disposable {
     );
   }
 
-  /** Counts a request to an owner until the returned function is called, once. @throws {RouteError} when the owner has too many. */
+  /**
+   * Counts a request to an owner until the returned function is called, which must happen exactly once.
+   *
+   * @throws {RouteError} if too many requests are being forwarded to the owner.
+   */
   reserve(owner: string): () => void {
     const count = this.#forwarded.get(owner) ?? 0;
     if (count >= this.#forwardedMax) {
@@ -59,9 +72,11 @@ export class OwnerAgents implements Disposable {
     const held = this.#agents.get(address);
     if (held !== undefined) return held;
     const { tls } = this.#router;
-    // No `maxSockets`: the agent would queue requests without a limit or timeout. `reserve` refuses them instead.
+    // `maxSockets` is not set, because the agent would queue requests without a limit or timeout. `reserve` rejects
+    // them instead.
     const options = { keepAlive: true, timeout: IDLE_MS };
-    // TLS settings come with each request, since settings of the agent would take precedence over renewed ones.
+    // The TLS settings are passed with each request, because settings on the agent would take precedence over renewed
+    // ones.
     const agent = tls === undefined ? new PlainAgent(options) : new SharedTlsAgent(options);
     this.#agents.set(address, agent);
     return agent;
@@ -78,7 +93,7 @@ export class OwnerAgents implements Disposable {
     const agent = this.#agents.get(address);
     if (agent === undefined) return;
     this.#agents.delete(address);
-    // Idle connections close now, others after their response.
+    // Idle connections are closed now, and the others after their response.
     agent.maxFreeSockets = 0;
     for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
     if (countOf(agent.sockets) === 0) return;

@@ -1,4 +1,7 @@
-/** A gRPC call that is forwarded to the owner of its shard: messages pass as bytes in both directions, with backpressure. */
+/**
+ * A gRPC call that is forwarded to the owner of its shard. Messages are passed through as bytes in both directions,
+ * with backpressure.
+ */
 import { type Metadata, Metadata as GrpcMetadata, status as Status, type StatusObject } from '@grpc/grpc-js';
 import { type ClientHttp2Session, type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'node:http2';
 import { errorMessage } from '../../model/text/error-text.ts';
@@ -6,19 +9,25 @@ import { FrameReader, frameOf } from './grpc-frames.ts';
 
 export interface OwnerCallEvents {
   metadata(metadata: Metadata): void;
-  /** Call `taken` when the next message can be accepted. */
+  /** Receives a message. Call `taken` when the next message can be accepted. */
   message(bytes: Buffer, taken: () => void): void;
-  /** The last event of the call. */
+  /** Reports the outcome, which is the last event of the call. */
   ended(end: OwnerCallEnd): void;
-  /** The stream is closed; `reset` if this side has reset it. */
+  /** Called when the stream is closed. `how` is `reset` if this side has reset it. */
   closed?(how: 'closed' | 'reset'): void;
 }
 
 export interface OwnerCallEnd {
   readonly status: StatusObject;
-  /** `answered`: by the owner. `unsent`: the owner has not processed the call (guaranteed by HTTP/2). `broken`: unknown. */
+  /**
+   * How the call ended.
+   *
+   * - `answered`: the owner responded.
+   * - `unsent`: HTTP/2 guarantees that the owner has not processed the call.
+   * - `broken`: the outcome is unknown.
+   */
   readonly how: 'answered' | 'unsent' | 'broken';
-  /** No metadata came before the status. */
+  /** Whether the status arrived without any preceding metadata. */
   readonly isBare: boolean;
 }
 
@@ -27,12 +36,12 @@ export interface OwnerCallRequest {
   readonly authority: string;
   readonly scheme: 'http' | 'https';
   readonly metadata: Metadata;
-  /** Milliseconds that are left; undefined: no deadline. */
+  /** The remaining time in milliseconds, or undefined if there is no deadline. */
   readonly timeoutMs: number | undefined;
   readonly messageBytesMax: number;
 }
 
-/** Headers of HTTP/2 and gRPC, which are not forwarded as metadata. */
+/** The HTTP/2 and gRPC headers that are not forwarded as metadata. */
 const TRANSPORT_HEADERS: readonly string[] = [
   'content-type',
   'grpc-encoding',
@@ -41,7 +50,7 @@ const TRANSPORT_HEADERS: readonly string[] = [
   'grpc-message',
   'content-length',
 ];
-/** The header `grpc-timeout` has at most eight digits. */
+/** The `grpc-timeout` header allows at most eight digits. */
 const TIMEOUT_DIGITS_MAX = 99_999_999;
 
 export class OwnerCall {
@@ -52,7 +61,7 @@ export class OwnerCall {
   #hasBody = false;
   #isOver = false;
   #isReset = false;
-  /** Messages that the caller has not accepted yet. */
+  /** The number of messages that the caller has not accepted yet. */
   #untaken = 0;
   #trailers: IncomingHttpHeaders | undefined;
 
@@ -70,10 +79,10 @@ export class OwnerCall {
       this.#hasBody = true;
       this.#endIfWhole();
     });
-    // The event `close` follows, with the reason.
+    // A `close` event follows, and the reason is handled there.
     this.#stream.on('error', () => undefined);
     this.#stream.on('close', () => {
-      // Node.js resets a stream itself, too, when a response exceeds its limits.
+      // Node.js also resets a stream on its own if a response exceeds its limits.
       events.closed?.(this.#isReset || this.#stream.rstCode !== constants.NGHTTP2_NO_ERROR ? 'reset' : 'closed');
       this.#onClose(session);
     });
@@ -90,7 +99,7 @@ export class OwnerCall {
     if (!this.#stream.destroyed) this.#stream.end();
   }
 
-  /** Ends the call without the event `ended`. */
+  /** Cancels the call without emitting `ended`. */
   cancel(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -138,7 +147,7 @@ export class OwnerCall {
     }
   }
 
-  /** Body and trailers end in either order. */
+  /** Ends the call once both the body and the trailers are complete, which can happen in either order. */
   #endIfWhole(): void {
     const trailers = this.#trailers;
     if (trailers === undefined || !this.#hasBody || this.#isOver) return;
@@ -152,9 +161,9 @@ export class OwnerCall {
 
   #onClose(session: ClientHttp2Session): void {
     if (this.#isOver) return;
-    // When the connection is lost, Node.js reports the stream as cancelled.
+    // When the connection is lost, Node.js reports the stream as canceled.
     const code = session.destroyed ? constants.NGHTTP2_INTERNAL_ERROR : this.#stream.rstCode;
-    // Never sent, or refused before processing (RFC 9113 8.7).
+    // The call was either never sent or refused before processing (RFC 9113 8.7).
     const isUnsent = this.#stream.id === undefined || this.#stream.rstCode === constants.NGHTTP2_REFUSED_STREAM;
     const how = isUnsent ? 'unsent' : code === constants.NGHTTP2_CANCEL ? 'answered' : 'broken';
     this.#end({ status: statusOfReset(code ?? constants.NGHTTP2_INTERNAL_ERROR), how, isBare: !this.#hasMetadata });
@@ -164,7 +173,8 @@ export class OwnerCall {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#events.ended(end);
-    // A stream that both sides have ended closes by itself, and each reset takes capacity from the connection.
+    // A stream that both sides have ended closes automatically. Avoid a reset, because each one reduces the
+    // connection's capacity.
     const isEnded = this.#hasBody && this.#stream.writableEnded;
     if (!isEnded && !this.#stream.destroyed) this.#reset();
   }
@@ -173,9 +183,9 @@ export class OwnerCall {
 function headersOf(request: OwnerCallRequest): Record<string, string | number | string[]> {
   const timeout = request.timeoutMs === undefined ? {} : { 'grpc-timeout': timeoutText(request.timeoutMs) };
   const metadata = trimmed(request.metadata).toHttp2Headers() as Record<string, string[]>;
-  // The length changes when a message is decompressed, and Node.js refuses to send the other header.
+  // The length changes when a message is decompressed, and Node.js refuses to send `http2-settings`.
   const { 'content-length': _length, 'http2-settings': _settings, ...forwarded } = metadata;
-  // `toHttp2Headers` loses this key.
+  // `toHttp2Headers` drops this key.
   const lost = request.metadata.get('__proto__').map((value) => String(value).trim());
   return {
     ...forwarded,
@@ -204,7 +214,10 @@ function metadataOf(headers: IncomingHttpHeaders): Metadata {
   return trimmed(metadata);
 }
 
-/** Node.js joins repeated headers with `, `. After an empty one the value ends in a space, and HTTP/2 drops or refuses such a header. */
+/**
+ * Trims metadata values. Node.js joins repeated headers with `, `, so the value ends in a space if the last header is
+ * empty, and HTTP/2 drops or rejects such a header.
+ */
 function trimmed(metadata: Metadata): Metadata {
   for (const [name, [value, ...others]] of Object.entries(metadata.toJSON()))
     if (typeof value === 'string' && others.length === 0 && value !== value.trim()) metadata.set(name, value.trim());
@@ -225,13 +238,13 @@ function percentDecoded(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch (error) {
-    // The sender did not percent-encode it: use it as it is.
+    // The sender did not percent-encode the text, so use it unchanged.
     if (error instanceof URIError) return text;
     throw error;
   }
 }
 
-/** For a response that is not gRPC (gRPC's "HTTP to gRPC status code mapping"). */
+/** Returns the status for a non-gRPC response (gRPC's "HTTP to gRPC status code mapping"). */
 function statusOfHttp(code: number): StatusObject {
   const codes: Readonly<Record<number, Status>> = {
     400: Status.INTERNAL,
@@ -246,7 +259,7 @@ function statusOfHttp(code: number): StatusObject {
   return statusOf(codes[code] ?? Status.UNKNOWN, `the owner responded with HTTP status ${code}`);
 }
 
-/** For a stream that was reset (gRPC over HTTP/2, "Errors"). A lost connection is UNAVAILABLE. */
+/** Returns the status for a stream that was reset (gRPC over HTTP/2, "Errors"). A lost connection is UNAVAILABLE. */
 function statusOfReset(code: number): StatusObject {
   switch (code) {
     case constants.NGHTTP2_CANCEL:

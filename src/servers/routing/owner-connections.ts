@@ -1,20 +1,29 @@
-/** TLS settings and time limits of connections to the owners of shards. */
+/** The TLS settings and timeouts for connections to shard owners. */
 import type { ConnectionOptions } from 'node:tls';
 
-/** An owner in the same network answers in milliseconds; a request to a dead one must soon go elsewhere. */
+/**
+ * The connect timeout. An owner on the same network responds within milliseconds, and a request to a dead owner must be
+ * rerouted quickly.
+ */
 export const CONNECT_MS = 1_000;
-/** The first pause before an owner that did not answer is dialled again. */
+/** The initial back-off before reconnecting to an owner that did not respond. */
 export const REDIAL_MS = 50;
-/** When an owner no longer publishes its endpoint, requests on connections to it get this long to end. */
+/** The grace period for in-flight requests to an owner that no longer publishes its endpoint. */
 export const GRACE_MS = 5_000;
 
-/** As in `node:tls`. Owners are dialled by address: with names in their certificates, set `servername` to one that all of them carry. */
+/**
+ * TLS options, as in `node:tls`. The router connects to owners by address. If their certificates contain host names,
+ * set `servername` to a name that all of them share.
+ */
 export type OwnerTlsSettings = Pick<
   ConnectionOptions,
   'ca' | 'cert' | 'key' | 'passphrase' | 'servername' | 'checkServerIdentity' | 'minVersion' | 'ALPNProtocols'
 >;
 
-/** Settings, or where to take them from at each new connection, so that renewed certificates are used without a restart. */
+/**
+ * TLS settings, or a function that returns them for each new connection so that renewed certificates take effect
+ * without a restart.
+ */
 export type OwnerTls = OwnerTlsSettings | (() => OwnerTlsSettings);
 
 export function tlsSettings(tls: OwnerTls): OwnerTlsSettings {

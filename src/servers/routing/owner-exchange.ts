@@ -1,4 +1,4 @@
-/** One HTTP/1.1 request to the owner of its shard. */
+/** Sends one HTTP/1.1 request to the owner of its shard. */
 import {
   type Agent,
   type ClientRequest,
@@ -25,14 +25,14 @@ export interface OwnerRequest {
   readonly path: string;
   readonly headers: HeaderValues;
   /**
-   * Called only when there is a connection: before that, the request can still go to another node. It throws if the body is no longer available.
-   * Undefined: no body.
+   * Returns the body, and throws if it is no longer available. It is called only once a connection exists, because
+   * until then the request can still be sent to another node. This is undefined if the request has no body.
    */
   readonly body: (() => RequestBody) | undefined;
-  /** How long the owner may take to accept more of the body, and then to begin its response, in milliseconds. */
+  /** How long the owner may take to accept more of the body, and then to start its response, in milliseconds. */
   readonly answerTimeoutMs: number;
   readonly signal: AbortSignal;
-  /** `false`: use a separate connection. */
+  /** The connection pool, or `false` to use a dedicated connection. */
   readonly agent: Agent | false;
   /** Called for each interim response, such as 103. */
   readonly onInformation?: ((information: InformationEvent) => void) | undefined;
@@ -40,15 +40,15 @@ export interface OwnerRequest {
 
 export interface RequestBody {
   readonly stream: Readable;
-  /** Called when the stream has ended. */
+  /** Returns the trailers. It is called after the stream has ended. */
   readonly trailers: () => readonly (readonly [string, string])[];
-  /** For a body that was encoded again: headers to replace, or to remove (undefined). */
+  /** The headers to replace for a body that was re-encoded. A value of undefined removes the header. */
   readonly headers?: Readonly<Record<string, string | undefined>>;
-  /** Called when the owner takes no more of the stream, which is left paused. */
+  /** Called when the owner stops accepting the stream, which is left paused. */
   readonly discard?: () => void;
 }
 
-/** The start of a response: a normal one, or a switch to another protocol (`Upgrade`). */
+/** The start of a response, which is either a normal response or a switch to another protocol (`Upgrade`). */
 export type OwnerAnswer =
   | { readonly kind: 'answer'; readonly message: IncomingMessage }
   | {
@@ -58,12 +58,12 @@ export type OwnerAnswer =
       readonly head: Buffer;
     };
 
-/** Node's default of 16 KiB would refuse responses that browsers and curl accept from the owner. */
+/** The Node.js default of 16 KiB would reject responses that browsers and curl accept from the owner. */
 const RESPONSE_HEADER_BYTES_MAX = 1024 * 1024;
 
 /**
- * Resolves when the answer begins. Rejects: {@link OwnerUnreachableError} (nothing was sent), RouteError, RouteAbandonedError, or the error of
- * Node.js for a request that it cannot send.
+ * Resolves when the response starts. Rejects with {@link OwnerUnreachableError} if nothing was sent, with `RouteError`
+ * or `RouteAbandonedError`, or with the Node.js error for a request that cannot be sent.
  */
 export function askOwner(
   router: ShardRouter,
@@ -150,7 +150,8 @@ class OwnerExchange {
       request.removeHeader(name);
       if (value !== undefined) request.setHeader(name, value);
     }
-    // Surplus bytes would be read as the next request on a connection that other callers share, and missing ones taken from it.
+    // Enforce the length, because other callers share the connection. Extra bytes would be read as the next request,
+    // and missing bytes would be taken from it.
     let bytesLeft = request.hasHeader('content-length') ? Number(request.getHeader('content-length')) : undefined;
     const wrongLength = (): RouteError =>
       this.#refusal('not-forwardable', 'the body does not match its Content-Length');
@@ -165,7 +166,8 @@ class OwnerExchange {
         if (bytesLeft !== undefined) bytesLeft -= Buffer.byteLength(chunk);
         if (bytesLeft !== undefined && !(bytesLeft >= 0)) throw wrongLength();
         unflushed += 1;
-        // Not the event `drain`: Node.js stops emitting it when the response is complete, and the owner may still be reading.
+        // Use the write callback instead of `drain`, which Node.js stops emitting once the response is complete even
+        // though the owner may still be reading.
         if (request.write(chunk, onFlushed)) return;
         stream.pause();
         this.#awaitOwner();
@@ -183,7 +185,8 @@ class OwnerExchange {
       stream.off('data', onData).pause();
       discard?.();
     });
-    // The owner may answer before the body begins. `flushHeaders` would send them as UTF-8.
+    // Send the headers now, because the owner may respond before the body starts. `flushHeaders` would encode them as
+    // UTF-8.
     if (stream.readableLength === 0) request.write('', 'latin1');
     stream.on('data', onData).resume();
   }
@@ -198,7 +201,7 @@ class OwnerExchange {
     }
   }
 
-  /** The timer runs only while it is the owner's turn, so that a long upload does not use it up. */
+  /** Starts the timeout. It runs only while waiting for the owner, so that a long upload does not count against it. */
   #awaitOwner(): void {
     clearTimeout(this.#timer);
     if (this.#isSettled) return;
@@ -217,7 +220,7 @@ class OwnerExchange {
 
   #onUpgrade(message: IncomingMessage, socket: Socket, head: Buffer): void {
     this.#tunnel = socket;
-    // Node.js has removed its own listener. The event `close` follows.
+    // Node.js has removed its own error listener. A `close` event follows.
     socket.on('error', () => undefined);
     if (this.#asked.headers['upgrade'] !== undefined) {
       this.#answer({ kind: 'upgrade', message, socket, head });
@@ -243,7 +246,7 @@ class OwnerExchange {
     );
   }
 
-  /** A response that has begun breaks off. */
+  /** Fails the request. A response that has already started is aborted. */
   #fail(error: unknown): void {
     this.#isSettled = true;
     clearTimeout(this.#timer);
@@ -273,14 +276,14 @@ function begin(router: ShardRouter, away: Away, asked: OwnerRequest): ClientRequ
     router.tls === undefined
       ? plainRequest(options)
       : tlsRequest({ ...options, ...withServerName(tlsSettings(router.tls), host, String(headers['host'] ?? '')) });
-  // No limit but that of the size: Node.js would drop further headers silently.
+  // Limit the headers only by size, because Node.js would silently drop any beyond the count limit.
   request.maxHeadersCount = 0;
   return request;
 }
 
 /**
- * Without `servername`, Node.js takes the name from the header `Host`, and accepts only a certificate for that name. The caller chooses that header,
- * so a certificate for the owner's own address is accepted too.
+ * Without `servername`, Node.js takes the name from the `Host` header and accepts only a certificate for that name. The
+ * caller controls that header, so this also accepts a certificate for the owner's own address.
  */
 function withServerName(settings: OwnerTlsSettings, address: string, hostHeader: string): OwnerTlsSettings {
   if (settings.servername !== undefined) return settings;

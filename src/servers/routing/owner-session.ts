@@ -1,31 +1,33 @@
-/** One HTTP/2 connection to an owner, and the number of calls that it can take safely. */
+/** One HTTP/2 connection to an owner, which tracks how many calls it can safely carry. */
 import { type ClientHttp2Session, connect, type SecureClientSessionOptions } from 'node:http2';
 import { CONNECT_MS, type OwnerTls, REDIAL_MS, tlsSettings } from './owner-connections.ts';
 import { OwnerUnreachableError } from './shard-router.ts';
 
-/** Interval of pings on a connection, and the time limit of their answers. */
+/** The interval between pings on a connection, which is also the timeout for each ping. */
 const PING_MS = 5_000;
-/** Flow-control window of a stream. */
+/** The flow-control window of a stream. */
 const WINDOW_BYTES = 1024 * 1024;
-/** Flow-control window of a connection. */
+/** The flow-control window of a connection. */
 const SESSION_WINDOW_BYTES = 16 * 1024 * 1024;
 /**
- * A server of Node.js closes a connection, with all of its calls, after more than 1,000 stream resets, and forgives 33 a second (`streamResetBurst`,
- * `streamResetRate`). Any call may be cancelled, so open calls and recent resets together stay below that.
+ * A Node.js server closes a connection, along with all its calls, after more than 1,000 stream resets. That budget
+ * refills at 33 per second (`streamResetBurst`, `streamResetRate`). Any call may be canceled, so the sum of open calls
+ * and recent resets is kept below the limit.
  */
 const RESETS_MAX = 800;
 const RESETS_FORGIVEN_PER_MS = 25 / 1_000;
 
 const OPTIONS: SecureClientSessionOptions = {
   settings: { enablePush: false, initialWindowSize: WINDOW_BYTES },
-  // As in grpc-js. At these limits Node.js would fail other callers' calls; windows and the number of calls bound the memory.
+  // Disable these limits, as grpc-js does, because reaching them would make Node.js fail other callers' calls. The
+  // windows and the number of calls bound memory use.
   maxSessionMemory: Number.MAX_SAFE_INTEGER,
   maxSendHeaderBlockLength: Number.MAX_SAFE_INTEGER,
 };
 
 export class OwnerSession {
   readonly session: ClientHttp2Session;
-  /** Resolves when the owner's settings have arrived; rejects with {@link OwnerUnreachableError}. */
+  /** Resolves when the owner's settings have arrived, or rejects with {@link OwnerUnreachableError}. */
   readonly dialling: Promise<void>;
   readonly #now: () => number;
   #isReady = false;
@@ -47,7 +49,7 @@ export class OwnerSession {
       let cause: Error | undefined;
       session.once('connect', () => {
         clearTimeout(limit);
-        // The time limit may have ended at the same moment; `close` follows.
+        // The timeout may have fired at the same moment, in which case `close` follows.
         if (session.destroyed) return;
         session.setLocalWindowSize(SESSION_WINDOW_BYTES);
         this.#watch();
@@ -57,7 +59,7 @@ export class OwnerSession {
         this.#isReady = true;
         resolve();
       });
-      // The event `close` follows.
+      // A `close` event follows.
       session.on('error', (error) => {
         cause = error;
       });
@@ -78,7 +80,10 @@ export class OwnerSession {
     return this.#calls;
   }
 
-  /** Beyond the owner's `maxConcurrentStreams`, a call would wait inside Node.js until another one ends. */
+  /**
+   * Whether the connection can accept another call. Above the owner's `maxConcurrentStreams`, a call would be queued
+   * inside Node.js until another one ends.
+   */
   get hasCapacity(): boolean {
     if (this.session.closed || this.session.destroyed) return false;
     return this.#calls < this.#streamsMax && this.#calls + this.#recentResets() < RESETS_MAX;
@@ -100,7 +105,7 @@ export class OwnerSession {
     return Math.max(0, this.#resets - (this.#now() - this.#resetsAt) * RESETS_FORGIVEN_PER_MS);
   }
 
-  /** A host that has vanished leaves its connections open; pings detect that. */
+  /** Sends pings to detect a host that has disappeared without closing its connections. */
   #watch(): void {
     const { session } = this;
     let isAnswered = true;

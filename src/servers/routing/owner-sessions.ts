@@ -1,7 +1,7 @@
 /**
- * HTTP/2 connections to the owners of shards. Calls to an endpoint share one connection, and further ones are opened while it is full. A gRPC client
- * is not used because it does not tell whether a request was sent, reconnects with a back-off of its own, and does not close connections to
- * endpoints that are no longer published.
+ * Manages HTTP/2 connections to shard owners. Calls to an endpoint share one connection, and more connections are
+ * opened when it is full. A gRPC client is not used because it does not report whether a request was sent, reconnects
+ * with its own back-off, and does not close connections to endpoints that are no longer published.
  */
 import type { ClientHttp2Session } from 'node:http2';
 import { backoffMs } from '../../base/backoff.ts';
@@ -12,21 +12,23 @@ import type { Away } from '../../api/routing/route-decision.ts';
 import { RouteError } from '../../api/routing/route-error.ts';
 import { OwnerUnreachableError, type ShardRouter } from './shard-router.ts';
 
-/** The longest pause before an owner that did not answer is dialled again; pauses double. */
+/**
+ * The maximum back-off before reconnecting to an owner that did not respond. The back-off doubles with each attempt.
+ */
 const REDIAL_MS_MAX = 1_000;
-/** Connections to one endpoint that take new calls. */
+/** The maximum number of connections per endpoint that accept new calls. */
 const SESSIONS_MAX = 64;
 
-/** A place for one call on a connection. */
+/** A reservation for one call on a connection. */
 export interface CallSlot {
   readonly session: ClientHttp2Session;
-  /** Call it once, when the stream is closed or was never opened. */
+  /** Must be called exactly once, when the stream has closed or if it was never opened. */
   readonly release: (how: 'closed' | 'reset') => void;
 }
 
 export class OwnerSessions implements Disposable {
   readonly #router: ShardRouter;
-  /** Connections that take new calls, by address, oldest first. */
+  /** The connections that accept new calls, by address, oldest first. */
   readonly #pools: Map<string, OwnerSession[]> = new Map();
   /** The address of each connection, including those that are closing. */
   readonly #all: Map<OwnerSession, string> = new Map();
@@ -39,14 +41,16 @@ export class OwnerSessions implements Disposable {
     this.#unsubscribe = router.onEndpointGone((address) => this.#onGone(address));
   }
 
-  /** Connections that are open or being opened. */
+  /** The number of connections that are open or being opened. */
   get open(): number {
     return this.#all.size;
   }
 
   /**
-   * A slot, or a promise without a value that settles when it is worth asking again.
-   * @throws {OwnerUnreachableError} when a recent attempt to connect has failed. {@link RouteError} when all connections are full.
+   * Returns a slot, or a promise without a value that settles when the caller should try again.
+   *
+   * @throws {OwnerUnreachableError} if a recent connection attempt has failed.
+   * @throws {RouteError} if all connections are full.
    */
   reach({ endpoint, owner }: Away): CallSlot | Promise<never> {
     const address = formatEndpoint(endpoint);
@@ -80,7 +84,7 @@ export class OwnerSessions implements Disposable {
     return { session: link.session, release };
   }
 
-  /** Of the idle connections to an endpoint, only the newest stays. */
+  /** Closes all idle connections to an endpoint except the newest. */
   #trim(address: string): void {
     const pool = this.#pools.get(address) ?? [];
     if (pool.length < 2) return;
@@ -94,7 +98,7 @@ export class OwnerSessions implements Disposable {
     this.#all.set(link, address);
     this.#pools.set(address, [...(this.#pools.get(address) ?? []), link]);
     link.session.once('remoteSettings', () => this.#failures.delete(address));
-    // The owner accepts no new calls; those under way continue.
+    // The owner accepts no new calls, but in-flight calls continue.
     link.session.once('goaway', () => this.#retire(address, link));
     link.session.once('close', () => this.#onClose(address, link));
     return link;

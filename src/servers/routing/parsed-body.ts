@@ -1,9 +1,12 @@
-/** Encodes a body again that a parser such as `express.json()` has read, so that the same parser on the owner gets the same value. */
+/**
+ * Re-encodes a body that a parser such as `express.json()` has already read, so that the same parser on the owner
+ * produces the same value.
+ */
 import type { IncomingMessage } from 'node:http';
 import { RouteError } from '../../api/routing/route-error.ts';
 
 export interface EncodedBody {
-  /** Not compressed. */
+  /** The uncompressed body. */
   readonly bytes: Uint8Array;
   readonly contentType: string | undefined;
 }
@@ -11,11 +14,15 @@ export interface EncodedBody {
 const JSON_TYPE = /^[^;]*[/+]json\s*(?:;|$)/i;
 const FORM_TYPE = /^application\/x-www-form-urlencoded\s*(?:;|$)/i;
 
-/** @throws {RouteError} when the request holds nothing from which its body can be restored. */
+/**
+ * Encodes the parsed body of a request.
+ *
+ * @throws {RouteError} if the body cannot be reconstructed from the request.
+ */
 export function encodeParsedBody(request: IncomingMessage): EncodedBody {
   const { body, rawBody } = request as { readonly body?: unknown; readonly rawBody?: unknown };
   const type = request.headers['content-type'];
-  // `rawBody` is where NestJS, and applications that verify signatures, keep the exact bytes.
+  // NestJS, and applications that verify signatures, keep the exact bytes in `rawBody`.
   const bytes = [rawBody, body].find((value) => value instanceof Uint8Array);
   if (request.readableEnded && bytes !== undefined) return { bytes, contentType: type };
   const text = request.readableEnded ? encodeText(request, body, type ?? '') : undefined;
@@ -29,7 +36,7 @@ export function encodeParsedBody(request: IncomingMessage): EncodedBody {
 function encodeText({ headers }: IncomingMessage, body: unknown, type: string): string | undefined {
   if (body === undefined) return undefined;
   if (typeof body === 'string') {
-    // A text parser keeps the length. A JSON parser that accepts a bare string has removed its quotes.
+    // A text parser preserves the length, whereas a JSON parser that accepts a bare string removes its quotes.
     const length = headers['content-encoding'] === undefined ? Number(headers['content-length']) : Number.NaN;
     return JSON_TYPE.test(type) && length >= Buffer.byteLength(body) + 2 ? JSON.stringify(body) : body;
   }
@@ -38,7 +45,10 @@ function encodeText({ headers }: IncomingMessage, body: unknown, type: string): 
   return new URLSearchParams(Object.entries(body).flatMap(([name, value]) => formFields(name, value))).toString();
 }
 
-/** Nested values are written in the brackets that the extended parser reads. The parser has limited their depth. */
+/**
+ * Writes nested values in the bracket notation that the extended parser reads. The parser has already limited their
+ * depth.
+ */
 function formFields(name: string, value: unknown): [string, string][] {
   if (typeof value !== 'object' || value === null) return [[name, String(value)]];
   const isRepeated = Array.isArray(value) && value.length > 1 && value.every((item) => typeof item === 'string');

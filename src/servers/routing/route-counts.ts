@@ -1,13 +1,16 @@
 /**
- * Counters of a router, reported to the node about once a second while they change. The node serves the metrics, possibly in another thread, and a
- * scrape must not wait for a busy application.
+ * A router's counters, which are reported to the node about once a second while they are changing. The node serves the
+ * metrics, possibly from another thread, and a scrape must not wait for a busy application.
  */
 import { DestinationTroubles } from '../../model/destination-troubles.ts';
 import { ROUTING_WAIT_BOUNDS, type RoutingReport } from '../../model/routing-report.ts';
 import type { RouteReason } from '../../api/routing/route-headers.ts';
 
 const REPORT_MS = 1_000;
-/** Rows of one report: destinations times methods. Beyond this, methods are counted as {@link OTHER}. */
+/**
+ * The maximum number of rows in one report, with one row per destination and method. Above it, methods are counted as
+ * {@link OTHER}.
+ */
 const ROWS_MAX = 1_000;
 const OTHER = 'other';
 
@@ -50,9 +53,9 @@ export class RouteCounts implements Disposable {
     this.#reportSoon();
   }
 
-  /** `destination`, here and below: empty if the owner is not known. */
+  /** In this method and the following ones, `destination` is empty if the owner is unknown. */
   onRefused(reason: RouteReason, destination: string = ''): void {
-    // A caller that has asked to be told the owner has got what it wanted.
+    // `moved` is not an error, because the caller asked for a redirect.
     if (reason !== 'moved') this.#troubles.add({ service: this.#service, destination, errors: 1, lastError: reason });
     this.#refusals.set(reason, (this.#refusals.get(reason) ?? 0) + 1);
     this.#reportSoon();
@@ -84,7 +87,7 @@ export class RouteCounts implements Disposable {
     this.#reportSoon();
   }
 
-  /** Sends a last report. */
+  /** Sends a final report. */
   [Symbol.dispose](): void {
     if (this.#isClosed) return;
     clearTimeout(this.#timer);

@@ -1,11 +1,14 @@
-/** Errors that a router caught while it handled one request. Only that request fails; the error goes to `onError`, or becomes a process warning. */
+/**
+ * Handles errors that a router catches while processing a request. Only that request fails, and the error is passed to
+ * `onError` or emitted as a process warning.
+ */
 import { ContainedFailures, type ReportFailure } from '../../model/contained-failures.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { printable } from '../../model/text/printed-text.ts';
 import type { RouteCounts } from './route-counts.ts';
 import { RouteError } from '../../api/routing/route-error.ts';
 
-/** No method throws, even if `onError` does. */
+/** No method of this class throws, even if `onError` does. */
 export class RouteFailures {
   readonly #counts: RouteCounts;
   readonly #warn: ReportFailure;
@@ -17,7 +20,7 @@ export class RouteFailures {
     this.#onError = onError ?? this.#warn;
   }
 
-  /** `operation` names what failed, such as `the shard function`. */
+  /** Reports an error. `operation` describes what failed, such as `the shard function`. */
   report(error: unknown, operation: string): void {
     const notify = async (): Promise<void> => this.#onError(error, operation);
     notify().catch((failure: unknown) => {
@@ -26,14 +29,20 @@ export class RouteFailures {
     });
   }
 
-  /** Reports and counts an error of the application's handler. The returned refusal does not reveal it to the caller. */
+  /**
+   * Reports and counts an error from the application's handler. The returned error does not reveal the original to the
+   * caller.
+   */
   inHandler(error: unknown, method: string): RouteError {
     this.report(error, `the handler of ${method}`);
     this.#counts.onRefused('handler-failed');
     return new RouteError('handler-failed', 'the handler failed; see the log of the node that ran it');
   }
 
-  /** Counts a request that was not forwarded, reports the error unless it is an ordinary refusal, and returns the refusal for the caller. */
+  /**
+   * Counts a request that was not forwarded, reports the error unless it is an ordinary rejection, and returns the
+   * error to send to the caller.
+   */
   inForwarding(error: unknown, method: string): RouteError {
     const refusal =
       error instanceof RouteError
@@ -50,7 +59,8 @@ function warningReporter(service: string): ReportFailure {
     log: (_level, _event, { text, stack, suppressed }) => {
       const more = typeof suppressed === 'number' ? ` (${suppressed} earlier errors were not printed)` : '';
       const frames = typeof stack === 'string' ? stack.split('\n').filter((line) => line.startsWith('    at ')) : [];
-      // An error message may quote the request, which must not forge lines or control the terminal.
+      // Escapes control characters. An error message may quote the request, which must not be able to forge log lines
+      // or control the terminal.
       process.emitWarning(`router of ${service}: ${printable(String(text))}${more}`, {
         type: 'FunknodeWarning',
         ...(frames.length > 0 && { detail: frames.map(printable).join('\n') }),

@@ -1,6 +1,6 @@
 /**
- * The shard map and the endpoints of a service, updated by events of the node. So requests need no call to the node, which may run in another
- * thread.
+ * Caches the shard map and a service's endpoints, and updates them from the node's events. Routing a request therefore
+ * needs no call to the node, which may run in another thread.
  */
 import { liveEndpoints } from '../../model/cluster-source.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
@@ -10,13 +10,13 @@ import type { ShardMap } from '../../model/shard-map.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 
 export interface RouteTableEvents {
-  /** A waiting request may have an owner now. */
+  /** Called when a waiting request may have become routable. */
   changed(): void;
-  /** The service is no longer published at this `host:port`. */
+  /** Called when the service is no longer published at this `host:port`. */
   gone(address: string): void;
-  /** The node is stopping: it will own no shards again, and may receive no newer shard map. */
+  /** Called when the node starts stopping. It will not own shards again, and may not receive a newer shard map. */
   leaving(): void;
-  /** The node has stopped. */
+  /** Called when the node has stopped. */
   stopped(): void;
 }
 
@@ -28,12 +28,12 @@ export class RouteTable implements Disposable {
   #endpoints: Map<string, Endpoint> = new Map();
   #map: ShardMap | undefined;
 
-  /** `tag`: `ep.<service>`. */
+  /** `tag` has the form `ep.<service>`. */
   constructor(handle: NodeHandle, tag: string, events: RouteTableEvents) {
     this.#handle = handle;
     this.#tag = tag;
     this.#events = events;
-    // View and subscription in one synchronous step: nothing falls between them.
+    // Read the view and subscribe in one synchronous step, so that no change is missed.
     this.#read();
     this.#unsubscribe = handle.subscribe((event) => this.#onEvent(event));
   }
@@ -64,7 +64,7 @@ export class RouteTable implements Disposable {
       case 'leaseGained':
         this.#events.changed();
         return;
-      // The shard map of another cluster may apply, or events were dropped.
+      // Reread the view, because another cluster's shard map may apply or events were dropped.
       case 'clusterConflict':
       case 'clusterDissolved':
       case 'clusterJoined':

@@ -1,11 +1,13 @@
 /**
- * One call of a routed method, between the server's transport and the handler.
+ * One call of a routed method, which sits between the server's transport and the handler. It has these phase
+ * transitions:
  *
- *   opening -> placing   its shard can be told
- *   placing -> here      this node owns the shard: the handler sees an ordinary call
- *           -> away      messages, metadata, status and cancellation pass between the caller and the owner
- *   away -> placing      the owner's application has not seen the call, and it can be repeated: at most its first message had been sent
- *   any -> over          refused, answered, or the caller has gone
+ * - `opening` to `placing`: the call's shard can be determined.
+ * - `placing` to `here`: this node owns the shard, and the handler sees an ordinary call.
+ * - `placing` to `away`: messages, metadata, status and cancellation are relayed between the caller and the owner.
+ * - `away` to `placing`: the owner's application has not seen the call, and it can be retried because at most its first
+ *   message was sent.
+ * - Any phase to `over`: the call was rejected or completed, or the caller disconnected.
  */
 import {
   Metadata,
@@ -60,7 +62,7 @@ type Phase =
   | { readonly kind: 'away'; readonly call: OwnerCall }
   | { readonly kind: 'over' };
 
-/** A message that is not decoded yet. */
+/** A message that has not been decoded yet. */
 class RawMessage {
   readonly bytes: Buffer;
   constructor(bytes: Buffer) {
@@ -77,12 +79,12 @@ export class RoutedCall extends ServerInterceptingCall {
   #metadata: Metadata = new Metadata();
   #request: RouteRequest = { shard: undefined, hops: 0, map: undefined, wantsRedirect: false };
   #phase: Phase = { kind: 'opening' };
-  /** Messages that were read and may have to be sent again: the first one, and one more at most. */
+  /** The messages that have been read and may have to be resent, which are the first message and at most one more. */
   #held: RawMessage[] = [];
-  /** The caller has sent its last message; and whether the handler has been informed. */
+  /** Whether the caller has sent its last message, and whether the handler has been notified of that. */
   #isHalfClosed = false;
   #isHalfCloseTold = false;
-  /** The handler's side of the call has been started on this node. */
+  /** Whether the handler's side of the call has been started on this node. */
   #isServed = false;
   #hasSentMetadata = false;
   #isRepeatable = true;
@@ -96,7 +98,7 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#next = next;
   }
 
-  /** The method definition for the server, which then passes messages as bytes. */
+  /** Returns a method definition that makes the server pass messages as raw bytes. */
   static definitionFor(method: MethodDefinition<unknown, unknown>): MethodDefinition<unknown, unknown> {
     return {
       ...method,
@@ -115,10 +117,11 @@ export class RoutedCall extends ServerInterceptingCall {
     });
   }
 
-  // Calls by the handler, which runs only for shards of this node.
+  // The following methods are called by the handler, which runs only for shards that this node owns.
 
   override startRead(): void {
-    // A stream emits a message that it gets during its own read only later, where `#tell` cannot catch what a listener throws.
+    // A stream that receives a message during its own read emits it later, when `#tell` can no longer catch a
+    // listener's exception.
     if (this.#route.requestStream) queueMicrotask(() => this.#guard(() => this.#read()));
     else this.#read();
   }
@@ -138,10 +141,10 @@ export class RoutedCall extends ServerInterceptingCall {
   }
 
   override sendMessage(message: unknown, callback: () => void): void {
-    // The router has ended the call. A write after its status would keep the status from being sent.
+    // The router has ended the call. A write after its status would prevent the status from being sent.
     if (this.#phase.kind === 'over') return;
     this.sendMetadata(new Metadata());
-    // The handler of a unary response is done now, even if the caller has cancelled.
+    // A handler with a unary response is finished at this point, even if the caller has canceled.
     if (!this.#route.responseStream) this.#end();
     this.#next.sendMessage(message, callback);
   }
@@ -153,7 +156,7 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#next.sendStatus({ ...status, details: wellFormed(status.details), metadata });
   }
 
-  // Events from the caller.
+  // The following methods handle events from the caller.
 
   #onMetadata(metadata: Metadata): void {
     this.#metadata = metadata;
@@ -183,7 +186,7 @@ export class RoutedCall extends ServerInterceptingCall {
         else this.#deliver(message);
         return;
       case 'away':
-        // After a second message the call cannot be repeated, so no message is kept.
+        // The call cannot be retried after a second message, so no messages are kept.
         this.#isRepeatable = false;
         this.#held = [];
         phase.call.send(message.bytes, () => this.#next.startRead());
@@ -212,14 +215,15 @@ export class RoutedCall extends ServerInterceptingCall {
     }
   }
 
-  /** Also called after a normal end. */
+  /** This is also called after the call has ended normally. */
   #onCancel(): void {
     const phase = this.#phase;
     this.#gone.abort();
     if (phase.kind === 'away') phase.call.cancel();
     if (phase.kind !== 'here') this.#trace?.ends(grpcEnd(Status.CANCELLED));
     if (phase.kind !== 'here') this.#phase = { kind: 'over' };
-    // Only a unary handler that was called will still respond. Any other may never finish, and a hand-over would wait for it.
+    // Only a unary handler that has been called is sure to respond. Any other might never finish, which would block a
+    // handover.
     else if (this.#route.requestStream || this.#route.responseStream || !this.#isHalfCloseTold) phase.served.end();
     if (this.#isServed) this.#tell(() => this.#listener?.onCancel());
   }
@@ -229,7 +233,7 @@ export class RoutedCall extends ServerInterceptingCall {
     if (decoded !== undefined) void this.#bring(this.#ask(decoded.request));
   }
 
-  /** A malformed message ends the call, with the status that grpc-js gives it. */
+  /** Decodes a message. If it is malformed, the call ends with the same status that grpc-js uses. */
   #decode(message: RawMessage): { readonly request: unknown } | undefined {
     try {
       return { request: this.#route.decode(message.bytes) };
@@ -239,14 +243,17 @@ export class RoutedCall extends ServerInterceptingCall {
     }
   }
 
-  /** Never rejects. `after`: an owner that has just refused the call, to which it is not sent again at once. */
+  /**
+   * Routes the call, and never rejects. `after` is an owner that has just rejected the call, which causes a back-off
+   * before the retry.
+   */
   async #bring(ask: RouteAsk, after?: Away, cause?: RouteReason): Promise<void> {
     const { router, sessions } = this.#host;
     this.#phase = { kind: 'placing' };
     try {
       if (after !== undefined) await router.pause(ask, after, repeatPauseMs(this.#repeats++), cause);
       const placed = await router.bring<CallSlot>(ask, (away) => sessions.reach(away));
-      // The call may have ended meanwhile.
+      // The call may have ended in the meantime.
       if (this.#phase.kind !== 'placing') {
         if (placed.kind === 'here') placed.end();
         else placed.link.release('closed');
@@ -279,7 +286,7 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#isServed = true;
     const metadata = this.#metadata.clone();
     for (const name of [HEADER_HOPS, HEADER_MAP, HEADER_REDIRECT]) metadata.remove(name);
-    // Overwrites headers of the caller: the handler can rely on these.
+    // Overwrite the caller's values, so that the handler can trust these headers.
     metadata.set(HEADER_SHARD, String(served.ownership.shard));
     metadata.set(HEADER_EPOCH, String(served.ownership.epoch));
     this.#tell(() => this.#listener?.onReceiveMetadata(metadata));
@@ -341,7 +348,7 @@ export class RoutedCall extends ServerInterceptingCall {
   }
 
   #readOn(call: OwnerCall): void {
-    // A repeated call may already have been read to its end.
+    // A call that is being retried may already have been read to the end.
     if (this.#isHalfClosed) call.halfClose();
     else this.#next.startRead();
   }
@@ -352,7 +359,7 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#tell(() => this.#listener?.onReceiveHalfClose());
   }
 
-  /** The handler and its listeners are called by these events, and what they throw fails only this call. */
+  /** Delivers an event that invokes the handler or its listeners. If they throw, only this call fails. */
   #tell(event: () => void): void {
     try {
       if (this.#trace === undefined) event();
@@ -362,7 +369,7 @@ export class RoutedCall extends ServerInterceptingCall {
     }
   }
 
-  /** Runs the reaction to an event of a connection, which must not throw. */
+  /** Runs the handler for a connection event, and catches its errors because such a handler must not throw. */
   #guard(react: () => void): void {
     try {
       react();
@@ -398,7 +405,7 @@ export class RoutedCall extends ServerInterceptingCall {
     return metadata;
   }
 
-  /** Adds the node that served the call, and its fencing token. */
+  /** Adds the ID and fencing token of the node that served the call. */
   #signed(metadata: Metadata | null | undefined): Metadata {
     const signed = metadata?.clone() ?? new Metadata();
     if (this.#phase.kind !== 'here') return signed;
@@ -411,7 +418,7 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#sendRefusal(this.#host.router.failures.inForwarding(error, this.#route.path));
   }
 
-  /** Never throws. */
+  /** Ends the call with the status for a routing error. Never throws. */
   #sendRefusal(error: RouteError): void {
     try {
       const metadata = new Metadata();
@@ -436,21 +443,27 @@ export class RoutedCall extends ServerInterceptingCall {
   }
 }
 
-/** All other reasons are UNAVAILABLE: a retry or another node may succeed. */
+/** All other reasons map to UNAVAILABLE, because a retry or another node may succeed. */
 const CODES: Readonly<Partial<Record<RouteReason, Status>>> = {
   moved: Status.FAILED_PRECONDITION,
   'bad-key': Status.INVALID_ARGUMENT,
-  // What grpc-js answers when a handler throws.
+  // grpc-js uses this status when a handler throws.
   'handler-failed': Status.UNKNOWN,
   'not-forwardable': Status.INTERNAL,
 };
 
-/** Replaces unpaired surrogates, for which grpc-js throws from a callback of the stream. Details often quote the request. */
+/**
+ * Replaces unpaired surrogates, which make grpc-js throw from a stream callback. Status details often quote the
+ * request.
+ */
 function wellFormed(details: string): string {
   return String(details).replaceAll(/\p{Cs}/gu, '\ufffd');
 }
 
-/** Remaining milliseconds. The deadline is a wall-clock time, and clocks of other machines may differ. */
+/**
+ * Returns the milliseconds until the deadline. The deadline is a wall-clock time, and other machines' clocks may
+ * differ.
+ */
 function leftUntil(deadline: Date | number): number | undefined {
   const leftMs = leftMsUntil(deadline);
   return Number.isFinite(leftMs) ? leftMs : undefined;

@@ -1,4 +1,4 @@
-/** Checks of the arguments of the public routing classes. */
+/** Validates the arguments of the public routing classes. */
 import {
   type ArgumentChecks,
   callback,
@@ -28,7 +28,7 @@ const request: Check = fields({ shardOf: callback, method: text, bytes: count, u
 const away: Check = fields({ owner: text, endpoint: fields({ host: text, port: count }) });
 const handlers: ArgumentChecks = { shardOf: callback, handle: callback };
 
-/** Arguments of `ShardRouter`. */
+/** The checks for the arguments of `ShardRouter`. */
 export const ROUTER: ArgumentChecks = {
   node: fields({ handle: object }),
   options: fields({

@@ -1,4 +1,4 @@
-/** Counts the requests that this node is serving, by shard, so that a hand-over can wait for their end. */
+/** Counts the requests that this node is serving for each shard, so that a handover can wait for them to finish. */
 import type { ShardId } from '../../model/ids.ts';
 
 interface Onlooker {
@@ -10,7 +10,7 @@ export class ServedRequests {
   readonly #counts: Map<ShardId, number> = new Map();
   readonly #onlookers: Set<Onlooker> = new Set();
 
-  /** Returns a function to call when the request is done; further calls have no effect. */
+  /** Registers a request, and returns a function to call when it is done. Calling that function again has no effect. */
   begin(shard: ShardId): () => void {
     this.#counts.set(shard, (this.#counts.get(shard) ?? 0) + 1);
     let isOver = false;
@@ -25,7 +25,7 @@ export class ServedRequests {
     return this.#counts.get(shard) ?? 0;
   }
 
-  /** Resolves when none of these is being served. Rejects with the reason of the signal. */
+  /** Resolves when no request for these shards is being served. Rejects with the signal's reason if it is aborted. */
   whenIdle(shards: Iterable<ShardId>, signal?: AbortSignal): Promise<void> {
     const wanted = new Set(shards);
     if (this.#isIdle(wanted)) return Promise.resolve();
@@ -60,7 +60,7 @@ export class ServedRequests {
       if (onlooker.shards.has(shard) && this.#isIdle(onlooker.shards)) onlooker.tell();
   }
 
-  /** Iterates over the busy shards, which are few, and not over those of the hand-over. */
+  /** Iterates over the busy shards, because there are fewer of them than shards in a handover. */
   #isIdle(shards: ReadonlySet<ShardId>): boolean {
     for (const shard of this.#counts.keys()) if (shards.has(shard)) return false;
     return true;

@@ -1,6 +1,6 @@
 /**
- * Finds the owner for each request of a service (`route-decision.ts`), and queues requests that have none yet. `grpc-routing.ts` and
- * `http-routing.ts` forward them.
+ * Finds the owner for each request to a service (`route-decision.ts`), and queues requests that have no owner yet.
+ * `grpc-routing.ts` and `http-routing.ts` do the forwarding.
  */
 import { checkCall } from '../../base/arguments.ts';
 import { checkArguments } from '../../api/checked-methods.ts';
@@ -35,38 +35,41 @@ export interface ShardRouterOptions {
    * earlier. Default: 5,000.
    */
   readonly waitMsMax?: number;
-  /** The maximum number of waiting requests. Further ones are rejected. Default: 10,000. */
+  /** The maximum number of waiting requests. Additional requests are rejected. Default: 10,000. */
   readonly waitingMax?: number;
-  /** The maximum memory of waiting requests, in bytes, as far as their size is known. Default: 64 MiB. */
+  /**
+   * The maximum total size of waiting requests, in bytes. Only requests whose size is known are counted. Default: 64
+   * MiB.
+   */
   readonly waitingBytesMax?: number;
   /** The maximum number of routers that a request may pass through, including the first. Default: 3. */
   readonly hopsMax?: number;
   /** TLS settings for connections to owners. Default: no TLS. */
   readonly tls?: OwnerTls;
   /**
-   * Called with each error that failed a request: one thrown by a shard function or handler, or by forwarding. Default: a process warning, at most
-   * five a minute.
+   * Called with each error that fails a request, whether it comes from a shard function, a handler or forwarding. By
+   * default, errors are emitted as process warnings, at most five per minute.
    */
   readonly onError?: (error: unknown, operation: string) => void;
 }
 
-/** This node serves the request. */
+/** Indicates that this node serves the request. */
 export interface Here {
   readonly kind: 'here';
   readonly ownership: Ownership;
-  /** Call it when the request is done: the hand-over of a shard waits for it. */
+  /** Call this when the request is done. A handover of the shard waits until then. */
   readonly end: () => void;
 }
 
 /** A request to route. */
 export interface RouteAsk extends RouteQuestion {
-  /** Label in metrics. */
+  /** The request's label in metrics. */
   readonly method: string;
   readonly bytes: number;
-  /** Monotonic milliseconds, by {@link ShardRouter.now}. */
+  /** The time until which the request may wait, in monotonic milliseconds from {@link ShardRouter.now}. */
   readonly until: number;
   readonly signal: AbortSignal;
-  /** Is told of waits, and of the end here. */
+  /** The trace that records the request's waits, and whether it is served locally. */
   readonly trace?: RequestTrace | undefined;
 }
 
@@ -99,11 +102,18 @@ export class ShardRouter implements Disposable {
   readonly #served: ServedRequests = new ServedRequests();
   readonly #goneListeners: Set<(address: string) => void> = new Set();
   readonly #waitMsMax: number;
-  /** The node is stopping: requests that would wait are refused, and those for other owners still forwarded. */
+  /**
+   * Whether the node is stopping. Requests that would have to wait are then rejected, but requests for other owners are
+   * still forwarded.
+   */
   #isLeaving: boolean;
   #isOver = false;
 
-  /** The node must have been started. @throws {NotRunningError} when it has not. */
+  /**
+   * Creates a router for a running node.
+   *
+   * @throws {NotRunningError} if the node has not been started.
+   */
   constructor(node: RoutedNode, options: ShardRouterOptions) {
     checkCall(ROUTER, node, options);
     const handle = node.handle;
@@ -145,41 +155,44 @@ export class ShardRouter implements Disposable {
     return this.#facts.self;
   }
 
-  /** 0 before the first shard map. */
+  /** The number of shards, or 0 if there is no shard map yet. */
   get shardCount(): number {
     return this.#table.map?.shardCount ?? 0;
   }
 
-  /** Requests that wait now. */
+  /** The number of requests that are currently waiting. */
   get waiting(): number {
     return this.#queue.size;
   }
 
-  /** Monotonic milliseconds. */
+  /** Returns the monotonic time in milliseconds. */
   now(): number {
     return this.#handle.now();
   }
 
-  /** The time until which a request that arrives now may wait for an owner. */
+  /** Returns the time until which a request that arrives now may wait for an owner. */
   waitUntil(): number {
     return this.now() + this.#waitMsMax;
   }
 
   /**
-   * Resolves when this node serves no request of these shards: `onRelease` hooks wait for it. Rejects with the reason of `signal`. Requests that
-   * arrive meanwhile wait and go to the new owner.
+   * Resolves when this node is not serving any request for these shards. Await it in `onRelease` hooks. Requests that
+   * arrive in the meantime are queued and sent to the new owner. Rejects with the reason of `signal` if it is aborted.
    */
   whenIdle(
     shards: Iterable<ShardId>,
     options: {
-      /** Aborts the call, which then rejects with the reason of the signal. */
+      /** Aborts the call, which then rejects with the signal's reason. */
       readonly signal?: AbortSignal;
     } = {},
   ): Promise<void> {
     return this.#served.whenIdle(shards, options.signal);
   }
 
-  /** Resolves when this node may serve the request, or its owner is known. Rejects: RouteError, RouteAbandonedError. */
+  /**
+   * Resolves when this node may serve the request, or when another owner is known. Rejects with `RouteError` or
+   * `RouteAbandonedError`.
+   */
   async place(ask: RouteAsk): Promise<Here | Away> {
     for (;;) {
       if (this.#isOver) throw stopping();
@@ -195,7 +208,7 @@ export class ShardRouter implements Disposable {
           return decision;
         case 'refuse': {
           const { cause } = decision.error;
-          // A ShardKeyError is the expected result of a bad key; any other exception may be a bug.
+          // A `ShardKeyError` is the expected result of a bad key, but any other exception may be a bug.
           if (cause !== undefined && !(cause instanceof ShardKeyError))
             this.failures.report(cause, 'the shard function');
           throw decision.error;
@@ -208,8 +221,9 @@ export class ShardRouter implements Disposable {
   }
 
   /**
-   * Like `place`, and for another owner also connects: `reach` returns a connection or a promise of it, or throws {@link OwnerUnreachableError}.
-   * While there is no connection, every change of the cluster starts a new attempt.
+   * Works like `place`, but also connects if another node is the owner. `reach` returns a connection or a promise for
+   * one, or throws {@link OwnerUnreachableError}. Until there is a connection, every cluster change triggers a new
+   * attempt.
    */
   async bring<Link extends object>(
     ask: RouteAsk,
@@ -222,7 +236,7 @@ export class ShardRouter implements Disposable {
         const link = reach(placed);
         if (!(link instanceof Promise)) return this.#onAway(ask, placed, link);
         await this.#wait(ask, { ...unreachable(placed), cause: 'connecting', attempt: link });
-        // The next round checks whether it is connected, or the shard map has changed.
+        // The next iteration checks whether the connection is ready or the shard map has changed.
       } catch (error) {
         if (!(error instanceof OwnerUnreachableError)) throw error;
         await this.pause(ask, placed, error.retryInMs);
@@ -230,23 +244,26 @@ export class ShardRouter implements Disposable {
     }
   }
 
-  /** The owner does not answer, or refuses for `cause`: resolves when the cluster has changed, or after `ms`. Rejects as `place` does. */
+  /**
+   * Waits before a retry, after the owner has failed to respond or has rejected the request for `cause`. Resolves when
+   * the cluster changes or after `ms` milliseconds, and rejects like `place`.
+   */
   async pause(ask: RouteAsk, away: Away, ms: number, cause: WaitCause = 'unreachable'): Promise<void> {
     await this.#wait(ask, { ...unreachable(away), cause, atMostMs: ms });
   }
 
-  /** Counts a forwarded request, for callers of `place`; `bring` does it itself. */
+  /** Counts a forwarded request. Callers of `place` must call this, whereas `bring` does so automatically. */
   onAway(ask: RouteAsk, away: Away): void {
     this.counts.onRouted(away.owner, ask.method);
   }
 
-  /** Returns the function that ends it. */
+  /** Calls `listener` when an endpoint is no longer published. Returns a function that unsubscribes. */
   onEndpointGone(listener: (address: string) => void): () => void {
     this.#goneListeners.add(listener);
     return () => this.#goneListeners.delete(listener);
   }
 
-  /** Refuses waiting requests and unsubscribes from the node. Nothing is routed any more. */
+  /** Rejects all waiting requests and unsubscribes from the node. No requests are routed afterward. */
   close(): void {
     this.#end();
     this.#table[Symbol.dispose]();
@@ -262,7 +279,10 @@ export class ShardRouter implements Disposable {
     return { ...away, link };
   }
 
-  /** Until something changes, or `atMostMs` have passed, or `attempt` is settled. Rejects: RouteError, RouteAbandonedError. */
+  /**
+   * Waits until something changes, `atMostMs` has elapsed, or `attempt` settles. Rejects with `RouteError` or
+   * `RouteAbandonedError`.
+   */
   async #wait(ask: RouteAsk, options: Wait): Promise<void> {
     const since = this.now();
     const awaited = this.#ownerOf(options.shard);
@@ -326,11 +346,11 @@ export class ShardRouter implements Disposable {
 }
 
 interface Wait {
-  /** For the error when the time of the request is over. */
+  /** The reason to report if the request times out. */
   readonly reason: RouteReason;
   readonly message: string;
   readonly shard: ShardId | undefined;
-  /** For traces, where it is not the reason above. */
+  /** The cause to record in traces, if it differs from `reason`. */
   readonly cause?: WaitCause;
   readonly attempt?: Promise<unknown>;
   readonly atMostMs?: number;
@@ -340,12 +360,18 @@ function abandoned(): RouteAbandonedError {
   return new RouteAbandonedError('the caller cancelled the request');
 }
 
-/** The request after an owner refused it by shard map `map`: this node needs to know that map before it sends the request on. */
+/**
+ * Returns the request to retry after an owner rejected it based on shard map version `map`. This node must have that
+ * version before it forwards the request again.
+ */
 export function repeated(ask: RouteAsk, map: LogIndex | undefined): RouteAsk {
   return { ...ask, map: Math.max(ask.map ?? 0, map ?? 0) as LogIndex };
 }
 
-/** The pause before a request is sent again, unless something changes earlier: 10 ms, doubled each time, at most 500 ms. */
+/**
+ * Returns the back-off before a retry, which starts at 10 ms and doubles up to 500 ms. A cluster change triggers the
+ * retry sooner.
+ */
 export function repeatPauseMs(repeats: number): number {
   return backoffMs(repeats, 10, 500);
 }

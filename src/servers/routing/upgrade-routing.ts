@@ -1,4 +1,7 @@
-/** Routing of upgraded connections (WebSocket): served here, or tunnelled to the owner of their shard. */
+/**
+ * Routing for upgraded connections (WebSocket), which are either served locally or tunneled to the owner of their
+ * shard.
+ */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { type Duplex, finished } from 'node:stream';
@@ -14,7 +17,7 @@ import { RequestTrace } from '../../api/routing/request-trace.ts';
 import { RouteAbandonedError, RouteError } from '../../api/routing/route-error.ts';
 
 export interface UpgradeHost extends HttpHost {
-  /** Functions that close the tunnelled connections. */
+  /** Functions that close the tunneled connections. */
   readonly upgraded: Set<() => void>;
 }
 
@@ -24,12 +27,12 @@ export interface UpgradeRequest {
   readonly head: Buffer;
 }
 
-/** When there is no more to send, a peer gets this long to read the last bytes and close its side. */
+/** The time that a peer gets to read the last bytes and close its side, once there is nothing more to send. */
 const LINGER_MS = 60_000;
-/** Idle time before TCP keepalive probes the owner's end of a tunnel. */
+/** The idle time before TCP keepalive probes the owner's end of a tunnel. */
 const KEEPALIVE_MS = 30_000;
 
-/** Never rejects. */
+/** Serves or tunnels an upgrade request. Never rejects. */
 export async function serveUpgrade(
   host: UpgradeHost,
   { request, socket, head }: UpgradeRequest,
@@ -40,14 +43,15 @@ export async function serveUpgrade(
   const { method = 'GET' } = request;
   const gone = new AbortController();
   const onClose = (): void => gone.abort();
-  // An `error` without a listener would end the process. `close` follows.
+  // An `error` event without a listener would terminate the process. A `close` event follows.
   socket.on('error', onClose);
   socket.once('close', onClose);
   if (socket.destroyed) onClose();
   const bytesBefore = (socket as Socket).bytesWritten;
   let isHandled = false;
   try {
-    // Older releases of Node.js end the request after its headers, and leave a body in the socket, from where the tunnel takes it.
+    // Older Node.js releases end the request after its headers and leave any body in the socket, where the tunnel picks
+    // it up.
     const asked = incomingHead(request, shardOf, { signal: gone.signal, withBody: !request.complete });
     const brought = await host.bring({ ...asked, upgrade: request.headers.upgrade });
     if (brought.kind === 'answered') {
@@ -94,7 +98,7 @@ function join(
     end();
     return;
   }
-  // The owner may finish sending and still read.
+  // The owner may continue reading after it has finished sending.
   owner.allowHalfOpen = true;
   owner.setKeepAlive(true, KEEPALIVE_MS);
   const { statusCode = 101, statusMessage, rawHeaders } = answer.message;
@@ -125,14 +129,14 @@ function join(
   }
 }
 
-/** The owner refuses the upgrade: its response goes to the caller. */
+/** Relays the owner's response to the caller when the owner declines the upgrade. */
 function decline(answer: IncomingMessage, request: IncomingMessage, socket: Duplex): void {
   const { statusCode = 502, statusMessage } = answer;
   const hasBody = request.method !== 'HEAD' && statusCode !== 204 && statusCode !== 304;
   // A chunked body stays chunked, so that the caller notices if it is truncated.
   const isChunked = hasBody && request.httpVersion === '1.1' && answer.headers['transfer-encoding'] !== undefined;
   const headers = endToEnd(pairsOf(answer.rawHeaders));
-  // A 426 names the protocols that the owner would accept.
+  // A 426 response lists the protocols that the owner would accept.
   if (answer.headers.upgrade !== undefined) headers['upgrade'] = answer.headers.upgrade;
   if (isChunked) headers['transfer-encoding'] = 'chunked';
   socket.write(formatHead(statusCode, statusMessage, [...flatHeaders(headers), ['connection', 'close']]));
@@ -148,7 +152,10 @@ function decline(answer: IncomingMessage, request: IncomingMessage, socket: Dupl
   });
 }
 
-/** `destroy` would drop what is still buffered, and with unread input the kernel would reset the connection and drop its own buffer too. */
+/**
+ * Closes a socket gracefully. `destroy` would drop any buffered data, and with unread input the kernel would reset the
+ * connection and drop its own buffer too.
+ */
 function closeAfterSending(socket: Duplex): void {
   if (socket.destroyed) return;
   socket.resume();

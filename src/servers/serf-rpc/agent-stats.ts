@@ -1,16 +1,16 @@
-/** The values that `serf info` prints, under Serf's names. serf-wire.md 20.3. */
+/** Collects the values that `serf info` prints, using Serf's names. See serf-wire.md 20.3. */
 import { availableParallelism, cpus } from 'node:os';
 import type { NodeHandle } from '../../api/node-handle.ts';
 
-/** Names of Go that differ from those of Node.js. */
+/** Go's names for the architectures and platforms that Node.js names differently. */
 const GO_ARCH: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
 const GO_OS: Readonly<Record<string, string>> = { win32: 'windows' };
 
 type Group = ReadonlyMap<string, string>;
 
-/** Values that the node handle does not have. */
+/** The values that are not available from the node handle. */
 export interface AgentFacts {
-  /** As configured: `user:deploy=script`, or a script for all events. */
+  /** The handlers as configured, such as `user:deploy=script`, or just a script for all events. */
   readonly eventHandlers: readonly string[];
 }
 
@@ -49,7 +49,7 @@ function runtimeGroup(): Group {
     arch: GO_ARCH[process.arch] ?? process.arch,
     version: `node${process.version}`,
     max_procs: availableParallelism(),
-    // Node.js has no goroutines; active resources are the closest equivalent.
+    // Node.js has no goroutines, and active resources are the closest equivalent.
     goroutines: process.getActiveResourcesInfo().length,
     cpu_count: cpus().length,
   });
@@ -59,7 +59,7 @@ function texts(values: Readonly<Record<string, string | number | boolean>>): Gro
   return new Map(Object.entries(values).map(([name, value]) => [name, String(value)]));
 }
 
-/** Splits `user:deploy=script` into filter and script; a script without a filter gets `*`. */
+/** Splits `user:deploy=script` into the filter and the script. A script without a filter gets `*`. */
 function handlerEntry(handler: string): [filter: string, script: string] {
   const at = handler.indexOf('=');
   return at === -1 ? ['*', handler] : [handler.slice(0, at), handler.slice(at + 1)];

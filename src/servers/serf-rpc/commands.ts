@@ -1,4 +1,4 @@
-/** Executes the commands of the Serf agent RPC. serf-wire.md 20.3. */
+/** Executes the commands of the Serf agent RPC protocol. See serf-wire.md 20.3. */
 import { unreachable } from '../../base/assert.ts';
 import type { GossipRequest, KeyOperation } from '../../model/gossip-request.ts';
 import { TAG_CLUSTER_ID, TAG_DATA_ID, TAG_ROLE, TAG_SERVICE_NAME, TAG_SET } from '../../model/tags.ts';
@@ -15,12 +15,15 @@ import type { Answer } from './session.ts';
 const INTERNAL_PREFIX = '_serf_';
 const PING = '_serf_ping';
 const NS_PER_MS = 1e6;
-/** Tags that the node sets itself: a change would cut it off from its cluster. */
+/** The tags that the node sets itself. Changing them would disconnect it from its cluster. */
 const OWN_TAGS: readonly string[] = [TAG_SERVICE_NAME, TAG_CLUSTER_ID, TAG_ROLE, TAG_DATA_ID, TAG_SET];
 
 type RequestOf<C extends RpcRequest['command']> = Extract<RpcRequest, { readonly command: C }>;
 
-/** For authenticated clients. `unanswerable`: close the connection without a response, as a Serf agent does. */
+/**
+ * Executes a request from an authenticated client. `unanswerable` means that the connection must be closed without a
+ * response, as a Serf agent does.
+ */
 export async function answerTo(
   request: RpcRequest,
   host: RpcHost,
@@ -96,7 +99,7 @@ function opened(result: string | { readonly start: () => void }): Answer {
   return typeof result === 'string' ? { error: result } : { error: '', after: result.start };
 }
 
-/** The error; empty when the request succeeded. */
+/** Performs a gossip request and returns its error message, or an empty string on success. */
 async function refusalOf(host: RpcHost, request: GossipRequest): Promise<string> {
   try {
     const outcome = await host.handle.gossip(request);
@@ -122,7 +125,7 @@ async function join({ body }: RequestOf<'join'>, host: RpcHost): Promise<Answer>
   } catch (error) {
     problems.push(`Failed to join: ${errorText(error, host)}`);
   }
-  // The format of several errors in a Serf agent.
+  // A Serf agent formats multiple errors this way.
   const head = problems.length === 1 ? '1 error occurred:' : `${problems.length} errors occurred:`;
   const error = `${head}\n${problems.map((problem) => `\t* ${problem}\n`).join('')}\n`;
   log.note('WARN', 'agent', `error joining: ${error}`);
@@ -168,7 +171,7 @@ async function keys(host: RpcHost, operation: KeyOperation, key: string | undefi
   }
 }
 
-/** The same texts as in Serf's key manager. */
+/** Returns the same error messages as Serf's key manager. */
 function keysError(result: {
   readonly members: number;
   readonly failures: number;

@@ -1,4 +1,4 @@
-/** Errors of the Serf agent RPC, with the texts that Serf's clients expect. serf-wire.md 20.4. */
+/** The errors of the Serf agent RPC protocol, with the messages that Serf's clients expect. See serf-wire.md 20.4. */
 import { FunkError } from '../../base/errors.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 
@@ -17,7 +17,10 @@ export const RPC_ERRORS = {
   internalQuery: "Queries cannot contain the '_serf_' prefix",
 } as const;
 
-/** The error text for a response. Anything but a refusal of the node is a bug, which is reported and not shown to the client. */
+/**
+ * Returns the error message for a response. Any error other than a `FunkError` is a bug, which is reported but not
+ * shown to the client.
+ */
 export function errorText(error: unknown, { reportFailure }: { readonly reportFailure: ReportFailure }): string {
   if (error instanceof FunkError) return error.message;
   reportFailure(error, 'a Serf RPC request');

@@ -1,13 +1,16 @@
-/** The log that `serf monitor` shows: recent lines and new ones, in the format of a Serf agent. serf-wire.md 20.5. */
+/**
+ * The log that `serf monitor` shows, which provides recent and new lines in the format of a Serf agent. See
+ * serf-wire.md 20.5.
+ */
 import { unreachable } from '../../base/assert.ts';
 import type { AgentEvent } from '../../model/agent-event.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { Logger, LogLevel } from '../../model/ports/logger.ts';
 import { printable } from '../../model/text/printed-text.ts';
 
-/** The same number as in a Serf agent. */
+/** A Serf agent keeps the same number of lines. */
 const LINES_MAX = 512;
-/** Longer lines are cut. */
+/** Longer lines are truncated. */
 const LINE_LENGTH_MAX = 2_048;
 
 /** Serf's log levels, in ascending order. */
@@ -22,7 +25,7 @@ const LEVEL_OF: Readonly<Record<LogLevel, RpcLogLevel>> = {
   error: 'ERR',
 };
 
-/** `text` in upper case; undefined for an unknown level. */
+/** Parses an uppercase level name. Returns undefined for an unknown level. */
 export function rpcLogLevel(text: string): RpcLogLevel | undefined {
   return LEVELS.find((level) => level === text);
 }
@@ -39,7 +42,7 @@ export class LogLines {
   readonly #lines: Line[] = [];
   readonly #listeners: Map<LineListener, number> = new Map();
 
-  /** `wall`: Unix milliseconds. */
+  /** `wall` returns the Unix time in milliseconds. */
   constructor(wall: () => number) {
     this.#wall = wall;
   }
@@ -53,7 +56,7 @@ export class LogLines {
     for (const [listener, least] of this.#listeners) if (rank >= least) listener(line);
   }
 
-  /** A logger that also writes here. */
+  /** Returns a logger that also writes to this log. */
   tee(component: string, logger: Logger): Logger {
     return {
       log: (level, event, fields) => {
@@ -65,33 +68,33 @@ export class LogLines {
     };
   }
 
-  /** Logs events of the node in the format of a Serf agent. */
+  /** Logs a node event in the format of a Serf agent. */
   tell(event: NodeEvent): void {
     const told = narrated(event);
     if (told !== undefined) this.note(...told);
   }
 
-  /** Logs events that go to handlers and streams, as a Serf agent does. */
+  /** Logs an event that is delivered to handlers and streams, as a Serf agent does. */
   hear(event: AgentEvent): void {
     const what =
       event.event === 'user' ? `user-event: ${event.name}` : 'name' in event ? `query: ${event.name}` : event.event;
     this.note('INFO', 'agent', `Received event: ${what}`);
   }
 
-  /** Recent lines of at least this level, oldest first. */
+  /** Returns the recent lines at or above this level, oldest first. */
   recent(least: RpcLogLevel): string[] {
     const rank = LEVELS.indexOf(least);
     return this.#lines.filter((line) => line.rank >= rank).map(({ text }) => text);
   }
 
-  /** Calls `listener` for each new line of at least this level. Returns the function that ends it. */
+  /** Calls `listener` for each new line at or above this level. Returns a function that unsubscribes. */
   subscribe(least: RpcLogLevel, listener: LineListener): () => void {
     this.#listeners.set(listener, LEVELS.indexOf(least));
     return () => this.#listeners.delete(listener);
   }
 }
 
-/** Lines about members, events and queries have the same text as in Serf, since scripts search for them. */
+/** Lines about members, events and queries use the same text as Serf, because scripts search for them. */
 function narrated(event: NodeEvent): readonly [RpcLogLevel, string, string] | undefined {
   switch (event.kind) {
     case 'memberJoined':
@@ -129,7 +132,7 @@ function narrated(event: NodeEvent): readonly [RpcLogLevel, string, string] | un
       return ['DEBUG', 'funknode', `dropped a message from a peer: ${event.where}: ${event.reason}`];
     case 'stopped':
       return ['INFO', 'funknode', `stopped: ${event.reason}`];
-    // Logged by `hear`, after they were collected into batches.
+    // `hear` logs user events and queries after they have been batched.
     case 'userEvent':
     case 'queryAsked':
     case 'eventsForgotten':
@@ -156,7 +159,7 @@ function narrated(event: NodeEvent): readonly [RpcLogLevel, string, string] | un
   }
 }
 
-/** Local time as in Go's logger: `2026/11/20 21:51:23`. */
+/** Formats the local time like Go's logger, for example `2026/11/20 21:51:23`. */
 function timestamp(wallMs: number): string {
   const at = new Date(wallMs);
   const two = (part: number): string => String(part).padStart(2, '0');

@@ -1,15 +1,18 @@
-/** Filters of `members-filtered`: regular expressions for name, status and tags, which must match completely. serf-wire.md 20.3. */
+/**
+ * Implements the filters of `members-filtered`, which are regular expressions that must match the whole name, status or
+ * tag value. See serf-wire.md 20.3.
+ */
 import { compilePattern } from '../../base/pattern.ts';
 import type { Member } from '../../model/member.ts';
 
 export interface MemberFilter {
   readonly name: string;
   readonly status: string;
-  /** A missing tag counts as empty. */
+  /** The expressions by tag name. A missing tag is treated as an empty string. */
   readonly tags: ReadonlyMap<string, string>;
 }
 
-/** The matching members; undefined when an expression is invalid. */
+/** Returns the matching members, or undefined if an expression is invalid. */
 export function filterMembers<M extends Member>(
   members: readonly M[],
   { name, status, tags }: MemberFilter,
@@ -32,6 +35,6 @@ function whole(expression: string): ((text: string) => boolean) | undefined {
 }
 
 function anchored(expression: string): ((text: string) => boolean) | undefined {
-  // As in a Serf agent, the anchors are simply added: `a|b` becomes `^a` or `b$`.
+  // As in a Serf agent, the anchors are added without grouping, so `a|b` means `^a` or `b$`.
   return compilePattern(`^${expression}$`);
 }

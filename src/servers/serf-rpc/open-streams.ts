@@ -1,4 +1,7 @@
-/** Everything that one client has open: event streams, its monitor, its queries, and queries of others that it can answer. */
+/**
+ * Tracks everything that one client has open: its event streams, its monitor, its own queries, and the incoming queries
+ * that it can respond to.
+ */
 import { unreachable } from '../../base/assert.ts';
 import type { AgentEvent } from '../../model/agent-event.ts';
 import type { GossipEvent, QueryParameters } from '../../model/gossip-request.ts';
@@ -10,11 +13,11 @@ import type { RpcLogLevel } from './log-lines.ts';
 import type { Outlet, RecordSink } from './outlet.ts';
 import type { RpcHost } from './rpc-host.ts';
 
-/** Event streams and queries of one client together. */
+/** The maximum combined number of event streams and queries per client. */
 const OPEN_MAX = 64;
-/** Unanswered queries of others that are remembered for a client. */
+/** The maximum number of unanswered incoming queries that are tracked per client. */
 const PENDING_MAX = 1_024;
-/** Enough for an ack and a response of every member of a large cluster, since records of a query must not be dropped. */
+/** Query records must not be dropped, so this allows an ack and a response from every member of a large cluster. */
 const QUERY_RECORDS_MAX = 4_096;
 
 interface Pending {
@@ -45,7 +48,7 @@ export class OpenStreams {
     this.#host = host;
   }
 
-  /** Returns an error text, or opens the stream; call `start` after the response has been sent. */
+  /** Opens an event stream, or returns an error message. Call `start` after the response has been sent. */
   openEvents(seq: number, type: string): string | { readonly start: () => void } {
     const passes = parseEventFilter(type);
     if (this.#events.has(seq)) return RPC_ERRORS.streamExists;
@@ -69,7 +72,7 @@ export class OpenStreams {
     return { start };
   }
 
-  /** The same for the monitor; a client has one at most. */
+  /** Opens the monitor, like `openEvents`. A client can have at most one. */
   openMonitor(seq: number, least: RpcLogLevel): string | { readonly start: () => void } {
     if (this.#monitor !== undefined) return RPC_ERRORS.monitorExists;
     const line = (text: string): Uint8Array => encodeRpcAnswer(seq, '', { kind: 'log', line: text });
@@ -90,7 +93,7 @@ export class OpenStreams {
     return { start };
   }
 
-  /** Ends the stream or monitor of request `seq`, if there is one. */
+  /** Stops the stream or monitor that request `seq` opened, if there is one. */
   stop(seq: number): void {
     this.#events.get(seq)?.end();
     this.#events.delete(seq);
@@ -99,7 +102,10 @@ export class OpenStreams {
     this.#monitor = undefined;
   }
 
-  /** Starts a query. Returns an error text when it is refused; otherwise records follow after `start`, until the query ends. */
+  /**
+   * Starts a query, or returns an error message if it is rejected. Records are sent from the time `start` is called
+   * until the query ends.
+   */
   async ask(seq: number, parameters: QueryParameters): Promise<string | { readonly start: () => void }> {
     const { handle, nextQuery } = this.#host;
     if (this.#events.size + this.#queries.size >= OPEN_MAX) return `a client can open at most ${OPEN_MAX} streams`;
@@ -108,7 +114,8 @@ export class OpenStreams {
     this.#queries.set(query, open);
     this.#unsubscribe ??= handle.subscribe((event) => this.#onOwnQuery(event));
     const outcome = handle.gossip({ kind: 'query', query, parameters });
-    // The promise of a query settles only at its end. Requests are handled in order, so a second, harmless one shows that the query was accepted.
+    // A query's promise settles only when the query ends. Requests are handled in order, so a harmless second request
+    // confirms that the query was accepted.
     const barrier = handle.gossip({ kind: 'closeQuery', query: 0 }).then(() => undefined);
     const refused = await Promise.race([
       outcome.then(
@@ -128,7 +135,10 @@ export class OpenStreams {
     return { start: () => this.#release(open) };
   }
 
-  /** Responds to a query of another member, by the id in its record. Empty when that succeeded. */
+  /**
+   * Responds to another member's query, identified by the ID in its record. Returns an error message, or an empty
+   * string on success.
+   */
   async respond(id: number, payload: Uint8Array): Promise<string> {
     this.#forgetOverdue();
     const pending = this.#pending.get(id);
@@ -145,7 +155,7 @@ export class OpenStreams {
     if (this.#monitor !== undefined) this.stop(this.#monitor.seq);
     this.#unsubscribe?.();
     for (const query of this.#queries.keys()) {
-      // Errors do not matter: a stopping node closes the query as well.
+      // Errors can be ignored, because a stopping node closes the query anyway.
       this.#host.handle.gossip({ kind: 'closeQuery', query }).catch(() => undefined);
     }
     this.#queries.clear();
@@ -189,7 +199,7 @@ export class OpenStreams {
     const held = open.held ?? [];
     open.held = undefined;
     for (const record of held) open.sink.push(record);
-    // The query may have ended meanwhile.
+    // The query may have ended in the meantime.
     if (![...this.#queries.values()].includes(open)) open.sink.end();
   }
 

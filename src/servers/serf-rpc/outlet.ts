@@ -1,26 +1,28 @@
 /**
- * Writes to one client: responses at once, records of streams as fast as the client reads them. A slow client loses records beyond a limit, as with
- * a Serf agent, and never blocks the node. serf-wire.md 20.5.
+ * Writes to one client. Responses are sent immediately, and stream records as fast as the client reads them. As with a
+ * Serf agent, a slow client loses the records that exceed a limit, and never blocks the node. See serf-wire.md 20.5.
  */
 import type { Socket } from 'node:net';
 
-/** The same limit as in a Serf agent. */
+/** A Serf agent has the same limit. */
 const RECORDS_MAX = 512;
 const RECORD_BYTES_MAX = 1024 * 1024;
-/** Do not write more to the socket buffer: records there can no longer be dropped. */
+/** The limit for the socket's buffer, because records in it can no longer be dropped. */
 const SOCKET_BYTES_MAX = 64 * 1024;
 
 /** The queue of one stream. */
 export interface RecordSink {
-  /** Adds a record; drops it when the queue is full. */
+  /** Adds a record, or drops it if the queue is full. */
   push(record: Uint8Array): void;
-  /** Queued records are still sent; new ones are ignored. */
+  /** Ends the stream. Queued records are still sent, but new ones are ignored. */
   end(): void;
 }
 
 interface Queue {
   readonly records: Uint8Array[];
-  /** Makes a record that reports the number of dropped ones; undefined when the stream has no such record. */
+  /**
+   * Creates a record that reports how many records were dropped. This is undefined if the stream has no such record.
+   */
   readonly noticeOf: ((lost: number) => Uint8Array) | undefined;
   bytes: number;
   lost: number;
@@ -39,17 +41,17 @@ export class Outlet {
     socket.on('drain', () => this.#flush());
   }
 
-  /** Responses go ahead of queued records, since the client may be waiting for them. */
+  /** Sends a response ahead of any queued records, because the client may be waiting for it. */
   answer(bytes: Uint8Array): void {
     if (this.#socket.writable) this.#socket.write(bytes);
   }
 
-  /** The client does not read its responses. */
+  /** Whether the client has stopped reading its responses. */
   get isClogged(): boolean {
     return this.#socket.writableLength > SOCKET_BYTES_MAX;
   }
 
-  /** `sizeMax`: limit of queued records. */
+  /** Opens a queue that holds at most `sizeMax` records. */
   open(noticeOf?: (lost: number) => Uint8Array, sizeMax: number = RECORDS_MAX): RecordSink {
     const queue: Queue = { records: [], noticeOf, bytes: 0, lost: 0, isEnded: false };
     this.#queues.add(queue);
@@ -72,12 +74,12 @@ export class Outlet {
     };
   }
 
-  /** Discards what is queued. */
+  /** Discards all queued records. */
   close(): void {
     this.#queues.clear();
   }
 
-  /** Sends one record of each stream in turn, until the socket buffer is full. */
+  /** Sends one record per stream in round-robin order, until the socket's buffer is full. */
   #flush(): void {
     for (let isMoving = true; isMoving; ) {
       isMoving = false;

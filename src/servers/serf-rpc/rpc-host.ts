@@ -1,4 +1,4 @@
-/** State that all sessions of the server share. */
+/** The state that all of the server's sessions share. */
 import type { AgentEventSource } from '../../model/agent-event.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
@@ -14,9 +14,9 @@ export interface ResolvedAddresses {
 
 export interface RpcHost {
   readonly handle: NodeHandle;
-  /** Undefined: clients need no key. */
+  /** The key that clients must send, or undefined if none is required. */
   readonly authKey: string | undefined;
-  /** Events for streams. */
+  /** The source of events for streams. */
   readonly events: AgentEventSource;
   readonly facts: AgentFacts;
   readonly log: LogLines;
@@ -24,20 +24,20 @@ export interface RpcHost {
   readonly counts: RpcCounts;
   /** Resolves names and addresses, with or without ports. Never rejects. */
   readonly resolve: (addresses: readonly string[]) => Promise<ResolvedAddresses>;
-  /** Begins the orderly stop of the node, which closes this server. */
+  /** Starts a graceful stop of the node, which closes this server. */
   readonly leave: () => void;
-  /** Returns a query number that is unique in this node. */
+  /** Returns a query number that is unique within this node. */
   readonly nextQuery: () => number;
 }
 
-/** Why the server closed a connection. */
+/** The reason why the server closed a connection. */
 export type CutReason = 'malformed' | 'timeout' | 'clogged' | 'unknownCommand' | 'tooMany';
 
 export interface RpcStats {
   readonly open: number;
   readonly accepted: number;
   readonly requests: number;
-  /** Records that were dropped because clients were too slow. */
+  /** The number of records dropped because clients were too slow. */
   readonly recordsLost: number;
   readonly wrongKeys: number;
   readonly cut: Readonly<Record<CutReason, number>>;

@@ -1,4 +1,7 @@
-/** The RPC server of a Serf agent, so that the `serf` program and other clients of agents work with a node. Off by default. serf-wire.md 20. */
+/**
+ * Implements the RPC server of a Serf agent, so that the `serf` program and other agent clients work with a node. It is
+ * disabled by default. See serf-wire.md 20.
+ */
 import type { Socket } from 'node:net';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import type { AgentEventSource } from '../../model/agent-event.ts';
@@ -13,21 +16,21 @@ import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 export interface SerfRpcOptions {
   readonly handle: NodeHandle;
-  /** Where to listen; port 0 takes any free one. */
+  /** The listen address. Port 0 selects any free port. */
   readonly endpoint: Endpoint;
-  /** Limits connections; without it all are accepted. */
+  /** Limits connections. Without it, all connections are accepted. */
   readonly admit?: AdmitConnection | undefined;
-  /** Key that clients must send; undefined: none. */
+  /** The key that clients must send, or undefined if none is required. */
   readonly authKey: string | undefined;
-  /** Events for streams. */
+  /** The source of events for streams. */
   readonly events: AgentEventSource;
   readonly facts: AgentFacts;
-  /** The log for monitors; the server also writes to it. */
+  /** The log that monitors read. The server also writes to it. */
   readonly log: LogLines;
   readonly reportFailure: ReportFailure;
   /** Resolves addresses to join. Never rejects. */
   readonly resolve: (addresses: readonly string[]) => Promise<ResolvedAddresses>;
-  /** Called when a client sends `leave`: begins the orderly stop of the node, which closes this server. */
+  /** Called when a client sends `leave`. It starts a graceful stop of the node, which closes this server. */
   readonly leave: () => void;
 }
 
@@ -41,7 +44,7 @@ export interface SerfRpcServer extends AsyncDisposable {
 
 const CLOSE_GRACE_MS = 500;
 const KEEP_ALIVE_MS = 30_000;
-/** Other servers of the node number their queries from 1. */
+/** The first query number, which avoids collisions with the node's other servers because they start at 1. */
 const QUERIES_FROM = 2 ** 40;
 
 /** Rejects with EndpointUnusableError. */
@@ -78,7 +81,7 @@ class RunningServer implements SerfRpcServer {
     const unhear = events((event) => log.hear(event));
     const unsubscribe = handle.subscribe((event) => {
       log.tell(event);
-      // Immediately, since the process may exit before the server is closed.
+      // Finish the sessions immediately, because the process may exit before the server is closed.
       if (event.kind === 'stopped') for (const session of this.#sessions) session.finish();
     });
     this.#unsubscribe = () => {

@@ -1,6 +1,6 @@
 /**
- * One client of the Serf agent RPC. Its requests are handled in order, one at a time. Malformed or incomplete requests close the connection.
- * serf-wire.md 20.2 to 20.5.
+ * The session of one Serf agent RPC client. Its requests are handled in order, one at a time. A malformed or incomplete
+ * request closes the connection. See serf-wire.md 20.2 to 20.5.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -14,26 +14,29 @@ import { OpenStreams } from './open-streams.ts';
 import type { RpcHost } from './rpc-host.ts';
 import { contained } from '../../model/contained-failures.ts';
 
-/** Time limit for handshake and key, and for a complete request. */
+/** The timeout for the handshake and authentication, and for receiving a complete request. */
 const PATIENCE_MS = 10_000;
-/** Limit of requests before authentication. */
+/** The maximum size of a request before authentication. */
 const STRANGER_BYTES_MAX = 4_096;
-/** An incomplete request is parsed again with every chunk. A normal client sends it in a few. */
+/**
+ * The maximum number of chunks per request. An incomplete request is parsed again for every chunk, and a normal client
+ * needs only a few.
+ */
 const PIECES_MAX = 1_024;
 const WRONG_KEYS_MAX = 8;
-/** Time limit for a client to read its responses. */
+/** The timeout for a client to read its responses. */
 const CLOGGED_MS = 30_000;
 const CLOGGED_CHECK_MS = 50;
 
 export interface Answer {
   readonly error: string;
-  /** Sent even with an error, for commands with a body: Serf's client always reads it. */
+  /** For commands that have a response body, it is sent even with an error, because Serf's client always reads it. */
   readonly body?: RpcBody;
-  /** Called after the response was written. */
+  /** Called after the response has been written. */
   readonly after?: () => void;
-  /** Close the connection after the response. */
+  /** Whether to close the connection after the response. */
   readonly isLast?: boolean;
-  /** Respond only when the node has left. */
+  /** Whether to delay the response until the node has left. */
   readonly isHeld?: boolean;
 }
 
@@ -49,9 +52,9 @@ export class Session {
   #hasGreeted = false;
   #isKnown: boolean;
   #wrongKeys = 0;
-  /** The last response was sent; further requests are ignored. */
+  /** Whether the last response has been sent. Further requests are ignored. */
   #isOver = false;
-  /** Sequence number of a `leave` request, which is answered when the node has left. */
+  /** The sequence number of a `leave` request, which gets its response when the node has left. */
   #leaveSeq: number | undefined;
 
   constructor(socket: Socket, host: RpcHost) {
@@ -62,7 +65,7 @@ export class Session {
     this.streams = new OpenStreams(this.#outlet, host);
     this.#timer = setTimeout(() => this.#cut('timeout'), PATIENCE_MS);
     socket.on('data', (chunk: Uint8Array) => this.#onData(chunk));
-    // The client is gone; there is nothing more to send.
+    // The client is gone, so there is nothing more to send.
     socket.on('error', () => socket.destroy());
     socket.on('end', () => socket.end());
     socket.once(
@@ -71,7 +74,7 @@ export class Session {
     );
   }
 
-  /** Called when the node has stopped: responds to a `leave` request and closes the connection. */
+  /** Responds to a pending `leave` request and closes the connection. It is called when the node has stopped. */
   finish(): void {
     if (this.#leaveSeq !== undefined) this.#outlet.answer(encodeRpcAnswer(this.#leaveSeq, ''));
     this.#leaveSeq = undefined;
@@ -95,7 +98,7 @@ export class Session {
     this.#unread = this.#unread.length === 0 ? chunk : Buffer.concat([this.#unread, chunk]);
     this.#pieces += 1;
     if (this.#isBusy) {
-      // Pipelined requests beyond the limit stay in the buffers of the client.
+      // Pipelined requests beyond the limit stay in the client's buffers.
       if (this.#unread.length > RPC_REQUEST_BYTES_MAX) this.#socket.pause();
       return;
     }
@@ -117,7 +120,7 @@ export class Session {
     this.#socket.resume();
   }
 
-  /** The next complete request; undefined when there is none. */
+  /** Returns the next complete request, or undefined if there is none. */
   #next(): RpcRequest | undefined {
     const isStranger = !this.#hasGreeted || !this.#isKnown;
     if (this.#unread.length === 0) {
@@ -166,7 +169,10 @@ export class Session {
     if (answer.isLast === true) this.#hangUp();
   }
 
-  /** Handles handshake and authentication, and refuses other requests before them; undefined lets the request pass. */
+  /**
+   * Handles the handshake and authentication, and rejects other requests until both are done. Returns undefined to let
+   * the request through.
+   */
   #admit(request: RpcRequest): Answer | undefined {
     if (request.command === 'handshake') {
       if (request.body.Version !== 1) return { error: RPC_ERRORS.unsupportedVersion };
@@ -176,7 +182,7 @@ export class Session {
     }
     if (!this.#hasGreeted) return { error: RPC_ERRORS.handshakeRequired, isLast: true };
     if (request.command === 'auth') return this.#authenticate(request.body.AuthKey);
-    // Never with a body: Serf's client expects none here (serf-wire.md 20.2).
+    // This response never has a body, because Serf's client does not expect one here (serf-wire.md 20.2).
     if (!this.#isKnown) return { error: RPC_ERRORS.authRequired };
     return undefined;
   }
@@ -201,7 +207,10 @@ export class Session {
     this.#hangUp();
   }
 
-  /** Sends pending responses and closes. A client that keeps its side open is disconnected after a time limit. */
+  /**
+   * Sends the pending responses and closes the connection. A client that keeps its side open is disconnected after a
+   * timeout.
+   */
   #hangUp(): void {
     this.#isOver = true;
     this.#unread = EMPTY_BYTES;
@@ -209,7 +218,7 @@ export class Session {
     this.#socket.end();
   }
 
-  /** Waits until the client has read most of its responses; false when it does not. */
+  /** Waits until the client has read most of its responses. Resolves with false on timeout. */
   async #isRead(): Promise<boolean> {
     for (let waited = 0; this.#outlet.isClogged && !this.#socket.destroyed; waited += CLOGGED_CHECK_MS) {
       if (waited >= CLOGGED_MS) return false;

@@ -1,4 +1,7 @@
-/** The commands of the Raft log: one type byte, then the body. Numbers are only ever added: new versions read old logs. */
+/**
+ * Encodes the commands of the Raft log, each of which is a type byte followed by a body. Type numbers are append-only,
+ * because new versions must read old logs.
+ */
 import { present } from '../../base/assert.ts';
 import { ByteReader, ByteWriter, concatBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -12,38 +15,39 @@ import { readId } from '../decoded.ts';
 import { writeKvBatch } from '../kv/batch.ts';
 
 const CREATE = 1;
-/** Body: wire/sharding/map-entry.ts. */
+/** The body is defined in wire/sharding/map-entry.ts. */
 const SHARD = 2;
 const EXCLUDE = 3;
 const INCLUDE = 4;
 const TAKE_PERMIT = 10;
 const GIVE_PERMIT = 11;
-/** Body: wire/kv/batch.ts. 17 to 31 are kept for the key-value store. */
+/** The body is defined in wire/kv/batch.ts. Types 17 to 31 are reserved for the key-value store. */
 const KV = 16;
-/** Like `CREATE`, with the timing that all nodes use. */
+/** The same as `CREATE`, plus the timing settings that all nodes use. */
 const CREATE_TIMED = 32;
 
 /**
- * A command from this number on begins with the version that introduced it, as text (`0.2.0`), so that an older node can say which version to
- * install. The version is not part of the command's meaning.
+ * Commands with this type number or higher start with the version that introduced them, as text (`0.2.0`), so that an
+ * older node can report which version to install. The version does not affect the command's meaning.
  */
 const WITH_VERSION = 64;
 const VERSION_BYTES_MAX = 32;
-/** Turns a feature on (model/features.ts). The version is the first that reads the feature. */
+/** Enables a feature (model/features.ts). The version is the first one that supports the feature. */
 const FEATURE = 64;
-/** These begin with the version, too. */
+/** These commands also start with the version. */
 const PAUSE = 65;
 const RESUME = 66;
 const PAUSE_SINCE = '0.2.0';
 /**
- * A command from this number on is harmless: it changes nothing in the state that all replicas share, so a member that cannot read it skips it.
- * Members of version 0.1.0 stop at it: it may only be written once a feature is on.
+ * Commands with this type number or higher are harmless. They do not change the replicated state, so a member that
+ * cannot read one skips it. Members of version 0.1.0 stop at such a command, so it may be written only after a feature
+ * has been enabled.
  */
 const HARMLESS = 192;
 
-/** A newer version wrote it. */
+/** Indicates that the data was written by a newer version. */
 export class NewerVersionError extends DecodeError {
-  /** The first version that reads it, where that is known. */
+  /** The first version that can read the data, if known. */
   readonly since: string | undefined;
 
   constructor(message: string, since: string | undefined) {
@@ -62,11 +66,14 @@ export type Command =
     }
   | { readonly kind: 'shard'; readonly bytes: Uint8Array }
   | { readonly kind: 'kv'; readonly bytes: Uint8Array }
-  /** An operator removed this member: it is not added again automatically. */
+  /** An operator has removed this member, so it is not added again automatically. */
   | { readonly kind: 'exclude'; readonly member: MemberId }
   /** An operator allows the removed member to be added again. */
   | { readonly kind: 'include'; readonly member: MemberId }
-  /** `boot`: the process of `node` that is to be restarted; 0 when none is known. */
+  /**
+   * Takes the restart permit. `boot` identifies the process of `node` that is to be restarted, or is 0 if it is
+   * unknown.
+   */
   | {
       readonly kind: 'takePermit';
       readonly holder: string;
@@ -74,11 +81,14 @@ export type Command =
       readonly boot: Boot;
       readonly leaseMs: number;
     }
-  /** The permit that was taken at `index` ends. */
+  /** Releases the permit that was taken at `index`. */
   | { readonly kind: 'givePermit'; readonly index: LogIndex }
-  /** From here on the log may hold entries of this feature. */
+  /** Allows the log to contain entries of this feature from this point on. */
   | { readonly kind: 'feature'; readonly number: number }
-  /** Voluntary moves are paused until `endsAt`. `timeMs`: when the leader wrote it; both in milliseconds since 1970. */
+  /**
+   * Pauses voluntary moves until `endsAt`. `timeMs` is the time at which the leader wrote the command. Both are in
+   * milliseconds since the Unix epoch.
+   */
   | {
       readonly kind: 'pause';
       readonly holder: string;
@@ -88,7 +98,7 @@ export type Command =
       readonly voters: number;
     }
   | { readonly kind: 'resume'; readonly holder: string; readonly timeMs: number }
-  /** Of a newer version, and to be skipped. `bytes`: what follows the type. */
+  /** A command from a newer version, which is skipped. `bytes` holds everything after the type byte. */
   | { readonly kind: 'harmless'; readonly type: number; readonly bytes: Uint8Array };
 
 export function encodeCommand(command: Command): Uint8Array {
@@ -135,7 +145,7 @@ export function encodeCommand(command: Command): Uint8Array {
   }
 }
 
-/** A `kv` command in one go: these are many. */
+/** Encodes a `kv` command in a single pass, because these commands are very frequent. */
 export function encodeKvCommand(timeMs: number, items: readonly Uint8Array[]): Uint8Array {
   let size = 32;
   for (const item of items) size += item.length + 4;
@@ -200,13 +210,13 @@ export function decodeCommand(bytes: Uint8Array): Command {
   }
 }
 
-/** With the first version that reads it, for those that do not. */
+/** Writes a feature along with the first version that supports it, so that older versions can report that version. */
 export function writeFeature(out: ByteWriter, number: number): void {
   const { since } = present(FEATURES[number - 1], 'only known features may be written');
   out.text(since).varint(number);
 }
 
-/** Throws {@link DecodeError}, also for a feature that this version lacks. */
+/** Reads a feature. Throws {@link DecodeError} if it is malformed or this version does not support it. */
 export function readFeature(reader: ByteReader): number {
   const since = versionIn(reader);
   const number = reader.varint();
@@ -215,7 +225,7 @@ export function readFeature(reader: ByteReader): number {
   return number;
 }
 
-/** Undefined when the text is not a version. */
+/** Reads a version string. Returns undefined if it is invalid. */
 function versionIn(reader: ByteReader): string | undefined {
   try {
     return /^\d+\.\d+\.\d+$/.exec(reader.text(VERSION_BYTES_MAX))?.[0];
@@ -236,7 +246,7 @@ export function writeTiming(out: ByteWriter, { leaseMs, clockDrift, heartbeatMs,
     .varint(electionMs);
 }
 
-/** Throws {@link DecodeError} for times that are out of range. */
+/** Throws {@link DecodeError} if a value is out of range. */
 export function readTiming(reader: ByteReader): Timing {
   const leaseMs = reader.varint();
   const millionths = reader.varint();

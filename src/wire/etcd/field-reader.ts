@@ -1,4 +1,4 @@
-/** Reads the fields of one protobuf message in the order in which they came. */
+/** Reads the fields of a protobuf message in wire order. */
 import { DecodeError } from '../../base/errors.ts';
 
 const VARINT = 0;
@@ -6,25 +6,29 @@ const FIXED64 = 1;
 const BYTES = 2;
 const FIXED32 = 5;
 const TWO_32 = 0x1_0000_0000;
-/** Of the upper half of a number: with more, it is above 2^53. */
+/** If the upper 32 bits of a number reach this value, the number is at least 2^53. */
 const SAFE_HIGH = 0x20_0000;
 
 /**
- *     const reader = new FieldReader(bytes);
- *     while (reader.next())
- *       if (reader.field === 1) key = reader.bytes();
- *       else reader.skip();
+ * A cursor over the fields of a message.
  *
- * Every method throws {@link DecodeError} for what is no protobuf, or another type than the method's.
+ * ```ts
+ * const reader = new FieldReader(bytes);
+ * while (reader.next())
+ *   if (reader.field === 1) key = reader.bytes();
+ *   else reader.skip();
+ * ```
+ *
+ * Every method throws {@link DecodeError} if the data is not valid protobuf or the field has a different wire type.
  */
 export class FieldReader {
-  /** The number of the present field. */
+  /** The number of the current field. */
   field = 0;
   readonly #bytes: Uint8Array;
   readonly #end: number;
   #at = 0;
   #type = 0;
-  /** Halves of the last number, without signs. */
+  /** The unsigned 32-bit halves of the last varint. */
   #low = 0;
   #high = 0;
 
@@ -33,7 +37,10 @@ export class FieldReader {
     this.#end = bytes.length;
   }
 
-  /** False at the end. Each field must be read or skipped before the next. */
+  /**
+   * Advances to the next field, and returns false at the end of the message. The current field must be read or skipped
+   * first.
+   */
   next(): boolean {
     if (this.#at >= this.#end) return false;
     this.#varint();
@@ -43,7 +50,7 @@ export class FieldReader {
     return true;
   }
 
-  /** A view of the memory of the message. */
+  /** Returns a view into the message's memory, without copying. */
   bytes(): Uint8Array {
     this.#expect(BYTES);
     return this.#take();
@@ -67,7 +74,7 @@ export class FieldReader {
     return this.#low;
   }
 
-  /** With its sign. What a number cannot hold exactly becomes the nearest that it can. */
+  /** Reads a signed integer, clamped to the safe integer range. */
   int64(): number {
     this.#expect(VARINT);
     this.#varint();
@@ -78,14 +85,14 @@ export class FieldReader {
     return Math.max(value, Number.MIN_SAFE_INTEGER);
   }
 
-  /** Without a sign. What a number cannot hold exactly becomes the largest that it can. */
+  /** Reads an unsigned integer, clamped to the largest safe integer. */
   uint64(): number {
     this.#expect(VARINT);
     this.#varint();
     return this.#high < SAFE_HIGH ? this.#high * TWO_32 + this.#low : Number.MAX_SAFE_INTEGER;
   }
 
-  /** All 64 bits, in decimal digits. */
+  /** Reads all 64 bits as a decimal string. */
   int64Text(): string {
     this.#expect(VARINT);
     this.#varint();
@@ -98,7 +105,7 @@ export class FieldReader {
     return this.#high < SAFE_HIGH ? this.#safeText() : this.#big().toString();
   }
 
-  /** Several numbers in one field, or one. */
+  /** Reads a repeated numeric field, which is either packed or a single value. */
   packed(): number[] {
     if (this.#type === VARINT) return [this.uint32()];
     const reader = new FieldReader(this.bytes());
@@ -126,7 +133,7 @@ export class FieldReader {
     this.#varint();
     const from = this.#at;
     this.#pass(this.#high * TWO_32 + this.#low);
-    // Not by `subarray`: that of a Buffer is one again, and `slice` of a Buffer does not copy.
+    // Avoid `subarray`, because on a Buffer it returns another Buffer, whose `slice` method does not copy.
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + from, this.#at - from);
   }
 

@@ -1,6 +1,7 @@
 /**
- * Encodes and decodes every message of `proto/etcd`, by the tables made from there. It costs a few microseconds for a message: requests and replies that come by the
- * ten thousand have code of their own in `kv-requests.ts`, `kv-replies.ts` and `watch-replies.ts`.
+ * Encodes and decodes every message in `proto/etcd`, using tables generated from those files. This takes a few
+ * microseconds per message, so high-volume requests and replies have dedicated code in `kv-requests.ts`,
+ * `kv-replies.ts` and `watch-replies.ts`.
  */
 import { DecodeError } from '../../base/errors.ts';
 import { once } from '../../base/once.ts';
@@ -10,7 +11,7 @@ import { MessageWriter } from './message-writer.ts';
 
 export type MessageName = keyof Messages;
 
-/** A message to encode: what is missing has its default value, as in protobuf. */
+/** A message to encode. As in protobuf, missing fields take their default values. */
 export type Given<T> = T extends Uint8Array | string | number | boolean | undefined
   ? T
   : T extends readonly (infer Item)[]
@@ -19,18 +20,21 @@ export type Given<T> = T extends Uint8Array | string | number | boolean | undefi
 
 export interface Field {
   readonly number: number;
-  /** As in the contract: `range_end`. */
+  /** The name in the .proto file, such as `range_end`. */
   readonly protoName: string;
-  /** As in our types: `rangeEnd`. */
+  /** The name in the TypeScript types, such as `rangeEnd`. */
   readonly name: string;
-  /** `bytes`, `int64-text`, ..., or the full name of a message or enum. */
+  /** A scalar type such as `bytes` or `int64-text`, or the full name of a message or enum. */
   readonly type: string;
   readonly isList: boolean;
-  /** At most one of a group is there, and then also with its default value. */
+  /**
+   * Whether the field is part of a oneof. At most one field of a oneof is present, and it is encoded even if it has its
+   * default value.
+   */
   readonly isInGroup: boolean;
   /** The names of an enum's values. */
   readonly values: readonly string[] | undefined;
-  /** The fields of a message. */
+  /** Returns the fields of a nested message. */
   readonly fields: () => readonly Field[];
 }
 
@@ -45,8 +49,8 @@ export function fieldsOf(name: MessageName): readonly Field[] {
 }
 
 /**
- * Bytes in the result are copies. Only transactions nest without bound, and those of clients are read by `kv-requests.ts`, which limits their depth.
- * Throws {@link DecodeError}.
+ * Decodes a message, copying any byte fields. Only transactions can nest without limit, and those from clients are
+ * decoded by `kv-requests.ts`, which limits their depth. Throws {@link DecodeError}.
  */
 export function decodeMessage<Name extends MessageName>(name: Name, bytes: Uint8Array): Messages[Name] {
   return read(fieldsOf(name), bytes) as unknown as Messages[Name];
@@ -58,7 +62,7 @@ export function encodeMessage<Name extends MessageName>(name: Name, message: Giv
   return out.finish();
 }
 
-/** The value of a field that has not come; undefined for those of groups, and for messages. */
+/** Returns the value of an absent field, which is undefined for oneof fields and messages. */
 export function defaultOf({ type, isList, isInGroup, values }: Field): unknown {
   if (isList) return [];
   if (isInGroup) return undefined;

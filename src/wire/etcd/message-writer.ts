@@ -1,30 +1,33 @@
 /**
- * Writes protobuf messages from their end to their beginning: so the length in front of a message inside another is known when it is due.
- * Fields are written from the last to the first, those of a list too.
+ * Writes protobuf messages back to front, so that the length of a nested message is known by the time its prefix is
+ * written. Callers write fields, and the items of a list, in reverse order.
  */
 import { utf8 } from '../../base/bytes.ts';
 
 const FIRST_BYTES = 4_096;
-/** A larger message is not copied: it takes the writer's memory with it. */
+/** A larger message is not copied, and takes over the writer's buffer instead. */
 const COPIED_BYTES_MAX = 16_384;
 const TWO_32 = 0x1_0000_0000;
 
 export class MessageWriter {
   #bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
-  /** What is written lies between here and the end. */
+  /** The written data extends from this offset to the end of the buffer. */
   #at = FIRST_BYTES;
 
-  /** Bytes written so far: what {@link message} wants to know. */
+  /** The number of bytes written so far, which callers pass to {@link message}. */
   get size(): number {
     return this.#bytes.length - this.#at;
   }
 
-  /** Discards what a failed encoding has left. The writer is shared, so those bytes would become part of another client's reply. */
+  /**
+   * Discards any bytes left by a failed encoding. The writer is shared, so those bytes would otherwise become part of
+   * another client's reply.
+   */
   begin(): void {
     this.#at = this.#bytes.length;
   }
 
-  /** The message, in memory that nobody changes. The writer begins anew. */
+  /** Returns the message in memory that is never modified afterward, and resets the writer. */
   finish(): Uint8Array {
     const bytes = this.#bytes;
     const from = this.#at;
@@ -39,7 +42,7 @@ export class MessageWriter {
     return copy;
   }
 
-  /** Closes a message of which the fields were written since the size was `sizeBefore`. */
+  /** Completes a nested message whose fields have been written since the size was `sizeBefore`. */
   message(field: number, sizeBefore: number): void {
     this.#varint(this.size - sizeBefore);
     this.#varint(field * 8 + 2);
@@ -55,14 +58,14 @@ export class MessageWriter {
     this.bytes(field, utf8(value));
   }
 
-  /** A whole number, exact up to 2^53, with its sign; also for boolean values and enums. */
+  /** Writes a signed integer, which is exact up to 2^53. This is also used for booleans and enums. */
   number(field: number, value: number): void {
     if (value >= 0) this.#varint(value);
     else this.#varint64((value % TWO_32) >>> 0, Math.floor(value / TWO_32) >>> 0);
     this.#varint(field * 8);
   }
 
-  /** A whole number of 64 bits in decimal digits. */
+  /** Writes a 64-bit integer that is given as a decimal string. */
   numberText(field: number, value: string): void {
     if (value.length < 16) return this.number(field, Number(value));
     const bits = BigInt.asUintN(64, BigInt(value));
@@ -76,7 +79,7 @@ export class MessageWriter {
     this.message(field, before);
   }
 
-  /** Fields that are encoded already. */
+  /** Writes fields that are already encoded. */
   raw(bytes: Uint8Array): void {
     this.#reserve(bytes.length);
     this.#at -= bytes.length;
@@ -95,7 +98,7 @@ export class MessageWriter {
     this.#at -= size;
     let at = this.#at;
     let rest = value;
-    // Operations on bits take 32 of them.
+    // Bitwise operators work on only 32 bits.
     for (; rest >= 0x8000_0000; rest = Math.floor(rest / 0x80)) bytes[at++] = (rest % 0x80) | 0x80;
     for (; rest >= 0x80; rest >>>= 7) bytes[at++] = (rest & 0x7f) | 0x80;
     bytes[at] = rest;

@@ -1,4 +1,6 @@
-/** Changes of users and roles as bytes. Numbers are only ever added: the log outlives programs. */
+/**
+ * Encodes changes to users and roles. Type numbers are append-only, because the log outlives the version that wrote it.
+ */
 import { unreachable } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -95,7 +97,7 @@ export function writeAuthChange(out: ByteWriter, change: AuthChange): void {
   }
 }
 
-/** Throws {@link DecodeError}. Keys are views of what is read. */
+/** Throws {@link DecodeError}. Keys are views into the reader's buffer. */
 export function readAuthChange(reader: ByteReader): AuthChange {
   const number = reader.u8();
   const kind = KINDS[number];

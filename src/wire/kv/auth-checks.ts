@@ -1,9 +1,12 @@
-/** Checks of new users and roles before they enter the log. Existing names stay usable, whatever they are. */
+/**
+ * Validates new users and roles before they enter the log. Existing names remain usable even if they would fail these
+ * checks.
+ */
 import { startsWithByteOrderMark, utf8 } from '../../base/bytes.ts';
 import type { AuthChange } from '../../model/auth.ts';
 import { AUTH_NAME_BYTES_MAX } from './limits.ts';
 
-/** Returns what is wrong with a change, or undefined if it may be proposed. */
+/** Returns an error message for an invalid change, or undefined if it may be proposed. */
 export function problemOfAuthChange(change: AuthChange): string | undefined {
   if (change.kind === 'addUser') return problemOfName('user', change.user);
   return change.kind === 'addRole' ? problemOfName('role', change.role) : undefined;

@@ -1,4 +1,4 @@
-/** What clients of etcd are answered when a change of users or roles is refused. They recognise errors by these texts. */
+/** The error messages for rejected changes to users or roles. etcd clients recognize errors by these messages. */
 export const AUTH_ERRORS = {
   userEmpty: 'etcdserver: user name is empty',
   userExists: 'etcdserver: user name already exists',

@@ -1,4 +1,4 @@
-/** Users, roles and tokens as one node tells them to another. */
+/** Encodes users, roles and tokens for transfer from one node to another. */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import type { AuthView } from '../../model/auth.ts';
@@ -15,7 +15,9 @@ import {
   writeToken,
 } from './auth-change.ts';
 
-/** Of users, roles, and either in the other: more fit no frame. */
+/**
+ * The maximum length of a list, such as the users, the roles or a user's roles. More items would not fit in a frame.
+ */
 const COUNT_MAX = 1_000_000;
 
 export function writeAuthView(
@@ -64,7 +66,7 @@ export function readAuthView(reader: ByteReader): AuthView {
   return { revision, isEnabled, users, roles, tokens, loginKeys, exchange, shutOut };
 }
 
-/** A count, and as many parts. */
+/** Reads a count, followed by that many items. */
 export function readList<T>(reader: ByteReader, readOne: () => T): T[] {
   const count = reader.varint();
   if (count > COUNT_MAX) throw new DecodeError(`too many items in a response: ${count}`);

@@ -1,6 +1,7 @@
 /**
- * The body of a `kv` command: the requests of one turn of the event loop in one log entry, with one time for all. Each request is a byte string with
- * its length, so that nodes that forward or collect requests need not decode them. Numbers are only ever added.
+ * Encodes the body of a `kv` command, which batches the requests from one turn of the event loop into one log entry
+ * with a single timestamp. Each request is a length-prefixed byte string, so that nodes that forward or collect
+ * requests do not need to decode them. Type numbers are append-only.
  */
 import { unreachable } from '../../base/assert.ts';
 import type { BytePool } from '../../base/byte-pool.ts';
@@ -29,7 +30,10 @@ const MUTATE_IN_SESSION = 2;
 const OPEN_SESSION = 3;
 const CLOSE_SESSION = 4;
 const EXPIRE_SESSIONS = 5;
-/** Unknown to members of older versions, which stop at an entry that has one: nothing proposes these before all members read them. */
+/**
+ * Older versions do not know the following types, and stop at an entry that contains one. They are therefore not
+ * proposed until all members can read them.
+ */
 const STORE = 6;
 const COMPACT = 7;
 const KEEP_HISTORY = 8;
@@ -43,25 +47,34 @@ export type KvItem =
   | { readonly kind: 'mutate'; readonly mutation: KvMutation; readonly session: SessionMark | undefined }
   | { readonly kind: 'openSession' }
   | { readonly kind: 'closeSession'; readonly session: number }
-  /** Written by the leader only: ends the sessions that were idle for longer than `idleMs`. In an entry of another term it has no effect (raft.md 6.5). */
+  /**
+   * Expires the sessions that have been idle for longer than `idleMs`. Only the leader writes this item, and it has no
+   * effect in an entry from another term (raft.md 6.5).
+   */
   | { readonly kind: 'expireSessions'; readonly term: number; readonly idleMs: number }
-  /** A request of a client of etcd. */
+  /** A request from an etcd client. */
   | { readonly kind: 'store'; readonly operation: StoreOperation }
   | { readonly kind: 'compact'; readonly revision: Revision }
-  /** How much history is kept from now on. A new store keeps none. */
+  /** Sets how much history is kept from now on. A new store keeps none. */
   | { readonly kind: 'keepHistory'; readonly limits: HistoryLimits }
   | { readonly kind: 'grantLease'; readonly id: LeaseId; readonly ttlSeconds: number }
-  /** With a term: written by the leader, because the lease has expired. In an entry of another term it has no effect. */
+  /**
+   * If `term` is set, the leader wrote this item because the lease expired, and it has no effect in an entry from
+   * another term.
+   */
   | { readonly kind: 'revokeLease'; readonly id: LeaseId; readonly term: number | undefined }
-  /** Written by the leader only: the remaining time of leases, for the next leader. In an entry of another term it has no effect. */
+  /**
+   * Records the remaining time of leases for the next leader. Only the leader writes this item, and it has no effect in
+   * an entry from another term.
+   */
   | { readonly kind: 'checkpointLeases'; readonly term: number; readonly leases: readonly LeaseCheckpoint[] }
-  /** Users and roles of etcd's clients. */
+  /** A change to the users and roles of etcd clients. */
   | { readonly kind: 'auth'; readonly change: AuthChange };
 
 export type LeaseCheckpoint = Pick<Lease, 'id' | 'remainingMs'>;
 
 export interface KvBatch {
-  /** Unix milliseconds by the clock of the leader that wrote the batch. */
+  /** The Unix time in milliseconds, according to the leader that wrote the batch. */
   readonly timeMs: number;
   readonly items: readonly KvItem[];
 }
@@ -120,23 +133,26 @@ export function encodeKvItem(item: KvItem, pool?: BytePool): Uint8Array {
   return out.take();
 }
 
-/** Whether an encoded item is a request of a client of etcd, or comes with them. */
+/** Returns whether an encoded item is a request from an etcd client, or another item that belongs to the etcd API. */
 export function isStoreItem(item: Uint8Array): boolean {
   return (item[0] ?? 0) >= STORE;
 }
 
-/** Whether an encoded item changes users, roles or tokens. */
+/** Returns whether an encoded item changes users, roles or tokens. */
 export function isAuthItem(item: Uint8Array): boolean {
   return item[0] === AUTH;
 }
 
-/** Whether an encoded item changes a lease itself. */
+/** Returns whether an encoded item grants, revokes or checkpoints leases. */
 export function isLeaseItem(item: Uint8Array): boolean {
   const kind = item[0] ?? 0;
   return kind >= GRANT_LEASE && kind <= CHECKPOINT_LEASES;
 }
 
-/** Returns whether an encoded item is a single put that carries its value. Applying such items costs no more than their size. */
+/**
+ * Returns whether an encoded item is a single put that carries its value. The cost of applying such an item is bounded
+ * by its size.
+ */
 export function isPlainPut(item: Uint8Array): boolean {
   const reader = new ByteReader(item);
   const kind = reader.u8();
@@ -145,7 +161,7 @@ export function isPlainPut(item: Uint8Array): boolean {
   return (kind === MUTATE || kind === MUTATE_IN_SESSION) && startsWithPut(reader);
 }
 
-/** Throws {@link DecodeError}. Keys and values are views of `bytes`. */
+/** Throws {@link DecodeError}. Keys and values are views into `bytes`. */
 export function decodeKvItem(bytes: Uint8Array): KvItem {
   const reader = new ByteReader(bytes);
   const item = readItem(reader);
@@ -153,13 +169,16 @@ export function decodeKvItem(bytes: Uint8Array): KvItem {
   return item;
 }
 
-/** Appends the body to what `out` holds already. */
+/** Appends the body to the existing contents of `out`. */
 export function writeKvBatch(out: ByteWriter, timeMs: number, items: readonly Uint8Array[]): void {
   out.u8(FORMAT).varint(timeMs).varint(items.length);
   for (const item of items) out.blob(item);
 }
 
-/** Throws {@link DecodeError}: a replica that cannot read an entry that the others apply must stop. */
+/**
+ * Throws {@link DecodeError} for an invalid batch, because a replica must stop if it cannot read an entry that the
+ * others apply.
+ */
 export function decodeKvBatch(bytes: Uint8Array): KvBatch {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
@@ -234,7 +253,7 @@ export function readLimits(reader: ByteReader): HistoryLimits {
   return { revisions: reader.varint(), ageMs: reader.varint(), bytes: reader.varint() };
 }
 
-/** Estimated size, so that the writer rarely has to grow. */
+/** Estimates the encoded size, so that the writer rarely has to grow. */
 function sizeOf(item: KvItem): number {
   if (item.kind !== 'mutate' && item.kind !== 'store') return 24;
   const mutation = item.kind === 'mutate' ? item.mutation : item.operation;

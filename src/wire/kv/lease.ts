@@ -1,4 +1,7 @@
-/** Lease IDs are whole numbers of 64 bits, more than a number of JavaScript holds: two words of 32 bits, the higher one first. */
+/**
+ * Encodes lease IDs, which are 64-bit integers that do not fit in a JavaScript number, as two 32-bit words with the
+ * high word first.
+ */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import type { LeaseId } from '../../model/kv.ts';
 

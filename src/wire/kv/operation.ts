@@ -1,4 +1,4 @@
-/** Operations on the key-value store as bytes. Numbers are only ever added: new versions read old logs. */
+/** Encodes operations on the key-value store. Type numbers are append-only, because new versions must read old logs. */
 import { unreachable } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -21,7 +21,7 @@ export function writeMutation(out: ByteWriter, mutation: KvMutation): void {
   else writeOperation(out, mutation);
 }
 
-/** Throws {@link DecodeError}. Keys and values are views of the reader's bytes. */
+/** Throws {@link DecodeError}. Keys and values are views into the reader's buffer. */
 export function readMutation(reader: ByteReader): KvMutation {
   const kind = reader.u8();
   if (kind === TXN) return readTransaction(reader);

@@ -1,4 +1,7 @@
-/** Replies of the key-value store as bytes: sent between nodes, and stored in snapshots for the sessions. Numbers are only ever added. */
+/**
+ * Encodes the key-value store's replies, which are sent between nodes and stored in snapshots as part of sessions. Type
+ * numbers are append-only.
+ */
 import { unreachable } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -27,15 +30,18 @@ const REFUSALS: readonly (KvRefusal | 'OLD_MEMBER')[] = [
   'OLD_MEMBER',
 ];
 const REASON_BYTES_MAX = 512;
-/** Of one transaction, and depth of transactions in each other. */
+/** The maximum number of results in a transaction, and the maximum nesting depth of transactions. */
 const RESULTS_MAX = 128;
-/** Added to the number of a result whose keys have their leases after them. */
+/** This is added to a result's type number if each key is followed by its lease. */
 const WITH_LEASES = 16;
 
-/** What only clients of etcd are answered. */
+/** The results that only etcd clients receive. */
 export type StoreOnlyResult = Exclude<StoreResult, KvResult>;
 
-/** The last two only to members that have sent a request of a client of etcd. */
+/**
+ * The response to a forwarded request. The last two variants are sent only to members that forwarded an etcd client's
+ * request.
+ */
 export type CarriedAnswer =
   | KvAnswer
   | { readonly kind: 'refused'; readonly code: 'OLD_MEMBER'; readonly reason: string }
@@ -45,7 +51,7 @@ export function writeKeyValue(out: ByteWriter, kv: KeyValue): void {
   out.blob(kv.key).varint(kv.createRevision).varint(kv.modRevision).varint(kv.version).blob(kv.value);
 }
 
-/** Key and value are views of the reader's bytes. */
+/** The key and value are views into the reader's buffer. */
 export function readKeyValue(reader: ByteReader): KeyValue {
   const key = reader.blob();
   const createRevision = reader.varint();
@@ -178,7 +184,7 @@ function writeStoreResult(out: ByteWriter, result: StoreOnlyResult): void {
       return;
     case 'lease':
       writeLease(out.u8(2), result.id);
-      // -1 becomes 0.
+      // Add 1, so that -1 is encoded as 0.
       out.varint(result.ttlSeconds).varint(result.remainingSeconds + 1);
       out.varint(result.keys.length);
       for (const key of result.keys) out.blob(key);

@@ -1,4 +1,4 @@
-/** A request to the key-value store as one node forwards it to another. Numbers are only ever added. */
+/** Encodes the key-value requests that one node forwards to another. Type numbers are append-only. */
 import { unreachable } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -12,26 +12,29 @@ import { readStoreOperation, writeStoreOperation } from './store-operation.ts';
 
 const ITEM = 1;
 const READ = 2;
-/** Unknown to members of older versions. */
+/** Older versions do not know the following types. */
 const STORE_READ = 3;
 const RENEW_LEASE = 4;
 const READ_LEASE = 5;
 const LIST_LEASES = 6;
 const READ_AUTH = 7;
 
-/** What the leader alone can answer, because it counts the time of leases. */
+/** The requests that only the leader can serve, because it tracks the remaining time of leases. */
 export type LeaseQuestion = Extract<StoreRequest, { kind: 'renewLease' | 'readLease' | 'listLeases' }>;
 
-/** A write stays encoded, in the form that the log entry will hold. */
+/** A forwarded request. A write stays encoded in the form that its log entry will hold. */
 export type CarriedRequest =
   | { readonly kind: 'item'; readonly item: Uint8Array }
   | Extract<KvRequest, { kind: 'read' }>
-  /** The operation only reads. */
+  /** The operation is read-only. */
   | Extract<StoreRequest, { kind: 'store' }>
   | LeaseQuestion
   | Extract<StoreRequest, { kind: 'readAuth' }>;
 
-/** Whether members of older versions do not know such a request, neither from another node nor in the log. */
+/**
+ * Returns whether the request belongs to the etcd API, which older versions cannot read either from another node or
+ * from the log.
+ */
 export function isOfStore(request: CarriedRequest): boolean {
   return request.kind === 'item' ? isStoreItem(request.item) : request.kind !== 'read';
 }
@@ -85,7 +88,10 @@ export function writeCarried(out: ByteWriter, request: CarriedRequest): void {
   }
 }
 
-/** Throws {@link DecodeError}: an item that the replicas cannot read must not reach the log. */
+/**
+ * Throws {@link DecodeError} for an invalid request, because an item that the replicas cannot read must not reach the
+ * log.
+ */
 export function readCarried(reader: ByteReader): CarriedRequest {
   const form = reader.u8();
   switch (form) {
@@ -120,7 +126,7 @@ export function readCarried(reader: ByteReader): CarriedRequest {
   }
 }
 
-/** The other items are written by the leader alone. */
+/** Returns whether a peer may submit this item. Only the leader writes the other items. */
 function isForPeers(item: KvItem): boolean {
   switch (item.kind) {
     case 'mutate':
@@ -130,7 +136,7 @@ function isForPeers(item: KvItem): boolean {
     case 'compact':
     case 'grantLease':
     case 'auth':
-    // For the first watch of a cluster, which may begin at any node.
+    // This is needed for the cluster's first watch, which can start on any node.
     case 'keepHistory':
       return true;
     case 'revokeLease':
@@ -143,14 +149,14 @@ function isForPeers(item: KvItem): boolean {
   }
 }
 
-/** Throws {@link DecodeError} when the node that receives it could not read it. */
+/** Throws {@link DecodeError} if the receiving node would not be able to decode the request. */
 export function checkCarried(request: CarriedRequest): void {
   const out = new ByteWriter(64);
   writeCarried(out, request);
   readCarried(new ByteReader(out.finish()));
 }
 
-/** The request as it is written to the log or forwarded to the leader. */
+/** Converts a request to the form in which it is written to the log or forwarded to the leader. */
 export function carried(request: KvRequest): CarriedRequest {
   return request.kind === 'read' ? request : { kind: 'item', item: encodeKvItem(request) };
 }

@@ -1,10 +1,13 @@
-/** Whether etcd would take a request, as far as that does not depend on the state: the server checks it before it writes an entry, and replicas once more. */
+/**
+ * Validates a request against those of etcd's rules that do not depend on the state. The server checks a request before
+ * writing its entry, and the replicas check it again.
+ */
 import { binaryText } from '../../base/bytes.ts';
 import { type KeyRange, NO_LEASE, type StoreOperation, type StoreTransaction } from '../../model/kv.ts';
 import { KV_TXN_PARTS_MAX } from './limits.ts';
 import { STORE_ERRORS } from './store-errors.ts';
 
-/** etcd's text for what is wrong with the request; undefined if nothing is. */
+/** Returns etcd's error message for an invalid request, or undefined if it is valid. */
 export function problemOfRequest(operation: StoreOperation, partsMax: number = KV_TXN_PARTS_MAX): string | undefined {
   const problem = problemOfParts(operation, partsMax);
   if (problem !== undefined || operation.kind !== 'txn') return problem;
@@ -12,7 +15,7 @@ export function problemOfRequest(operation: StoreOperation, partsMax: number = K
   return hasDuplicates ? STORE_ERRORS.duplicateKey : undefined;
 }
 
-/** Whether the request can be answered without an entry in the log. */
+/** Returns whether the request can be served without a log entry. */
 export function isReadOnly(operation: StoreOperation): boolean {
   if (operation.kind === 'txn') return [...operation.success, ...operation.failure].every(isReadOnly);
   return operation.kind === 'range';
@@ -32,7 +35,7 @@ function problemOfTransaction({ compares, success, failure }: StoreTransaction, 
   if (parts > partsMax) return STORE_ERRORS.tooManyOperations;
   if (compares.some(({ key }) => key.length === 0)) return STORE_ERRORS.emptyKey;
   for (const operation of [...success, ...failure]) {
-    // What stands inside has less room: this also bounds the depth.
+    // Nested transactions get a smaller limit, which also bounds the depth.
     const problem = problemOfParts(operation, partsMax - parts);
     if (problem !== undefined) return problem;
   }
@@ -50,8 +53,9 @@ interface TextRange {
 }
 
 /**
- * What a branch writes; undefined if it puts a key twice, or puts and deletes it. This is etcd's own procedure, with its gaps: a deletion without an end
- * overlaps nothing, and neither do the deletions of a transaction inside and the puts of one before it.
+ * Returns the writes of a branch, or undefined if it puts a key twice or both puts and deletes it. This follows etcd's
+ * algorithm, including its gaps. A deletion without an upper bound overlaps nothing, and the deletions of a nested
+ * transaction do not overlap the puts of an earlier one.
  */
 function writesOf(branch: readonly StoreOperation[]): Writes | undefined {
   let deletes = merge(branch.flatMap((operation) => (operation.kind === 'delete' ? textRange(operation) : [])));
@@ -60,7 +64,7 @@ function writesOf(branch: readonly StoreOperation[]): Writes | undefined {
     if (operation.kind !== 'txn') continue;
     const [success, failure] = [writesOf(operation.success), writesOf(operation.failure)];
     if (success === undefined || failure === undefined) return undefined;
-    // One key may be put by both, for only one of them is done.
+    // Both branches may put the same key, because only one of them is executed.
     const inside = new Set([...success.puts, ...failure.puts]);
     for (const key of inside) if (puts.has(key) || isIn(deletes, key)) return undefined;
     for (const key of inside) puts.add(key);
@@ -81,7 +85,10 @@ function textRange({ key, rangeEnd }: KeyRange): TextRange {
   return { from, end: rangeEnd.length === 0 ? `${from}\0` : binaryText(rangeEnd) };
 }
 
-/** Sorts ranges and joins those that overlap. Nested transactions can hold 200,000 deletions, too many to compare each with each put. */
+/**
+ * Sorts ranges and merges those that overlap. Nested transactions can hold 200,000 deletions, which is too many to
+ * compare with every put.
+ */
 function merge(ranges: TextRange[]): TextRange[] {
   const merged: TextRange[] = [];
   for (const range of ranges.sort((a, b) => Number(a.from > b.from) - Number(a.from < b.from))) {

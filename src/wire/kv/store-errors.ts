@@ -1,4 +1,4 @@
-/** What clients of etcd are answered when the store refuses something. They recognise errors by these texts. */
+/** The error messages for requests that the store rejects. etcd clients recognize errors by these messages. */
 export const STORE_ERRORS = {
   emptyKey: 'etcdserver: key is not provided',
   keyNotFound: 'etcdserver: key not found',
@@ -16,7 +16,7 @@ export const STORE_ERRORS = {
 
 const RESULT_LIMIT = 'response is too large: the request would';
 
-/** Returns the reason for refusing a request whose result exceeds a limit. */
+/** Returns the reason for rejecting a request whose result exceeds a limit. */
 export function resultLimitText(excess: string): string {
   return `${RESULT_LIMIT} ${excess}; use a limit, or split it into smaller ranges`;
 }

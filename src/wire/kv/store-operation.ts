@@ -1,4 +1,7 @@
-/** Operations of etcd's clients as bytes. Those that `node.kv` has as well are written as there. Numbers are append-only: the log outlives programs. */
+/**
+ * Encodes the operations of etcd clients. Operations that `node.kv` also supports have the same type numbers there.
+ * Type numbers are append-only, because the log outlives the version that wrote it.
+ */
 import { unreachable } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
@@ -47,7 +50,7 @@ export function writeStoreOperation(out: ByteWriter, operation: StoreOperation):
   }
 }
 
-/** Throws {@link DecodeError}. Keys and values are views of what is read. */
+/** Throws {@link DecodeError}. Keys and values are views into the reader's buffer. */
 export function readStoreOperation(reader: ByteReader, depth = 0): StoreOperation {
   const kind = reader.u8();
   switch (kind) {
@@ -127,7 +130,7 @@ function writeCompare(out: ByteWriter, compare: StoreCompare): void {
   out.blob(compare.key).blob(compare.rangeEnd ?? EMPTY_BYTES);
   if (compare.target === 'value') out.blob(compare.operand);
   else if (compare.target === 'lease') writeLease(out, compare.operand);
-  // Clients may compare with a negative number.
+  // Use a float, because clients may compare with a negative number.
   else out.f64(compare.operand);
 }
 
@@ -149,7 +152,7 @@ function readList<T>(reader: ByteReader, readOne: () => T): T[] {
   return parts;
 }
 
-/** One bit for each, the first one the lowest. */
+/** Writes one bit per flag, starting with the least significant bit. */
 function writeFlags(out: ByteWriter, flags: readonly boolean[]): void {
   out.u8(flags.reduce((bits, flag, at) => bits + (flag ? 1 << at : 0), 0));
 }

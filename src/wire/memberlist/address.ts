@@ -1,11 +1,14 @@
 /**
- * IP addresses as memberlist carries them: four or sixteen raw bytes, compared bytewise by peers. They are kept as they came and
- * normalised only for sockets and display. serf-wire.md 3.2.
+ * Converts IP addresses to and from memberlist's wire format, which is 4 or 16 raw bytes that peers compare bytewise.
+ * Addresses are stored as received, and normalized only for sockets and display. See serf-wire.md 3.2.
  */
 
 const MAPPED_PREFIX: readonly number[] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
 
-/** Readable form; an IPv4 address in its 16-byte form reads as IPv4. Undefined when the length is neither 4 nor 16. */
+/**
+ * Formats an address as text. An IPv4-mapped address is formatted as IPv4. Returns undefined if the length is neither 4
+ * nor 16.
+ */
 export function hostOfAddress(bytes: Uint8Array): string | undefined {
   if (bytes.length === 4) return bytes.join('.');
   if (bytes.length !== 16) return undefined;
@@ -13,7 +16,10 @@ export function hostOfAddress(bytes: Uint8Array): string | undefined {
   return formatIpv6(bytes);
 }
 
-/** Four bytes for IPv4, sixteen for IPv6; undefined for anything that is not an IP address. A zone (`%eth0`) is dropped. */
+/**
+ * Parses an address into 4 bytes for IPv4 or 16 for IPv6, dropping any zone (`%eth0`). Returns undefined if the host is
+ * not an IP address.
+ */
 export function addressOfHost(host: string): Uint8Array | undefined {
   return parseIpv4(host) ?? parseIpv6(host.split('%', 1)[0] as string);
 }
@@ -53,7 +59,10 @@ function parseGroups(text: string): number[] | undefined {
   return bytes;
 }
 
-/** RFC 5952: lower case, the longest run of two or more zero groups shortened, the first of equals. */
+/**
+ * Formats an address according to RFC 5952, in lowercase and with the longest run of two or more zero groups
+ * compressed. The first run wins a tie.
+ */
 function formatIpv6(bytes: Uint8Array): string {
   const groups = Array.from({ length: 8 }, (_, i) => ((bytes[i * 2] as number) << 8) | (bytes[i * 2 + 1] as number));
   let best = { at: 0, length: 0 };

@@ -1,4 +1,7 @@
-/** CRC-32 with the IEEE polynomial, as zlib has it. `123456789` gives cbf43926. (node:zlib offers it only from Node 20.15 on.) */
+/**
+ * Computes CRC-32 with the IEEE polynomial, like zlib. The checksum of `123456789` is cbf43926. `node:zlib` provides
+ * this only in Node.js 20.15 and later.
+ */
 
 const POLYNOMIAL = 0xedb88320;
 const TABLE: Uint32Array = buildTable();

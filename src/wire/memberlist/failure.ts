@@ -1,4 +1,7 @@
-/** Why bytes from a peer could not be read: a value, which the caller counts. Exceptions do not leave `wire/`. */
+/**
+ * Describes why data from a peer could not be decoded. Failures are values that the caller counts, and no exceptions
+ * escape from `wire/`.
+ */
 
 export type DecodeReason =
   | 'empty'
@@ -9,12 +12,15 @@ export type DecodeReason =
   | 'nestedTooDeep'
   | 'tooManyMessages'
   | 'tooLarge'
-  /** An encrypted stream message, but this node has no keys. (An encrypted packet is not marked as such: it fails as an unknown message.) */
+  /**
+   * A stream message is encrypted, but this node has no keys. An encrypted packet has no such marker, so it fails as an
+   * unknown message instead.
+   */
   | 'encrypted'
   /** This node has keys, but the message was not encrypted. */
   | 'notEncrypted'
   | 'noKeyFits'
-  /** Another label than this node's, or a label where this node has none. */
+  /** The label differs from this node's, or there is a label although this node has none. */
   | 'labelled'
   | 'unlabelled'
   | 'badLabel'

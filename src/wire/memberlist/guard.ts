@@ -1,6 +1,6 @@
 /**
- * The two outermost layers of packets and streams: the label, which separates clusters that share a network, and the encryption.
- * They are added last and removed first. serf-wire.md 4.1, 6, 7.2.
+ * Handles the two outermost layers of packets and streams, which are the label that separates clusters on a shared
+ * network, and the encryption. They are added last and removed first. See serf-wire.md 4.1, 6 and 7.2.
  */
 import { concatBytes, EMPTY_BYTES, equalBytes } from '../../base/bytes.ts';
 import type { Random } from '../../base/random.ts';
@@ -8,25 +8,28 @@ import type { DecodeFailure, DecodeReason } from './failure.ts';
 import { TYPE_ENCRYPT, TYPE_LABEL } from './messages.ts';
 import { drawNonce, open, type Opened, SEAL_OVERHEAD_BYTES, seal, sealedBytes } from './sealing.ts';
 
-/** Its length is one byte; 0 means no label. */
+/** The label's length is stored in one byte, and 0 means no label. */
 export const LABEL_BYTES_MAX = 255;
-/** Type and length. */
+/** The size of the label's type and length fields. */
 export const LABEL_HEADER_BYTES = 2;
-/** Type and length in front of an encrypted stream message. */
+/** The size of the type and length fields that precede an encrypted stream message. */
 export const SEALED_HEADER_BYTES = 5;
-/** memberlist's limit on what it decrypts from a stream: 20 MiB. */
+/** memberlist's limit for an encrypted stream message, which is 20 MiB. */
 export const SEALED_BYTES_MAX: number = 20 * 1_024 * 1_024;
 
 export interface GossipGuard {
-  /** Empty for none. */
+  /** The label, which is empty if there is none. */
   readonly label: Uint8Array;
-  /** The transport has already checked and removed the labels: none may be left, and ours counts as present. */
+  /**
+   * Whether the transport has already checked and removed labels. If so, no label may remain, and ours is assumed to
+   * have been present.
+   */
   readonly skipInboundLabelCheck: boolean;
-  /** The first key encrypts, all of them decrypt. Empty: no encryption. */
+  /** The first key is used for encryption, and all keys for decryption. An empty list disables encryption. */
   readonly keys: readonly Uint8Array[];
-  /** Refuse messages that are not encrypted. */
+  /** Whether to reject messages that are not encrypted. */
   readonly verifyIncoming: boolean;
-  /** Encrypt what is sent. */
+  /** Whether to encrypt outgoing messages. */
   readonly verifyOutgoing: boolean;
 }
 
@@ -38,13 +41,13 @@ export const NO_GUARD: GossipGuard = {
   verifyOutgoing: true,
 };
 
-/** How many bytes label and encryption add to a packet (serf-wire.md 4.4). */
+/** Returns the number of bytes that the label and encryption add to a packet (serf-wire.md 4.4). */
 export function guardOverheadBytes(guard: GossipGuard): number {
   const label = guard.label.length === 0 ? 0 : LABEL_HEADER_BYTES + guard.label.length;
   return label + (sealingKey(guard) === undefined ? 0 : SEAL_OVERHEAD_BYTES);
 }
 
-/** Adds the outermost layers to an outgoing packet. Draws a random nonce only when it encrypts. */
+/** Adds the outermost layers to an outgoing packet. It generates a random nonce only if it encrypts. */
 export function guardPacket(packet: Uint8Array, guard: GossipGuard, random: Random): Uint8Array {
   const key = sealingKey(guard);
   const additionalData = guard.label;
@@ -61,13 +64,13 @@ export function openPacket(bytes: Uint8Array, guard: GossipGuard): Opened {
   const body = bytes.subarray(labelled.end);
   if (guard.keys.length === 0) return { plain: body };
   const opened = open(body, guard.keys, guard.label);
-  // While a cluster is being switched to encryption, a packet that cannot be decrypted is read as plain.
+  // While a cluster is being migrated to encryption, a packet that cannot be decrypted is treated as plaintext.
   return 'plain' in opened || guard.verifyIncoming ? opened : { plain: body };
 }
 
 /**
- * Adds the outermost layers to the one message of a stream. Only the side that opened the stream writes the label in front; both sides
- * include it in what they authenticate (serf-wire.md 7.2).
+ * Adds the outermost layers to a stream's single message. Only the side that opened the stream sends the label, but
+ * both sides include it in the authenticated data (serf-wire.md 7.2).
  */
 export function guardStream(
   message: Uint8Array,
@@ -90,7 +93,7 @@ export function sealStream(
   return concatBytes([header, seal(message, { key, nonce, additionalData: concatBytes([header, label]) })]);
 }
 
-/** Size of a whole encrypted message, with the five bytes in front. */
+/** Decrypts a complete stream message, which includes its five-byte header. */
 export function openStream(bytes: Uint8Array, guard: GossipGuard): Opened {
   const header = bytes.subarray(0, SEALED_HEADER_BYTES);
   return open(bytes.subarray(SEALED_HEADER_BYTES), guard.keys, concatBytes([header, guard.label]));
@@ -102,7 +105,7 @@ export function labelHeader(label: Uint8Array): Uint8Array {
 
 export type ReadLabel = { readonly label: Uint8Array; readonly end: number } | DecodeFailure;
 
-/** The label in front of `bytes` and where it ends; an empty one when there is none. */
+/** Returns the label at the start of `bytes` and the offset at which it ends. The label is empty if there is none. */
 export function readLabel(bytes: Uint8Array): ReadLabel {
   if (bytes[0] !== TYPE_LABEL) return { label: EMPTY_BYTES, end: 0 };
   const size = bytes[1];
@@ -113,7 +116,7 @@ export function readLabel(bytes: Uint8Array): ReadLabel {
   return { label: bytes.subarray(LABEL_HEADER_BYTES, end), end };
 }
 
-/** Whether the received label (empty for none) is to be refused. */
+/** Returns a failure if the received label, which is empty if there was none, must be rejected. */
 export function labelFailure(label: Uint8Array, guard: GossipGuard): DecodeFailure | undefined {
   const wanted = guard.skipInboundLabelCheck ? EMPTY_BYTES : guard.label;
   if (equalBytes(label, wanted)) return undefined;

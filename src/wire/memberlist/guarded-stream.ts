@@ -1,6 +1,6 @@
 /**
- * Reads one direction of a TCP stream and removes its label and encryption as the bytes arrive: a label header, then either an encrypted
- * message with its length in front, or a plain one. serf-wire.md 7.2.
+ * Reads one direction of a TCP stream, and removes its label and encryption as the data arrives. A stream consists of a
+ * label header followed by either a length-prefixed encrypted message or a plaintext one. See serf-wire.md 7.2.
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import type { DecodeFailure } from './failure.ts';
@@ -18,23 +18,26 @@ import { StreamDecoder, type StreamProgress } from './stream.ts';
 
 const MORE: StreamProgress = { kind: 'more' };
 
-/** After a message or a failure it ignores further bytes. */
+/** Ignores any further data after a message or a failure. */
 export class GuardedStream {
   readonly #guard: GossipGuard;
   readonly #plain: StreamDecoder = new StreamDecoder();
   #stage: 'label' | 'first' | 'sealed' | 'plain' | 'ended';
-  /** Bytes that no stage has used yet. Grows by doubling, up to the size that the sender has announced. */
+  /**
+   * The bytes that no stage has consumed yet. The buffer grows by doubling, up to the size that the sender has
+   * announced.
+   */
   #held: Uint8Array = EMPTY_BYTES;
   #size = 0;
   #isEmpty = true;
 
-  /** The answer on a stream that this node opened has no label. */
+  /** The response on a stream that this node opened has no label. */
   constructor(guard: GossipGuard, side: 'dialled' | 'accepted') {
     this.#guard = guard;
     this.#stage = side === 'accepted' ? 'label' : 'first';
   }
 
-  /** Bytes of memory held; all streams together have a limit. */
+  /** The number of bytes held in memory, which counts toward a limit that all streams share. */
   get buffered(): number {
     return this.#held.length + this.#plain.buffered;
   }

@@ -1,6 +1,7 @@
 /**
- * memberlist's messages as values and as bytes: one type byte, then a msgpack struct whose keys are in byte order. Absent (nil)
- * bytes are `undefined`, so that what was read is written the same. serf-wire.md section 3.
+ * Encodes and decodes memberlist's messages. Each is a type byte followed by a msgpack struct whose keys are sorted
+ * bytewise. Absent (nil) byte fields are `undefined`, so that a decoded message encodes to the same bytes. See
+ * serf-wire.md section 3.
  */
 import { concatBytes } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -24,7 +25,7 @@ export const TYPE_CRC = 12;
 export const TYPE_ERR = 13;
 export const TYPE_LABEL = 244;
 
-/** The sender's own name and address. Each field is left out of the message when it is empty or 0. */
+/** The sender's own name and address. A field is omitted from the message if it is empty or 0. */
 export interface SourceFields {
   readonly sourceAddress: Uint8Array | undefined;
   readonly sourcePort: number;
@@ -33,10 +34,13 @@ export interface SourceFields {
 
 export interface Ping extends SourceFields {
   readonly kind: 'ping';
-  /** Name of the node it is meant for; another node drops it. May be empty. */
+  /** The name of the intended recipient, which may be empty. Any other node drops the ping. */
   readonly node: string;
   readonly sequence: number;
-  /** Between funknodes, on a stream: it is to stay open, silent, for as long as both run. Left out if false. */
+  /**
+   * A funknode extension for streams, which requests that the stream stay open and idle for as long as both nodes run.
+   * It is omitted if false.
+   */
   readonly isHeld?: boolean;
 }
 
@@ -47,7 +51,10 @@ export interface IndirectPing extends SourceFields {
   readonly port: number;
   readonly node: string;
   readonly nack: boolean;
-  /** Between funknodes: the target's host refuses the sender's packets and connections, and the receiver is asked to look. Left out if false. */
+  /**
+   * A funknode extension, which reports that the target's host refuses the sender's packets and connections, and asks
+   * the receiver to check. It is omitted if false.
+   */
   readonly isRefused?: boolean;
 }
 
@@ -69,7 +76,7 @@ export interface Suspect {
   readonly from: string;
 }
 
-/** `from === node` means that the node left on purpose. */
+/** `from === node` means that the node left voluntarily. */
 export interface Dead {
   readonly kind: 'dead';
   readonly incarnation: number;
@@ -87,7 +94,7 @@ export interface Alive {
   readonly versions: Uint8Array | undefined;
 }
 
-/** Opaque bytes of the delegate. */
+/** An opaque message for the delegate. */
 export interface User {
   readonly kind: 'user';
   readonly bytes: Uint8Array;
@@ -150,7 +157,7 @@ export function encodeAlive(alive: Alive): Uint8Array {
   return writer.text('Vsn').bytesOrNil(alive.versions).finish();
 }
 
-/** A user message as a datagram carries it: the type byte and the delegate's bytes. */
+/** Encodes a user message for a datagram, as the type byte followed by the delegate's bytes. */
 export function encodeUser(bytes: Uint8Array): Uint8Array {
   return concatBytes([Uint8Array.of(TYPE_USER), bytes]);
 }
@@ -181,7 +188,7 @@ export function encodeDatagramMessage(message: DatagramMessage): Uint8Array {
   }
 }
 
-/** Reads the struct behind the type byte of a message that is no envelope; throws {@link DecodeError}. Bytes are views. */
+/** Decodes a message that is not an envelope. Byte fields are views into the input. Throws {@link DecodeError}. */
 export function decodeDatagramMessage(bytes: Uint8Array): DatagramMessage {
   if (bytes[0] === TYPE_USER) return { kind: 'user', bytes: bytes.subarray(1) };
   const reader = new MsgpackReader(bytes, 1, bytes.length);

@@ -1,14 +1,20 @@
-/** Networks in CIDR notation, and which addresses lie in them. memberlist: CIDRsAllowed. */
+/**
+ * Parses networks in CIDR notation, and tests whether addresses belong to them. This corresponds to memberlist's
+ * `CIDRsAllowed`.
+ */
 import { addressOfHost, hostOfAddress } from './address.ts';
 
 export interface IpNetwork {
-  /** 4 or 16 bytes. */
+  /** The network address, which has 4 or 16 bytes. */
   readonly address: Uint8Array;
-  /** How many leading bits count. */
+  /** The prefix length in bits. */
   readonly bits: number;
 }
 
-/** `10.0.0.0/8`, `fd00::/8`; undefined for anything else, an address without a length among it. */
+/**
+ * Parses a network such as `10.0.0.0/8` or `fd00::/8`. Returns undefined for anything else, including an address
+ * without a prefix length.
+ */
 export function parseNetwork(text: string): IpNetwork | undefined {
   const match = /^([0-9A-Fa-f.:]+)\/(\d{1,3})$/.exec(text);
   const address = match === null ? undefined : addressOfHost(match[1] as string);
@@ -16,13 +22,15 @@ export function parseNetwork(text: string): IpNetwork | undefined {
   return address === undefined || bits > 8 * address.length ? undefined : { address, bits };
 }
 
-/** Whether a host, which is an IP address, lies in one of the networks. IPv4 in its 16-byte form is IPv4. */
+/**
+ * Returns whether a host, given as an IP address, is in one of the networks. An IPv4-mapped address is treated as IPv4.
+ */
 export function isHostIn(host: string, networks: readonly IpNetwork[]): boolean {
   const address = addressOfHost(host);
   return address !== undefined && isAddressIn(address, networks);
 }
 
-/** The same for an address in raw bytes. */
+/** Works like `isHostIn`, for an address in raw bytes. */
 export function isAddressIn(bytes: Uint8Array, networks: readonly IpNetwork[]): boolean {
   const host = hostOfAddress(bytes);
   const address = host === undefined ? undefined : addressOfHost(host);

@@ -1,6 +1,7 @@
 /**
- * Adds and removes the envelopes around the gossip messages of a datagram. From the outside in, the layers are label and encryption (both in
- * guard.ts), checksum, then compression and compounds, nested in any order. serf-wire.md sections 4 and 5.
+ * Adds and removes the envelopes around the gossip messages in a datagram. From the outside in, the layers are the
+ * label and encryption (both in guard.ts), the checksum, and then compression and compounds, nested in any order. See
+ * serf-wire.md sections 4 and 5.
  */
 import { assert } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
@@ -21,24 +22,30 @@ import {
 } from './messages.ts';
 import type { DatagramMessage } from './messages.ts';
 
-/** Old peers misread compounds of 128 parts and more (serf-wire.md 4.3). */
+/** Old peers misread compounds with 128 or more parts (serf-wire.md 4.3). */
 const COMPOUND_PARTS_MAX = 127;
-/** Type and count byte. */
+/** The size of the type and count bytes. */
 export const COMPOUND_HEADER_BYTES = 2;
-/** Each part's entry in the length table. */
+/** The size of each part's entry in the length table. */
 export const COMPOUND_PART_BYTES = 2;
-/** Type byte and checksum. */
+/** The size of the type byte and the checksum. */
 export const CRC_BYTES = 5;
 
-/** Compound in compress in compound is the deepest nesting that makes sense. */
+/** The deepest useful nesting is a compound inside a compressed message inside a compound. */
 const NESTING_MAX = 4;
-/** Messages in one datagram: fifteen times what fits into our own packets; a datagram of 64 KiB of pings stays below. */
+/**
+ * The maximum number of messages in one datagram. It is fifteen times as many as fit in our own packets, and more than
+ * a 64 KiB datagram of pings holds.
+ */
 const MESSAGES_MAX = 2_048;
-/** Failures reported for one datagram. */
+/** The maximum number of failures reported for one datagram. */
 const FAILURES_MAX = 16;
-/** All decompressed bytes of one datagram together. Senders compress at most one packet's worth, 64 KiB. */
+/**
+ * The maximum total decompressed size of one datagram. Senders compress at most one packet's worth of data, which is 64
+ * KiB.
+ */
 const DECOMPRESSED_BYTES_MAX = 256 * 1_024;
-/** Bytes. For smaller messages the envelope costs more than compression saves. */
+/** For messages smaller than this, the envelope costs more than compression saves. */
 const COMPRESS_BYTES_MIN = 48;
 
 export interface DecodedPacket {
@@ -46,7 +53,10 @@ export interface DecodedPacket {
   readonly failures: readonly DecodeFailure[];
 }
 
-/** All readable messages of a datagram, and what was wrong with the others. Never throws; messages share memory with `bytes`. */
+/**
+ * Returns all readable messages in a datagram, and the failures for the others. It never throws, and the messages share
+ * memory with `bytes`.
+ */
 export function decodePacket(bytes: Uint8Array, guard: GossipGuard = NO_GUARD): DecodedPacket {
   const unpacker = new Unpacker();
   const opened = openPacket(bytes, guard);
@@ -56,7 +66,10 @@ export function decodePacket(bytes: Uint8Array, guard: GossipGuard = NO_GUARD): 
   return unpacker;
 }
 
-/** Several messages as one compound; a single message is left as it is. More than {@link COMPOUND_PARTS_MAX} become several packets. */
+/**
+ * Packs several messages into a compound, and leaves a single message unchanged. More than {@link COMPOUND_PARTS_MAX}
+ * messages are split across several packets.
+ */
 export function packMessages(messages: readonly Uint8Array[]): Uint8Array[] {
   const packets: Uint8Array[] = [];
   for (let from = 0; from < messages.length; from += COMPOUND_PARTS_MAX) {
@@ -82,25 +95,25 @@ export function makeCompound(parts: readonly Uint8Array[]): Uint8Array {
 
 export interface PacketOptions {
   readonly compression: boolean;
-  /** Only for peers whose protocol version supports checksums (4.2). */
+  /** Whether to add a checksum. Use this only for peers whose protocol version supports checksums (4.2). */
   readonly checksum: boolean;
 }
 
-/** Wraps a message or compound; `guardPacket` adds the outermost layers. */
+/** Wraps a message or compound. `guardPacket` adds the outermost layers. */
 export function encodePacket(message: Uint8Array, options: PacketOptions): Uint8Array {
   const body = options.compression ? compressIfShorter(message) : message;
   if (!options.checksum) return body;
   return new ByteWriter(body.length + CRC_BYTES).u8(TYPE_CRC).u32(crc32(body)).raw(body).finish();
 }
 
-/** The message in a compress envelope when that is shorter, otherwise the message itself. */
+/** Returns the message in a compression envelope if that is shorter, and otherwise returns it unchanged. */
 export function compressIfShorter(message: Uint8Array): Uint8Array {
   if (message.length < COMPRESS_BYTES_MIN) return message;
   const envelope = encodeCompress({ algorithm: 0, buffer: lzwCompress(message) });
   return envelope.length < message.length ? envelope : message;
 }
 
-/** What is inside a compress struct; throws {@link DecodeError}. */
+/** Returns the decompressed content of a compress struct. Throws {@link DecodeError}. */
 export function decompress(reader: MsgpackReader, outputBytesMax: number): Uint8Array {
   const { algorithm, buffer } = readCompress(reader);
   if (algorithm !== 0) throw new DecodeError(`compression algorithm ${algorithm} is unknown`);
@@ -121,7 +134,9 @@ class Unpacker implements DecodedPacket {
   readonly messages: DatagramMessage[] = [];
   readonly failures: DecodeFailure[] = [];
   #decompressedLeft = DECOMPRESSED_BYTES_MAX;
-  /** Counts readable and unreadable parts alike, so that the limit holds for compounds of garbage too. */
+  /**
+   * The number of parts seen. Unreadable parts count too, so that the limit also applies to compounds full of garbage.
+   */
   #seen = 0;
 
   fail(reason: DecodeReason, detail: string): void {
@@ -179,7 +194,7 @@ class Unpacker implements DecodedPacket {
     if (message !== undefined) this.messages.push(message);
   }
 
-  /** Turns the exception of a decoder into a failure. */
+  /** Converts a decoder's exception to a failure. */
   #attempt<T>(reason: DecodeReason, read: () => T): T | undefined {
     try {
       return read();

@@ -1,9 +1,11 @@
 /**
- * AES-GCM encryption of packets and streams in memberlist's format: version byte, nonce, ciphertext, tag. Version 0 pads the message to whole
- * blocks first and is only read; nodes of memberlist protocol 2 and later write version 1. serf-wire.md section 6.
+ * Implements AES-GCM encryption of packets and streams in memberlist's format, which consists of a version byte, the
+ * nonce, the ciphertext and the tag. Version 0 pads the message to whole blocks first, and is supported only for
+ * reading. Nodes with memberlist protocol 2 or later write version 1. See serf-wire.md section 6.
  *
- * Pure functions: the caller passes the nonce. It must never repeat under one key, so it comes from a cryptographic random source, as in
- * memberlist; NIST SP 800-38D §8.3 allows 2^32 packets under one key with random nonces.
+ * The functions are pure, so the caller passes the nonce. A nonce must never repeat under the same key, so it comes
+ * from a cryptographic random source, as in memberlist. NIST SP 800-38D §8.3 allows 2^32 packets per key with random
+ * nonces.
  */
 import { createCipheriv, createDecipheriv, timingSafeEqual } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
@@ -11,7 +13,7 @@ import { concatBytes } from '../../base/bytes.ts';
 import { randomBelow, type Random } from '../../base/random.ts';
 import type { DecodeFailure } from './failure.ts';
 
-/** 0: padded, of memberlist protocol 1. */
+/** Version 0 is the padded format of memberlist protocol 1. */
 export type SealVersion = 0 | 1;
 
 export const NONCE_BYTES = 12;
@@ -19,7 +21,7 @@ const VERSION_BYTES = 1;
 const TAG_BYTES = 16;
 const BLOCK_BYTES = 16;
 const HEADER_BYTES: number = VERSION_BYTES + NONCE_BYTES;
-/** What version 1 adds to a message (memberlist: encryptOverhead). */
+/** The number of bytes that version 1 adds to a message. This is `encryptOverhead` in memberlist. */
 export const SEAL_OVERHEAD_BYTES: number = HEADER_BYTES + TAG_BYTES;
 
 const CIPHERS: Readonly<Record<number, 'aes-128-gcm' | 'aes-192-gcm' | 'aes-256-gcm'>> = {
@@ -28,17 +30,20 @@ const CIPHERS: Readonly<Record<number, 'aes-128-gcm' | 'aes-192-gcm' | 'aes-256-
   32: 'aes-256-gcm',
 };
 
-/** Why the key cannot be used, in memberlist's words; undefined when it can. */
+/** Returns memberlist's error message for an unusable key, or undefined if the key is valid. */
 export function keyProblem(key: Uint8Array): string | undefined {
   return CIPHERS[key.length] === undefined ? 'key size must be 16, 24 or 32 bytes' : undefined;
 }
 
-/** In constant time: the duration does not depend on where the keys differ. */
+/** Compares keys in constant time, so the duration does not depend on where they differ. */
 export function sameKey(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && timingSafeEqual(a, b);
 }
 
-/** The random nonce of one packet. `SystemRandom` takes it from the operating system; the simulator from its seed. */
+/**
+ * Generates the random nonce for one packet. `SystemRandom` gets it from the operating system, and the simulator
+ * derives it from its seed.
+ */
 export function drawNonce(random: Random): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   const view = new DataView(nonce.buffer);
@@ -46,7 +51,7 @@ export function drawNonce(random: Random): Uint8Array {
   return nonce;
 }
 
-/** Encrypted size of a message of `size` bytes. */
+/** Returns the encrypted size of a message of `size` bytes. */
 export function sealedBytes(version: SealVersion, size: number): number {
   return SEAL_OVERHEAD_BYTES + size + (version === 0 ? BLOCK_BYTES - (size % BLOCK_BYTES) : 0);
 }
@@ -54,7 +59,7 @@ export function sealedBytes(version: SealVersion, size: number): number {
 export interface SealOptions {
   readonly key: Uint8Array;
   readonly nonce: Uint8Array;
-  /** Additional authenticated data: not sent, but needed again to decrypt. */
+  /** The additional authenticated data, which is not sent but is required for decryption. */
   readonly additionalData: Uint8Array;
   readonly version?: SealVersion;
 }
@@ -71,7 +76,10 @@ export function seal(message: Uint8Array, { key, nonce, additionalData, version 
 
 export type Opened = { readonly plain: Uint8Array } | { readonly failure: DecodeFailure };
 
-/** Tries every key in turn. Bytes with a wrong version or length are refused before any key is tried. */
+/**
+ * Decrypts a message by trying each key in turn. Data with an invalid version or length is rejected before any key is
+ * tried.
+ */
 export function open(sealed: Uint8Array, keys: readonly Uint8Array[], additionalData: Uint8Array): Opened {
   const version = sealed[0];
   if (version === undefined) return failed('notEncrypted', 'nothing to decrypt');
@@ -96,16 +104,16 @@ function openWith(key: Uint8Array, sealed: Uint8Array, additionalData: Uint8Arra
   decipher.setAuthTag(sealed.subarray(sealed.length - TAG_BYTES));
   const plain = decipher.update(sealed.subarray(HEADER_BYTES, sealed.length - TAG_BYTES));
   try {
-    // Compares the tags in constant time; until it has, nothing of `plain` may be looked at.
+    // This compares the tags in constant time. `plain` must not be used until it has succeeded.
     decipher.final();
   } catch {
-    // `final` throws when the tag is wrong: try the next key.
+    // `final` throws if the tag is wrong, in which case the caller tries the next key.
     return undefined;
   }
   return plain;
 }
 
-/** PKCS #7: 1 to 16 bytes, each of which says how many they are. */
+/** Adds PKCS #7 padding, which is 1 to 16 bytes that each hold the padding length. */
 function pad(message: Uint8Array): Uint8Array {
   const count = BLOCK_BYTES - (message.length % BLOCK_BYTES);
   const padded = new Uint8Array(message.length + count).fill(count);

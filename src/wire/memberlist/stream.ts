@@ -1,6 +1,7 @@
 /**
- * TCP streams: one message per direction, without a length in front, so the reader has to find the end in the content. Node
- * records are read once, as they arrive; every announced size is checked against a limit first. serf-wire.md section 7.
+ * Encodes and decodes memberlist's TCP streams. A stream carries one message per direction without a length prefix, so
+ * the reader must find the end by parsing the content. Node records are read once, as they arrive, and every announced
+ * size is checked against a limit first. See serf-wire.md section 7.
  */
 import { assert } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
@@ -28,7 +29,7 @@ import { decompress } from './packet.ts';
 export const NODE_STATES = ['alive', 'suspect', 'dead', 'left'] as const;
 export type NodeState = (typeof NODE_STATES)[number];
 
-/** The record of one node in a push/pull, with its bytes unchanged. */
+/** One node's record in a push/pull, with its byte fields unchanged. */
 export interface NodeRecord {
   readonly name: string;
   readonly address: Uint8Array | undefined;
@@ -53,14 +54,20 @@ export type StreamProgress =
   | { readonly kind: 'message'; readonly message: StreamMessage }
   | { readonly kind: 'failed'; readonly failure: DecodeFailure };
 
-/** memberlist's limits (serf-wire.md 7.3, 7.5); the records of that many nodes would not fit the third one. */
+/**
+ * These two limits come from memberlist (serf-wire.md 7.3, 7.5). The records of that many nodes would exceed
+ * `STREAM_NODES_BYTES_MAX`.
+ */
 const STREAM_NODES_MAX = 1_048_576;
 const STREAM_USER_BYTES_MAX: number = 20 * 1_024 * 1_024;
-/** All node records of a push/pull together. A full table of 4096 with 512 bytes of metadata each needs 3 MiB. */
+/**
+ * The maximum total size of the node records in a push/pull. A full table of 4096 nodes with 512 bytes of metadata each
+ * needs 3 MiB.
+ */
 const STREAM_NODES_BYTES_MAX = 16 * 1_024 * 1_024;
-/** One header or node record. The largest that peers write has about a kilobyte. */
+/** The maximum size of a header or node record. The largest that peers write is about a kilobyte. */
 const RECORD_BYTES_MAX = 64 * 1_024;
-/** Real peers stop at 40 MiB; beyond node records and user state together there is nothing to gain. */
+/** Real peers allow 40 MiB, but a valid message cannot exceed the node records plus the user state. */
 const DECOMPRESSED_BYTES_MAX: number = STREAM_NODES_BYTES_MAX + STREAM_USER_BYTES_MAX;
 const COMPRESSED_BYTES_MAX: number = STREAM_USER_BYTES_MAX;
 
@@ -81,18 +88,18 @@ export function encodeStreamUser(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Collects the bytes of one direction of a plain stream until they are a whole message (guarded-stream.ts decrypts before this). After a message or a
- * failure it ignores further bytes.
+ * Collects the bytes from one direction of a plaintext stream until they form a complete message. guarded-stream.ts
+ * decrypts them first. Any data after a message or a failure is ignored.
  */
 export class StreamDecoder {
   #bytes: Uint8Array = EMPTY_BYTES;
   #size = 0;
   #body: PushPullBody | undefined;
-  /** How many bytes must be here before the next attempt to read the message. */
+  /** The number of bytes required before the next attempt to parse the message. */
   #wanted = 1;
   #ended = false;
 
-  /** Bytes of memory held; all streams together have a limit. */
+  /** The number of bytes held in memory, which counts toward a limit that all streams share. */
   get buffered(): number {
     return this.#bytes.length;
   }
@@ -124,9 +131,9 @@ export class StreamDecoder {
     }
   }
 
-  /** How many bytes may be held while the message is still incomplete. */
+  /** Returns the maximum number of bytes to buffer while the message is incomplete. */
   #partialMax(received: Uint8Array): number {
-    // A compress message names its size early; nodes of a push/pull are passed one by one.
+    // A compressed message declares its size early, whereas the nodes of a push/pull are consumed one at a time.
     return (received[0] === TYPE_COMPRESS ? this.#wanted : (this.#body?.at ?? 0)) + RECORD_BYTES_MAX;
   }
 
@@ -150,7 +157,7 @@ export class StreamDecoder {
     this.#wanted = compressedEnd(received);
     if (this.#size < this.#wanted) return MORE;
     const content = decompress(new MsgpackReader(received, 1, COMPRESSED_BYTES_MAX), DECOMPRESSED_BYTES_MAX);
-    // One envelope only: real peers do not look for a second one.
+    // Only one envelope is allowed, because real peers do not unwrap a second one.
     if (content[0] === TYPE_COMPRESS) return failed('nestedTooDeep', 'a compressed message inside a compressed one');
     const inner = new StreamDecoder().push(content);
     return inner.kind === 'more' ? failed('badMessage', 'a compressed message is truncated') : inner;
@@ -181,7 +188,7 @@ class PushPullBody {
   readonly #userSize: number;
   readonly #nodes: NodeRecord[] = [];
   readonly #begin: number;
-  /** Where the next record begins. */
+  /** The offset of the next record. */
   at: number;
 
   constructor(header: WireHeader, at: number) {
@@ -194,12 +201,15 @@ class PushPullBody {
     this.at = at;
   }
 
-  /** How many bytes must be here before another record can be complete. */
+  /** The number of bytes required before another record can be complete. */
   get end(): number {
     return this.#nodes.length < this.#count ? this.at + 1 : this.at + this.#userSize;
   }
 
-  /** Reads the records that are here; returns the whole message when it is complete. Throws {@link NeedMoreBytes} inside a record. */
+  /**
+   * Reads the available records, and returns the message once it is complete. Throws {@link NeedMoreBytes} if the data
+   * ends inside a record.
+   */
   resume(received: Uint8Array): PushPull | undefined {
     while (this.#nodes.length < this.#count) {
       const reader = new MsgpackReader(received, this.at, RECORD_BYTES_MAX);
@@ -230,7 +240,7 @@ interface WireNode {
 }
 
 const readInt = (reader: MsgpackReader): number => reader.i64();
-/** Copied: records are kept, and must not hold the whole stream's memory. */
+/** Copies the bytes, because records are kept and must not retain the whole stream's buffer. */
 const readOwnBytes = (reader: MsgpackReader): Uint8Array | undefined => reader.bytesOrNil()?.slice();
 
 const HEADER_FIELDS: FieldReaders<WireHeader> = {
@@ -300,8 +310,8 @@ function readPlain(received: Uint8Array): StreamMessage | undefined {
 }
 
 /**
- * Where a compress message ends, or how many bytes are needed to know it. Only the head is read again with every piece that arrives: reading the
- * content again each time would take quadratic time.
+ * Returns the offset at which a compressed message ends, or the number of bytes needed to determine it. Only the header
+ * is parsed again for each chunk, because rereading the content would take quadratic time.
  */
 function compressedEnd(received: Uint8Array): number {
   const reader = new MsgpackReader(received, 1, COMPRESSED_BYTES_MAX);
@@ -318,10 +328,10 @@ function compressedEnd(received: Uint8Array): number {
   return reader.at;
 }
 
-/** Two fields are known; later versions may add a few. */
+/** Two fields are known, but later versions may add a few. */
 const COMPRESS_FIELDS_MAX = 15;
 
-/** Where the byte string that begins at `at` ends, whether or not it is here in full. */
+/** Returns the end offset of the byte string that starts at `at`, even if it has not been received completely. */
 function rawEnd(received: Uint8Array, at: number): number {
   const view = new DataView(received.buffer, received.byteOffset, received.byteLength);
   const tag = received[at];

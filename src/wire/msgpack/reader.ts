@@ -1,19 +1,19 @@
 /**
- * Reads msgpack from peers, tolerantly: any integer width, signed or not, str8 and bin for text and bytes, nil for the zero
- * value. Never trusts a length: sizes are bounded. A value that is incomplete gives another error than one that is wrong, since TCP
- * streams carry no outer length. serf-wire.md 2.2.
+ * A tolerant msgpack reader for data from peers. It accepts signed and unsigned integers of any width, str8 and bin for
+ * both text and bytes, and nil as the zero value. Lengths are never trusted, and all sizes are bounded. An incomplete
+ * value causes a different error than an invalid one, because TCP streams have no outer length. See serf-wire.md 2.2.
  */
 import { EMPTY_BYTES, fromUtf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 
-/** The push/pull limit of 20 MiB, with room for the envelope around it. */
+/** The push/pull limit of 20 MiB, plus an allowance for its envelope. */
 export const MSGPACK_BYTES_MAX: number = 21 * 1024 * 1024;
-/** How deep `value` follows nested maps and arrays; messages need four. */
+/** The maximum depth to which `value` reads nested maps and arrays. Real messages need four levels. */
 export const MSGPACK_DEPTH_MAX = 16;
 
 /**
- * The value is correct so far, but incomplete. In a datagram this is an error like any other {@link DecodeError};
- * on a stream, wait for more bytes and read again from where the message began.
+ * The value is valid so far, but incomplete. In a datagram, this is an error like any other {@link DecodeError}. On a
+ * stream, wait for more bytes and read again from the start of the message.
  */
 export class NeedMoreBytes extends DecodeError {}
 
@@ -26,10 +26,13 @@ export type MsgpackValue =
   | readonly MsgpackValue[]
   | ReadonlyMap<MsgpackValue, MsgpackValue>;
 
-/** How each field of a struct is read, by its exact name. */
+/** The reader function for each field of a struct, keyed by the exact field name. */
 export type FieldReaders<T> = { readonly [K in keyof T]-?: (reader: MsgpackReader) => T[K] };
 
-/** Byte strings it returns are views into the input. All reads throw {@link DecodeError}, {@link NeedMoreBytes} among them. */
+/**
+ * The byte strings that this reader returns are views into the input. Every read can throw {@link DecodeError},
+ * including {@link NeedMoreBytes}.
+ */
 export class MsgpackReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
@@ -43,7 +46,7 @@ export class MsgpackReader {
     this.#bytesMax = bytesMax;
   }
 
-  /** Position of the next byte to read. */
+  /** The offset of the next byte to read. */
   get at(): number {
     return this.#at;
   }
@@ -52,18 +55,18 @@ export class MsgpackReader {
     return this.#bytes.length - this.#at;
   }
 
-  /** One plain byte, such as a message's type. */
+  /** Reads one raw byte, such as a message type. */
   byte(): number {
     return this.#view.getUint8(this.#take(1));
   }
 
-  /** `count` plain bytes, as they are. */
+  /** Reads `count` raw bytes. */
   raw(count: number): Uint8Array {
     const at = this.#take(count);
     return this.#bytes.subarray(at, at + count);
   }
 
-  /** Consumes a nil when one is next. */
+  /** Consumes the next value if it is nil, and returns whether it was. */
   isNil(): boolean {
     if (this.left < 1) throw new NeedMoreBytes('a value is missing');
     if (this.#bytes[this.#at] !== 0xc0) return false;
@@ -90,19 +93,19 @@ export class MsgpackReader {
     return this.#unsigned(0xffff_ffff);
   }
 
-  /** Refuses what is above 2^53 - 1. */
+  /** Reads an unsigned integer, and rejects values above 2^53 - 1. */
   u64(): number {
     return this.#unsigned(Number.MAX_SAFE_INTEGER);
   }
 
-  /** A signed integer; refuses what is beyond 2^53 - 1 either way. */
+  /** Reads a signed integer, and rejects values whose magnitude exceeds 2^53 - 1. */
   i64(): number {
     const value = this.#integer();
     if (typeof value === 'bigint') throw new DecodeError('a 64-bit number is beyond 2^53 - 1');
     return value;
   }
 
-  /** A float of either width; integers count too. */
+  /** Reads a float of either width. Integers are also accepted. */
   float64(): number {
     const tag = this.#peek();
     if (tag === 0xcb) return this.#view.getFloat64(this.#take(9) + 1);
@@ -114,7 +117,7 @@ export class MsgpackReader {
     return fromUtf8(this.bytes(sizeMax));
   }
 
-  /** Text or bytes of either family; nil reads as empty. A view. */
+  /** Reads a str or bin value as a view into the input. Nil is read as empty. */
   bytes(sizeMax: number = this.#bytesMax): Uint8Array {
     return this.bytesOrNil(sizeMax) ?? EMPTY_BYTES;
   }
@@ -128,17 +131,17 @@ export class MsgpackReader {
     return this.raw(size);
   }
 
-  /** How many items follow; undefined for nil. */
+  /** Returns the number of items that follow, or undefined for nil. */
   arrayHeader(countMax: number = this.#bytesMax): number | undefined {
     return this.#header({ fix: 0x90, wide: 0xdc, countMax, what: 'an array' });
   }
 
-  /** How many pairs of key and value follow; undefined for nil. */
+  /** Returns the number of key-value pairs that follow, or undefined for nil. */
   mapHeader(countMax: number = this.#bytesMax): number | undefined {
     return this.#header({ fix: 0x80, wide: 0xde, countMax, what: 'a map' });
   }
 
-  /** The items of an array, each read by `item`; none for nil. */
+  /** Reads an array, calling `item` for each element. Nil is read as an empty array. */
   array<T>(item: (reader: MsgpackReader) => T, countMax: number = this.#bytesMax): T[] {
     const count = this.arrayHeader(countMax) ?? 0;
     const items: T[] = [];
@@ -147,8 +150,8 @@ export class MsgpackReader {
   }
 
   /**
-   * A map with known keys in any order: fields that are missing keep their value in `zero`, unknown keys are skipped, and
-   * the last of two equal keys counts. nil gives `zero`.
+   * Reads a map with known keys in any order. Missing fields keep their value from `zero`, unknown keys are skipped,
+   * and the last of any duplicate keys wins. Nil is read as `zero`.
    */
   struct<T extends object>(fields: FieldReaders<T>, zero: T): T {
     const count = this.mapHeader() ?? 0;
@@ -163,7 +166,7 @@ export class MsgpackReader {
     return result;
   }
 
-  /** Skips one whole value of any type. Not recursive, so deep nesting cannot overflow the stack. */
+  /** Skips one complete value of any type. It is not recursive, so deep nesting cannot overflow the stack. */
   skip(): void {
     for (let pending = 1; pending > 0; pending--) {
       const tag = this.#peek();
@@ -173,7 +176,10 @@ export class MsgpackReader {
     }
   }
 
-  /** A value of any type. Text stays bytes; integers beyond 2^53 - 1 become `bigint`; extension types are refused. */
+  /**
+   * Reads a value of any type. Text is returned as bytes, integers beyond 2^53 - 1 are returned as `bigint`, and
+   * extension types are rejected.
+   */
   value(depthMax: number = MSGPACK_DEPTH_MAX): MsgpackValue {
     if (depthMax === 0) throw new DecodeError('values are nested too deeply');
     const tag = this.#peek();
@@ -231,7 +237,7 @@ export class MsgpackReader {
     }
   }
 
-  /** The length of a raw, str or bin value whose tag was just read; undefined for other types. */
+  /** Reads the length of a raw, str or bin value whose tag has just been read. Returns undefined for other types. */
   #rawSize(tag: number): number | undefined {
     if (tag >= 0xa0 && tag <= 0xbf) return tag & 0x1f;
     if (tag === 0xd9 || tag === 0xc4) return this.byte();
@@ -249,12 +255,15 @@ export class MsgpackReader {
     else if (tag === kind.wide + 1) count = this.#view.getUint32(this.#take(4));
     else throw wrongType(kind.what, tag);
     if (count > kind.countMax) throw new DecodeError(`${kind.what} of ${count} is longer than ${kind.countMax}`);
-    // Each item takes a byte at least: a count beyond what is here cannot be satisfied yet.
+    // Each item takes at least one byte, so a count above the remaining size means that the data is incomplete.
     if (count > this.left) throw new NeedMoreBytes(`${kind.what} of ${count} has only ${this.left} bytes left`);
     return count;
   }
 
-  /** Skips the head of a value whose size is in the bytes; returns how many values are inside it. */
+  /**
+   * Skips a variable-size value, or only the header of a map or array. Returns the number of nested values that remain
+   * to be skipped.
+   */
   #skipSized(tag: number): number {
     if (isMap(tag)) return 2 * (this.mapHeader() ?? 0);
     if (isArray(tag)) return this.arrayHeader() ?? 0;
@@ -282,7 +291,7 @@ export class MsgpackReader {
   }
 }
 
-/** Whole size, tag included, of the values that have one size; sparse. */
+/** The total size of each fixed-size value including its tag, indexed by tag. Other tags map to undefined. */
 const FIXED_SIZES: readonly (number | undefined)[] = Array.from({ length: 256 }, (_, tag) => {
   if (tag < 0x80 || tag >= 0xe0 || tag === 0xc0 || tag === 0xc2 || tag === 0xc3) return 1;
   if (tag === 0xca) return 5;

@@ -1,14 +1,16 @@
 /**
- * Writes msgpack as gossip peers expect it: the old spec with one raw family, minimal integers, float64 always in full.
- * Struct keys are the caller's to sort by byte order. serf-wire.md 2.1. The agent's RPC speaks the new spec, in which text and
- * bytes are two families (serf-wire.md 20.1).
+ * Writes msgpack in the form that gossip peers expect, which is the old specification with a single raw family, minimal
+ * integer widths, and full-width float64. The caller must sort struct keys bytewise. See serf-wire.md 2.1. The agent
+ * RPC protocol uses the new specification, in which text and bytes are separate families (serf-wire.md 20.1).
  */
 import { assert } from '../../base/assert.ts';
 import { ByteWriter, utf8 } from '../../base/bytes.ts';
 
 const TWO_32 = 0x1_0000_0000;
 
-/** `raw`: the old spec, text and bytes alike. `parted`: the new one, with str8 and bin. */
+/**
+ * `raw` is the old specification, which treats text and bytes alike. `parted` is the new one, which has str8 and bin.
+ */
 type TextFamily = 'raw' | 'parted';
 
 export class MsgpackWriter {
@@ -24,17 +26,17 @@ export class MsgpackWriter {
     return this.#out.size;
   }
 
-  /** A map of `count` entries follows: key, value, key, value. */
+  /** Starts a map of `count` entries. Write the keys and values alternately after it. */
   mapHeader(count: number): this {
     return this.#header(count, 0x80, 0xde);
   }
 
-  /** An array of `count` items follows. */
+  /** Starts an array of `count` items. */
   arrayHeader(count: number): this {
     return this.#header(count, 0x90, 0xdc);
   }
 
-  /** What Go writes for a nil slice, map or pointer. An empty one that is present is written as such. */
+  /** Writes nil, as Go does for a nil slice, map or pointer. An empty but non-nil value is written as empty instead. */
   nil(): this {
     this.#out.u8(0xc0);
     return this;
@@ -45,7 +47,7 @@ export class MsgpackWriter {
     return this;
   }
 
-  /** Any integer of 64 bits, in the fewest bytes; non-negative ones always in the unsigned family. */
+  /** Writes a 64-bit integer in as few bytes as possible. Non-negative values always use the unsigned family. */
   int(value: number | bigint): this {
     if (typeof value === 'bigint') return this.#wideInt(value);
     assert(Number.isSafeInteger(value), 'an integer must be a safe integer to be written');
@@ -70,7 +72,10 @@ export class MsgpackWriter {
     return this;
   }
 
-  /** In the old spec, bytes and text are one family: never bin, never str8, which old peers refuse. */
+  /**
+   * Writes a byte string. In the old specification, bytes and text share one family, so this never uses bin or str8,
+   * which old peers reject.
+   */
   bytes(value: Uint8Array): this {
     if (this.#family === 'raw') return this.#raw(value);
     const size = value.length;
@@ -94,7 +99,7 @@ export class MsgpackWriter {
     return value === undefined ? this.nil() : this.bytes(value);
   }
 
-  /** Appends bytes unchanged: a message's type byte, or values that are already encoded. */
+  /** Appends bytes unchanged, such as a message's type byte or values that are already encoded. */
   raw(encoded: Uint8Array): this {
     this.#out.raw(encoded);
     return this;
@@ -105,7 +110,7 @@ export class MsgpackWriter {
     return this;
   }
 
-  /** A copy of what was written. */
+  /** Returns a copy of the written data. */
   finish(): Uint8Array {
     return this.#out.finish();
   }

@@ -1,4 +1,7 @@
-/** A `ClusterClaim` as bytes. Later versions may append fields: bytes after the known ones are ignored. */
+/**
+ * Encodes and decodes a `ClusterClaim`. Any bytes after the known fields are ignored, so later versions can append
+ * fields.
+ */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { type ClusterClaim, REPLACED_MAX } from '../../model/cluster-claim.ts';

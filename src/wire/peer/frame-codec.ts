@@ -1,4 +1,7 @@
-/** Writes and reads the frames of one node. Their envelopes hardly ever change and are most of a heartbeat, so each is encoded and checked once. */
+/**
+ * Encodes and decodes one node's frames. Envelopes rarely change and make up most of a heartbeat, so each is encoded
+ * and validated only once.
+ */
 import { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import type { MemberId } from '../../model/ids.ts';
@@ -12,9 +15,9 @@ import {
   writeMessage,
 } from './peer-message.ts';
 
-/** In each direction. With more, all are forgotten. */
+/** The maximum number of cached envelopes in each direction. When it is reached, the cache is cleared. */
 const ENVELOPES_MAX = 4_096;
-/** Cluster, sender and receiver. */
+/** An envelope has three IDs, for the cluster, the sender and the receiver. */
 const IDS = 3;
 
 interface Known {
@@ -24,9 +27,9 @@ interface Known {
 
 export class FrameCodec {
   readonly #pool: BytePool = new BytePool();
-  /** By receiver. */
+  /** The encoded envelopes, keyed by receiver. */
   readonly #written: Map<MemberId, Known> = new Map();
-  /** By {@link hashOf}. */
+  /** The decoded envelopes, keyed by {@link hashOf}. */
   readonly #read: Map<number, Known> = new Map();
 
   encode({ clusterId, from, to, message }: PeerFrame): Uint8Array {
@@ -59,7 +62,7 @@ function remember<Key>(all: Map<Key, Known>, key: Key, known: Known): Known {
   return known;
 }
 
-/** Of the last bytes of the ids, which are random. Each id has its length in front. */
+/** Hashes the last bytes of each ID, which are random. Each ID is prefixed with its length. */
 function hashOf(frame: Uint8Array): number {
   let hash = 0;
   for (let id = 0, end = 1; id < IDS; id++) {
@@ -74,7 +77,7 @@ function startsWith(bytes: Uint8Array, start: Uint8Array): boolean {
   return true;
 }
 
-/** Enough for most, so that what they carry is copied once. */
+/** Estimates a size that is sufficient for most messages, so that their payload is copied only once. */
 function sizeOf(message: PeerMessage): number {
   if (message.kind === 'raft') return 8 + message.bytes.length;
   if (message.kind === 'kvAnswers') return 64 * message.answers.length;

@@ -1,13 +1,17 @@
 /**
- * All frames that one turn of the event loop sends to a peer are sent as one message of the stream, since the cost of a message hardly depends on
- * its size. A single frame is sent as it is. A batch begins with a byte that no frame begins with; each frame in it has its length in front.
+ * Batches all frames for a peer from one turn of the event loop into a single stream message, because the cost of a
+ * message hardly depends on its size. A single frame is sent unchanged. A batch starts with a byte that no frame starts
+ * with, and each frame in it is prefixed with its length.
  */
 import type { BytePool } from '../../base/byte-pool.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 
 const BATCH = 0xb0;
-/** More than one turn sends to a peer. The limit keeps a hostile peer from packing a million frames into a few megabytes. */
+/**
+ * This is more than one turn sends to a peer. The limit prevents a hostile peer from packing a million frames into a
+ * few megabytes.
+ */
 export const BATCH_FRAMES_MAX = 256;
 
 export function encodePeerBatch(frames: readonly Uint8Array[], pool?: BytePool): Uint8Array {
@@ -20,7 +24,10 @@ export function encodePeerBatch(frames: readonly Uint8Array[], pool?: BytePool):
   return writer.take();
 }
 
-/** The frames of one message. The bytes after a wrong length, or after the last allowed frame, are returned as one frame, which then fails to decode. */
+/**
+ * Splits a message into its frames. Any data after an invalid length, or after the last allowed frame, is returned as
+ * one empty frame, which then fails to decode.
+ */
 export function splitPeerBatch(bytes: Uint8Array): Uint8Array[] {
   if (bytes[0] !== BATCH) return [bytes];
   const reader = new ByteReader(bytes);

@@ -1,6 +1,7 @@
 /**
- * The messages between the nodes of a cluster, other than gossip: one frame is an envelope and one message. The envelope names
- * the cluster, the sender and the receiver, so that a frame to an address that another node has taken over has no effect (I-30).
+ * Encodes the non-gossip messages between the nodes of a cluster. A frame consists of an envelope and one message. The
+ * envelope identifies the cluster, the sender and the receiver, so that a frame has no effect if it is sent to an
+ * address that another node has taken over (I-30).
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -14,15 +15,20 @@ import { type CarriedRequest, readCarried, writeCarried } from '../kv/request.ts
 import { decodeConfiguration, encodeConfiguration, readEntry, writeEntry } from '../raft/entry.ts';
 import { readClaim, writeClaim } from './cluster-claim.ts';
 
-/** Larger frames are refused on both sides: an append of 512 KiB or a snapshot chunk of 256 KiB and room to spare. */
+/**
+ * Both sides reject larger frames. The limit is well above the size of an append (512 KiB) or a snapshot chunk (256
+ * KiB).
+ */
 export const PEER_FRAME_BYTES_MAX: number = 5 * 1024 * 1024;
 const ENTRIES_MAX = 10_000;
-/** More pieces of one byte than fit into a hand-over message (`HAND_OVER_MESSAGE_BYTES`). */
+/** This is more than the number of one-byte pieces that fit in a handover message (`HAND_OVER_MESSAGE_BYTES`). */
 const PIECES_MAX = 65_536;
 const VERSION = 1;
 
 export interface Envelope {
-  /** Empty while the sender belongs to no cluster (only `describe` may be sent so). */
+  /**
+   * The cluster ID, which is undefined while the sender belongs to no cluster. Only `describe` may be sent without one.
+   */
   readonly clusterId: ClusterId | undefined;
   readonly from: MemberId;
   readonly to: MemberId;
@@ -33,13 +39,15 @@ export interface PeerFrame extends Envelope {
 }
 
 export type PeerMessage =
-  /** `bytes` are a RaftMessage, see wire/raft/rpc.ts. */
+  /** `bytes` holds a `RaftMessage`. See wire/raft/rpc.ts. */
   | { readonly kind: 'raft'; readonly bytes: Uint8Array }
-  /** `bytes` are a LeaseMessage, see wire/sharding/lease.ts. `relayFor` is set by the voter that forwards it (O-16). */
+  /**
+   * `bytes` holds a `LeaseMessage`. See wire/sharding/lease.ts. `relayFor` is set by the voter that forwards it (O-16).
+   */
   | { readonly kind: 'lease'; readonly bytes: Uint8Array; readonly relayFor: NodeId | undefined }
   /**
-   * Requests the committed entries above `appliedIndex`. Sent every 100 ms; it also acknowledges the entries up to there. `reads`: the highest feature
-   * of the log that the sender reads.
+   * Requests the committed entries after `appliedIndex`, and acknowledges the entries up to it. It is sent every 100
+   * ms. `reads` is the highest log feature that the sender supports.
    */
   | { readonly kind: 'follow'; readonly appliedIndex: LogIndex; readonly reads: number }
   | {
@@ -47,10 +55,13 @@ export type PeerMessage =
       readonly leader: NodeId | undefined;
       readonly term: Term;
       readonly commitIndex: LogIndex;
-      /** Contiguous; empty when there are none: the message then only shows that the sender is alive. */
+      /** The contiguous entries. If there are none, the message only shows that the sender is alive. */
       readonly entries: readonly Entry[];
     }
-  /** A piece of a snapshot: for a Raft member that is behind (`forRaft`) or for a node that follows the log without being a member. */
+  /**
+   * A snapshot chunk, either for a Raft member that is behind (`forRaft`) or for a node that follows the log without
+   * being a member.
+   */
   | {
       readonly kind: 'snapshotChunk';
       readonly forRaft: boolean;
@@ -60,21 +71,27 @@ export type PeerMessage =
       readonly size: number;
       readonly bytes: Uint8Array;
     }
-  /** The next offset wanted; equal to the size when the snapshot is complete. */
+  /** Requests the chunk at `offset`, which equals the size once the snapshot is complete. */
   | { readonly kind: 'snapshotAck'; readonly index: LogIndex; readonly offset: number }
-  /** The sender's state after the entry at `index` has this hash; the leader compares it with its own. `relayFor`: the node whose hash a voter forwards. */
+  /**
+   * Reports the hash of the sender's state after the entry at `index`, which the leader compares with its own.
+   * `relayFor` is the originating node if a voter forwards the hash.
+   */
   | {
       readonly kind: 'digest';
       readonly index: LogIndex;
       readonly digest: number;
       readonly relayFor: MemberId | undefined;
     }
-  /** The voters' state has another hash: the receiver's replica is damaged, and it must stop. */
+  /** Reports that the voters' state has a different hash. The receiver's replica is corrupt, so it must stop. */
   | { readonly kind: 'digestDiffers'; readonly index: LogIndex; readonly digest: number }
-  /** Requests to the key-value store, forwarded to the leader by nodes that cannot serve them; `hops`: how often they were forwarded. */
+  /**
+   * Requests to the key-value store, forwarded to the leader by nodes that cannot serve them. `hops` is the number of
+   * times that they have been forwarded.
+   */
   | { readonly kind: 'kvRequests'; readonly hops: number; readonly asks: readonly ForwardedRequest[] }
   | { readonly kind: 'kvAnswers'; readonly answers: readonly ForwardedAnswer[] }
-  /** A part of a large encoded answer of `size` bytes. An empty part announces the answer. */
+  /** A part of a large encoded response of `size` bytes. An empty part announces the response. */
   | {
       readonly kind: 'kvAnswerPart';
       readonly id: number;
@@ -82,11 +99,11 @@ export type PeerMessage =
       readonly size: number;
       readonly bytes: Uint8Array;
     }
-  /** Requests the part at `offset`. An offset equal to the size releases the answer. */
+  /** Requests the part at `offset`. An offset equal to the size releases the response. */
   | { readonly kind: 'kvAnswerPull'; readonly id: number; readonly offset: number }
   /**
-   * Application state of shards, in pieces, from their owner to their next owner. `version`: of the proposal that moves them.
-   * Answered by `handOverAck` with the same `seq`; repeated until then.
+   * Transfers the application state of shards, in pieces, from their owner to their next owner. `version` identifies
+   * the proposal that moves them. The message is resent until a `handOverAck` with the same `seq` arrives.
    */
   | {
       readonly kind: 'handOver';
@@ -108,7 +125,7 @@ export function isKvMessage(message: PeerMessage): message is KvMessage {
 }
 
 export interface ForwardedRequest {
-  /** Chosen by the sender and never used before; the answer repeats it. */
+  /** A unique ID that the sender chooses and the response echoes. */
   readonly id: number;
   readonly request: CarriedRequest;
 }
@@ -118,33 +135,45 @@ export interface ForwardedAnswer {
   readonly answer: CarriedAnswer;
 }
 
-/** A part of the state of one shard, which was served under `epoch`. */
+/** A part of the state of one shard that was served under `epoch`. */
 export interface StatePiece {
   readonly shard: ShardId;
   readonly epoch: LogIndex;
-  /** Offset of this piece in the shard's state, and the size of that state, in bytes. */
+  /** The offset of this piece in the shard's state, and the total size of that state, in bytes. */
   readonly offset: number;
   readonly size: number;
   readonly bytes: Uint8Array;
 }
 
 export type PeerRequest =
-  /** The sender is stopping and expects to be removed: a learner, or a former only voter. Before 0.3.0 every member sent it (raft.md 9.6). */
+  /**
+   * The sender is a learner or a former sole voter that is stopping and expects to be removed. In versions before
+   * 0.3.0, every member sends this (raft.md 9.6).
+   */
   | 'retire'
-  /** The sender is a voter that is stopping. The response is `done` if it was removed, else `voteKept`. */
+  /** The sender is a voter that is stopping. The response is `done` if it was removed, and `voteKept` otherwise. */
   | 'stopping'
-  /** The sender is a stopping leader that has no node to give shards to, so a stopping receiver need not wait for its drain. Not answered. */
+  /**
+   * The sender is a stopping leader that has no node to give shards to, so a stopping receiver does not need to wait
+   * for its drain. There is no response.
+   */
   | 'endDrain'
-  /** Asks a node for its identity and state. Also allowed between nodes of different clusters. */
+  /** Requests a node's identity and state. This is also allowed between nodes of different clusters. */
   | 'describe'
-  /** Asks whether the receiver has abandoned the cluster that the frame names. Sent by a remaining member of it; only a node that has abandoned it answers. */
+  /**
+   * Asks whether the receiver has abandoned the cluster named in the frame. A remaining member of that cluster sends
+   * it, and only a node that has abandoned the cluster responds.
+   */
   | 'hasAbandoned'
-  /** Asks a node of another cluster with the same name for its `ClusterClaim`. */
+  /** Requests the `ClusterClaim` of a node in another cluster with the same name. */
   | 'claim'
-  /** The sender waits for shards, and asks the leader whether it is held back for repeated failures. Answered only if it is. */
+  /**
+   * The sender is waiting for shards, and asks the leader whether they are being withheld because of repeated failures.
+   * The leader responds only if they are.
+   */
   | 'shardHold';
 
-/** Numbers are only ever added; a node that does not know one drops the frame and counts it. */
+/** The codes are append-only. A node that does not know a code drops the frame and counts it. */
 const REQUEST_CODES: Readonly<Record<PeerRequest, number>> = {
   retire: 1,
   describe: 2,
@@ -165,13 +194,16 @@ export type PeerResponse =
       readonly voters: number;
       readonly isEmpty: boolean;
     }
-  /** The sender, as `member`, was the only voter of the cluster and has abandoned it. */
+  /** The sender, under the ID `member`, was the cluster's only voter and has abandoned it. */
   | { readonly kind: 'abandoned'; readonly clusterId: ClusterId; readonly member: MemberId }
-  /** Also sent without a request. */
+  /** A claim can also be sent without a request. */
   | { readonly kind: 'claim'; readonly claim: ClusterClaim }
-  /** The receiver was lost `deaths` times lately, and gets no shards for `leftMs` more. */
+  /** The receiver has recently failed `deaths` times, and gets no shards for another `leftMs` milliseconds. */
   | { readonly kind: 'shardHold'; readonly deaths: number; readonly leftMs: number }
-  /** To `follow`, which says that the sender reads some features, but not all that are on. `since`: the version to install. */
+  /**
+   * The response to a `follow` whose sender supports some features, but not all that are enabled. `since` is the
+   * version to install.
+   */
   | { readonly kind: 'tooOld'; readonly since: string };
 
 export function encodePeerFrame(frame: PeerFrame): Uint8Array {
@@ -180,7 +212,7 @@ export function encodePeerFrame(frame: PeerFrame): Uint8Array {
   return out.take();
 }
 
-/** Throws {@link DecodeError}; the caller counts it. */
+/** Throws {@link DecodeError}, which the caller counts. */
 export function decodePeerFrame(bytes: Uint8Array): PeerFrame {
   const reader = new ByteReader(bytes);
   return readFrame(readEnvelope(reader), reader);
@@ -205,7 +237,7 @@ export function readEnvelope(reader: ByteReader): Envelope {
   };
 }
 
-/** Reads what follows the envelope. */
+/** Reads the rest of a frame after its envelope. */
 export function readFrame({ clusterId, from, to }: Envelope, reader: ByteReader): PeerFrame {
   const message = readMessage(reader);
   reader.end();

@@ -1,12 +1,15 @@
 /**
- * A backup as a file. raft.md 14, R-5.
+ * The backup file format. See raft.md 14, R-5.
  *
- *   magic u32 | version u32 | headerSize u32 | header | headerCrc u32
- *   a snapshot file (snapshot-file.ts): meta, blocks with a CRC-32C each, counts, SHA-256
- *   version 2 only: zeros, as many as the header says
- *   sha256 of all before
+ * ```
+ * magic u32 | version u32 | headerSize u32 | header | headerCrc u32
+ * a snapshot file (snapshot-file.ts): meta, blocks with a CRC-32C each, counts, SHA-256
+ * version 2 only: zero padding, whose length is in the header
+ * SHA-256 of all preceding bytes
+ * ```
  *
- * Version 2 is for clients of etcd, which take a snapshot for whole when its size is a multiple of 512 and its SHA-256 follows.
+ * Version 2 is for etcd clients, which consider a snapshot complete if its size is a multiple of 512 and it is followed
+ * by its SHA-256.
  *
  * A reader verifies all checksums before it uses any of the content.
  */
@@ -35,17 +38,17 @@ const NAME_BYTES_MAX = 256;
 const SHA256_BYTES = 32;
 
 export interface BackupFile extends Backup {
-  /** The last bytes of the file; they identify the backup. */
+  /** The checksum at the end of the file, which identifies the backup. */
   readonly sha256: Uint8Array;
 }
 
-/** The file in pieces of about 64 KiB, in order. */
+/** Encodes a backup, and yields the file in order, in chunks of about 64 KiB. */
 export function encodeBackup(backup: Backup): Generator<Uint8Array, void> {
   checkCall({ backup: fields({ meta: fields({}), takenBy: text }) }, backup);
   return encode(backup, framedHeader(MAGIC, VERSION, encodeHeader(backup)), 0);
 }
 
-/** The same for clients of etcd, and its size. */
+/** Encodes a backup in the padded format for etcd clients, and returns its size and chunks. */
 export function encodePaddedBackup(backup: Backup): {
   readonly size: number;
   readonly pieces: Generator<Uint8Array, void>;
@@ -71,7 +74,7 @@ function* encode({ meta, image }: Backup, header: Uint8Array, padding: number): 
   yield new Uint8Array(hash.digest());
 }
 
-/** `newer`: a later version of the program wrote it, in a format that this one cannot read. */
+/** Decodes a backup. Returns `newer` if a later version wrote it in a format that this version cannot read. */
 export function decodeBackup(file: Uint8Array): BackupFile | FormatFault | 'newer' {
   const reader = new ByteReader(file);
   try {

@@ -1,12 +1,16 @@
 /**
- * One write to the write-ahead log: a header of 128 bytes, the records, zeros up to the next 4,096-byte boundary. raft.md 11.3.
+ * A batch is one write to the write-ahead log. It consists of a 128-byte header, the records, and zero padding up to
+ * the next 4,096-byte boundary. See raft.md 11.3.
  *
- *    0 magic u32        4 headerCrc u32 (of 8..128)     8 sequence u64       16 segment u64
- *   24 payloadSize u32 28 payloadCrc u32               32 prevChain u32     36 chain u32
- *   40 tailTerm u64    48 tailIndex u64                56 truncatedTo u64   64 recordCount u32   68 flags u32   72 reserved
+ * ```
+ *  0 magic u32        4 headerCrc u32 (of 8..128)     8 sequence u64       16 segment u64
+ * 24 payloadSize u32 28 payloadCrc u32               32 prevChain u32     36 chain u32
+ * 40 tailTerm u64    48 tailIndex u64                56 truncatedTo u64   64 recordCount u32
+ * 68 flags u32       72 reserved
+ * ```
  *
- * `chain` is a checksum over all batches so far, across segments. It exposes blocks that the disk misdirected, duplicated or replaced and whose
- * own checksum is correct.
+ * `chain` is a checksum over all batches so far, across segments. It detects blocks that the disk has misdirected,
+ * duplicated or replaced, even if their own checksum is correct.
  */
 import { assert } from '../../base/assert.ts';
 import { crc32c } from '../../base/crc32c.ts';
@@ -14,42 +18,50 @@ import type { LogIndex, Term } from '../../model/ids.ts';
 import type { LogId } from '../../model/log.ts';
 import { FormatFault } from './format-fault.ts';
 
-/** Every batch starts on such a boundary, so that a torn write cannot damage an older batch in the same sector. */
+/**
+ * Every batch starts at a multiple of this size, so that a torn write cannot damage an older batch in the same sector.
+ */
 export const ALIGN_BYTES = 4096;
 export const BATCH_HEADER_BYTES = 128;
-/** Twice the uncommitted bytes that the core allows (raft.md 15); larger than any merged write. */
+/** This is twice the uncommitted size that the core allows (raft.md 15), and larger than any merged write. */
 const BATCH_PAYLOAD_BYTES_MAX: number = 64 * 1024 * 1024;
 
 const MAGIC = 0x464e4254; // FNBT
 const TWO_32 = 0x1_0000_0000;
 
 export interface BatchHeader {
-  /** Rises by one with every batch ever written to the data directory. */
+  /** A counter that increases by one with every batch written to the data directory. */
   readonly sequence: number;
   readonly segment: number;
   readonly payloadSize: number;
   readonly payloadCrc: number;
   readonly prevChain: number;
   readonly chain: number;
-  /** Term and index of the last log entry after this batch. They show what a torn batch was meant to hold (raft.md 11.4). */
+  /**
+   * The term and index of the last log entry after this batch. They show what a torn batch was supposed to contain
+   * (raft.md 11.4).
+   */
   readonly tail: LogId;
-  /** The lowest index that the batch truncated from; 0 for none. */
+  /** The lowest index from which the batch truncated the log, or 0 if it did not truncate. */
   readonly truncatedFrom: LogIndex;
   readonly recordCount: number;
 }
 
-/** The header fields that the caller chooses; the others are computed. */
+/** The header fields that the caller provides. The others are computed. */
 export type BatchFields = Pick<
   BatchHeader,
   'sequence' | 'segment' | 'prevChain' | 'tail' | 'truncatedFrom' | 'recordCount'
 >;
 
-/** Size of a batch in a segment, padding included. */
+/** Returns the size of a batch in a segment, including padding. */
 export function batchSize(payloadSize: number): number {
   return Math.ceil((BATCH_HEADER_BYTES + payloadSize) / ALIGN_BYTES) * ALIGN_BYTES;
 }
 
-/** Fills `into`, of exactly {@link batchSize}, header, payload and zeros. Returns the chain. */
+/**
+ * Writes the header, payload and padding to `into`, whose length must be exactly {@link batchSize}. Returns the chain
+ * checksum.
+ */
 export function encodeBatch(into: Uint8Array, fields: BatchFields, payloads: readonly Uint8Array[]): number {
   let at = BATCH_HEADER_BYTES;
   for (const payload of payloads) {
@@ -78,7 +90,7 @@ export function encodeBatch(into: Uint8Array, fields: BatchFields, payloads: rea
   return chain;
 }
 
-/** The header at `at`, verified by its own checksum; the payload is not checked. */
+/** Reads the header at `at` and verifies its checksum. The payload is not checked. */
 export function readBatchHeader(bytes: Uint8Array, at: number): BatchHeader | FormatFault {
   if (at + BATCH_HEADER_BYTES > bytes.length) return new FormatFault(at, 'the file ends inside a batch header');
   const header = bytes.subarray(at, at + BATCH_HEADER_BYTES);
@@ -104,7 +116,7 @@ export function readBatchHeader(bytes: Uint8Array, at: number): BatchHeader | Fo
   };
 }
 
-/** The payload of a batch at `at`; a fault when it, or the padding after it, is damaged. */
+/** Returns the payload of the batch at `at`, or a fault if the payload or its padding is corrupt. */
 export function readBatchPayload(bytes: Uint8Array, at: number, header: BatchHeader): Uint8Array | FormatFault {
   const end = at + batchSize(header.payloadSize);
   if (end > bytes.length) return new FormatFault(at, 'a batch is longer than its segment');

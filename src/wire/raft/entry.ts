@@ -1,6 +1,6 @@
 /**
- * Log entries and configurations as bytes. The write-ahead log, the peer protocol and snapshots share these forms. Numbers are only ever
- * added: new versions read old logs. raft.md section 2.
+ * Encodes log entries and configurations in the format that the write-ahead log, the peer protocol and snapshots share.
+ * Type numbers are append-only, because new versions must read old logs. See raft.md section 2.
  */
 import { assert, present } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
@@ -9,15 +9,20 @@ import { isMemberId } from '../../model/ids.ts';
 import type { LogIndex, MemberId, Term } from '../../model/ids.ts';
 import type { Configuration, Entry, EntryKind, LogId } from '../../model/log.ts';
 
-/** Fits a command of 2 MiB, the largest that is ever written, with its envelope. raft.md section 15. */
+/**
+ * This fits the largest command that is ever written, which is 2 MiB, along with its envelope. See raft.md section 15.
+ */
 export const ENTRY_DATA_BYTES_MAX: number = 4 * 1024 * 1024;
-/** Per list of a configuration. Real ones have up to seven voters and four learners; this only limits what hostile bytes can make us read. */
+/**
+ * The maximum length of each list in a configuration. Real configurations have up to seven voters and four learners, so
+ * this only guards against malicious input.
+ */
 export const CONFIGURATION_MEMBERS_MAX = 64;
-/** Node id, `@` and data id: 64 + 1 + 16 bytes. */
+/** A member ID consists of the node ID, `@` and the data ID, which is 64 + 1 + 16 bytes. */
 const MEMBER_ID_BYTES_MAX = 81;
 const CONFIGURATION_FORMAT = 1;
 
-/** Numbers are only ever added and never change their meaning. */
+/** These numbers are append-only and never change their meaning. */
 const KIND_NUMBERS: Readonly<Record<EntryKind, number>> = { noop: 1, command: 2, config: 3 };
 const KINDS_BY_NUMBER: ReadonlyMap<number, EntryKind> = new Map(
   (Object.keys(KIND_NUMBERS) as EntryKind[]).map((kind) => [KIND_NUMBERS[kind], kind]),
@@ -31,8 +36,8 @@ export function writeEntry(writer: ByteWriter, entry: Entry): void {
 }
 
 /**
- * Reads what {@link writeEntry} wrote; throws `DecodeError`. The data is a view of the reader's memory. The data of a `config` entry is checked
- * here, so that later readers may rely on it.
+ * Reads an entry written by {@link writeEntry}, or throws `DecodeError`. The data is a view into the reader's buffer. A
+ * `config` entry's data is validated here, so that later readers can rely on it.
  */
 export function readEntry(reader: ByteReader): Entry {
   const index = reader.varint() as LogIndex;
@@ -46,7 +51,7 @@ export function readEntry(reader: ByteReader): Entry {
   return { index, term, kind, data };
 }
 
-/** About how many bytes {@link writeEntry} adds; for batching by size. */
+/** Returns approximately how many bytes {@link writeEntry} adds, for batching by size. */
 export function entrySize(entry: Entry): number {
   return entry.data.length + 16;
 }
@@ -61,7 +66,7 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
   return writer.bool(configuration.autoLeave).finish();
 }
 
-/** Throws `DecodeError` unless the bytes are one valid configuration and nothing else. */
+/** Throws `DecodeError` unless the bytes contain exactly one valid configuration. */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
@@ -91,7 +96,7 @@ export function readLogId(reader: ByteReader): LogId {
   return { term, index };
 }
 
-/** Sorted, without duplicates, each a member id; anything else is refused rather than repaired. */
+/** Reads a sorted list of unique member IDs. Anything else is rejected rather than repaired. */
 function readMembers(reader: ByteReader): MemberId[] {
   const count = reader.varint();
   if (count > CONFIGURATION_MEMBERS_MAX) throw new DecodeError(`a configuration list has too many members: ${count}`);

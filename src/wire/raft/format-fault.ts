@@ -1,9 +1,12 @@
-/** Why stored bytes could not be read: damaged, or of an unknown format. A value; exceptions do not leave `wire/`. */
+/**
+ * Describes why stored data could not be read, which is either corruption or an unknown format. It is a value, because
+ * no exceptions escape from `wire/`.
+ */
 import { DecodeError } from '../../base/errors.ts';
 import { decoded } from '../decoded.ts';
 
 export class FormatFault {
-  /** Where the fault was found, in bytes from the start of what was read. */
+  /** The position of the fault, in bytes from the start of the input. */
   readonly offset: number;
   readonly reason: string;
 
@@ -13,7 +16,7 @@ export class FormatFault {
   }
 }
 
-/** Runs `read`; a `DecodeError` becomes a fault. Other errors are bugs and are thrown on. */
+/** Runs `read` and converts a `DecodeError` to a fault. Any other error is a bug and is rethrown. */
 export function faultOf<T>(offset: number, read: () => T): T | FormatFault {
   const result = decoded(read);
   return result instanceof DecodeError ? new FormatFault(offset, result.message) : result;

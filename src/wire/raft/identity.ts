@@ -1,7 +1,11 @@
 /**
- * The small files that say whose data a directory holds: `IDENTITY` (which node; written once, at its first start), `CLUSTER` (which cluster; written
- * once, when the node joins or forms one) and `DISSOLVED` (the clusters that this node has abandoned). raft.md 11.1. They are text, so that a person
- * can read them; the last line is the CRC-32C of the lines before.
+ * Encodes the small files that identify a data directory. See raft.md 11.1.
+ *
+ * - `IDENTITY` identifies the node, and is written once at its first start.
+ * - `CLUSTER` identifies the cluster, and is written once when the node joins or creates one.
+ * - `DISSOLVED` lists the clusters that this node has abandoned.
+ *
+ * The files are human-readable text, and the last line is the CRC-32C of the preceding lines.
  */
 import { fromUtf8, utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
@@ -15,7 +19,7 @@ const IDENTITY_FORMAT_VERSION = 1;
 export interface Identity {
   readonly nodeId: NodeId;
   readonly dataId: DataId;
-  /** Unix milliseconds. */
+  /** The creation time in Unix milliseconds. */
   readonly createdAt: number;
 }
 
@@ -30,7 +34,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
   ]);
 }
 
-/** `newer`: the file is undamaged, but a later version of the program wrote it, in a format that this one cannot read. */
+/** Returns `newer` if the file is intact, but a later version wrote it in a format that this version cannot read. */
 export function decodeIdentity(bytes: Uint8Array): Identity | FormatFault | 'newer' {
   const lines = decodeLines(bytes);
   if (lines instanceof FormatFault) return lines;
@@ -62,7 +66,7 @@ export function decodeClusterFile(bytes: Uint8Array): ClusterId | FormatFault | 
   return isClusterId(clusterId) ? clusterId : new FormatFault(0, 'invalid cluster id');
 }
 
-/** The newest of them. */
+/** Encodes only the most recently abandoned clusters. */
 export function encodeAbandonedClusters(abandonedClusters: readonly AbandonedCluster[]): Uint8Array {
   return encodeLines([
     ['funknode-dissolved', String(IDENTITY_FORMAT_VERSION)],

@@ -1,8 +1,10 @@
 /**
- * Records of the write-ahead log, the content of its batches. raft.md 11.3. Integers are big-endian. Type numbers are only ever added: new versions
- * read old logs.
+ * Encodes the records that make up the batches of the write-ahead log. See raft.md 11.3. Integers are big-endian. Type
+ * numbers are append-only, because new versions must read old logs.
  *
- *   record = bodySize u32 | type u8 | flags u8 | reserved u16 | body
+ * ```
+ * record = bodySize u32 | type u8 | flags u8 | reserved u16 | body
+ * ```
  */
 import { assert } from '../../base/assert.ts';
 import { ByteReader, ByteWriter, EMPTY_BYTES } from '../../base/bytes.ts';
@@ -13,19 +15,22 @@ import type { Entry, HardState, LogId, PersistBatch } from '../../model/log.ts';
 import { entrySize, readEntry, readLogId, writeEntry, writeLogId } from './entry.ts';
 import { FormatFault, faultOf } from './format-fault.ts';
 
-/** A snapshot: it replaces the log entries up to its index. */
+/** A reference to a snapshot, which replaces the log entries up to its index. */
 export interface SnapshotReference {
   readonly lastLog: LogId;
   readonly sha256: Uint8Array;
 }
 
-/** What is kept from now on. Older entries and segments may be deleted already, all or some of them. */
+/**
+ * The data that is retained from this point on. Some or all of the older entries and segments may already have been
+ * deleted.
+ */
 export interface Retention {
-  /** Newest first; one or two. */
+  /** One or two snapshots, newest first. */
   readonly snapshots: readonly SnapshotReference[];
   /** The first entry that is kept. */
   readonly keepFrom: LogIndex;
-  /** The first segment that is kept. Older ones that still exist are to be deleted. */
+  /** The first segment that is kept. Any older segments that still exist must be deleted. */
   readonly oldestSegment: number;
 }
 
@@ -35,12 +40,12 @@ export type LogRecord =
   | { readonly kind: 'commit'; readonly index: LogIndex }
   | { readonly kind: 'truncate'; readonly from: LogIndex }
   | { readonly kind: 'snapshot'; readonly retention: Retention }
-  /** Shows that the batch before it was durable. */
+  /** Proves that the preceding batch was durable. */
   | { readonly kind: 'seal' }
   /** The log continues in the next segment. */
   | { readonly kind: 'segmentEnd' };
 
-/** Numbers are only ever added and never change their meaning. */
+/** These numbers are append-only and never change their meaning. */
 const TYPE_NUMBERS: Readonly<Record<LogRecord['kind'], number>> = {
   entry: 1,
   hardState: 2,
@@ -54,7 +59,9 @@ const MEMBER_ID_BYTES_MAX = 81;
 const SHA256_BYTES = 32;
 const SNAPSHOTS_MAX = 2;
 
-/** A persist batch as records, in the order of raft.md 11.3: hard state, truncate, entries, commit. */
+/**
+ * Converts a persist batch to records, in the order that raft.md 11.3 specifies: hard state, truncate, entries, commit.
+ */
 export function recordsOf(batch: PersistBatch): LogRecord[] {
   const records: LogRecord[] = [];
   if (batch.hardState !== undefined) records.push({ kind: 'hardState', hardState: batch.hardState });
@@ -75,7 +82,7 @@ export function encodeRecords(records: readonly LogRecord[], memory?: Uint8Array
   return writer.take();
 }
 
-/** Exactly `count` records and nothing after them; entry data are views of `payload`. */
+/** Decodes a payload that must contain exactly `count` records. The data of each entry is a view into `payload`. */
 export function decodeRecords(payload: Uint8Array, count: number): LogRecord[] | FormatFault {
   const reader = new ByteReader(payload);
   const records: LogRecord[] = [];
@@ -127,7 +134,7 @@ function writeRecord(writer: ByteWriter, type: number, body: Uint8Array): void {
   writer.u32(body.length).u8(type).u8(0).u16(0).raw(body);
 }
 
-/** Entries are most of a batch: they are written straight into the payload, whose size is computed first. */
+/** Entries make up most of a batch, so their size is computed first and they are written directly into the payload. */
 function writeEntryRecord(writer: ByteWriter, entry: Entry): void {
   const size = varintSize(entry.index) + varintSize(entry.term) + 1 + varintSize(entry.data.length) + entry.data.length;
   writer.u32(size).u8(TYPE_NUMBERS.entry).u8(0).u16(0);

@@ -1,6 +1,7 @@
 /**
- * The messages between Raft peers as bytes: one format byte, one kind byte, the sender's term, then the fields of the kind.
- * Kind numbers are only ever added. The envelope around a message names sender, receiver and cluster. raft.md section 2.
+ * Encodes the messages between Raft peers. Each consists of a format byte, a kind byte, the sender's term, and the
+ * fields for that kind. Kind numbers are append-only. The envelope around a message identifies the sender, the receiver
+ * and the cluster. See raft.md section 2.
  */
 import { unreachable } from '../../base/assert.ts';
 import type { BytePool } from '../../base/byte-pool.ts';
@@ -11,7 +12,7 @@ import type { Entry, LogId } from '../../model/log.ts';
 import { decoded } from '../decoded.ts';
 import { entrySize, readEntry, readLogId, writeEntry, writeLogId } from './entry.ts';
 
-/** `term` is the sender's. */
+/** In every message, `term` is the sender's term. */
 export type RaftMessage =
   | { readonly kind: 'preVoteReq'; readonly term: Term; readonly nextTerm: Term; readonly lastLog: LogId }
   | {
@@ -40,7 +41,10 @@ export type RaftMessage =
       readonly cancelledTransfers: number;
     }
   | { readonly kind: 'heartbeatResp'; readonly term: Term; readonly readSeq: number; readonly durableLast: LogIndex }
-  /** Follows the answer to a heartbeat while the sender's disk holds back its acknowledgements. Releases before 0.3.0 drop it. */
+  /**
+   * Sent after a heartbeat response while the sender's disk is delaying its acknowledgments. Releases before 0.3.0 drop
+   * it.
+   */
   | { readonly kind: 'diskWait'; readonly term: Term }
   | { readonly kind: 'timeoutNow'; readonly term: Term; readonly transferSeq: number }
   | { readonly kind: 'readIndexReq'; readonly term: Term; readonly id: number }
@@ -56,7 +60,7 @@ export interface AppendReq {
   readonly kind: 'appendReq';
   readonly term: Term;
   readonly prev: LogId;
-  /** They follow `prev` without a gap; their terms do not fall and are at most `term`. */
+  /** The entries that directly follow `prev`. Their terms never decrease and do not exceed `term`. */
   readonly entries: readonly Entry[];
   readonly commit: LogIndex;
   readonly readSeq: number;
@@ -64,10 +68,10 @@ export interface AppendReq {
 }
 
 const FORMAT = 1;
-/** Entries in one append; a leader sends at most 1,024. */
+/** The maximum number of entries accepted in one append. A leader sends at most 1,024. */
 const ENTRIES_MAX = 4_096;
 const REASON_BYTES_MAX = 256;
-/** First size of the writer: most messages are a few dozen bytes; for an append it grows. */
+/** The writer's initial size. Most messages are a few dozen bytes, and appends get a larger buffer. */
 const INITIAL_BYTES = 64;
 
 const KIND_NUMBERS = {
@@ -139,13 +143,16 @@ export function encodeRaftMessage(message: RaftMessage, pool?: BytePool): Uint8A
   return writer.take();
 }
 
-/** Enough for all, so that entries are copied once. */
+/** Returns a size that is sufficient for the whole message, so that entries are copied only once. */
 function sizeOf(message: RaftMessage): number {
   if (message.kind !== 'appendReq') return INITIAL_BYTES;
   return message.entries.reduce((sum, entry) => sum + entrySize(entry), INITIAL_BYTES);
 }
 
-/** The message, or what is wrong with the bytes. Entries are views of `bytes`, which must not be changed afterwards. */
+/**
+ * Returns the message, or a `DecodeError` if it is invalid. Entries are views into `bytes`, which must not be modified
+ * afterward.
+ */
 export function decodeRaftMessage(bytes: Uint8Array): RaftMessage | DecodeError {
   return decoded(() => {
     const reader = new ByteReader(bytes);
@@ -236,7 +243,10 @@ function readAppend(reader: ByteReader, term: Term): AppendReq {
   return { kind: 'appendReq', term, prev, entries, commit, readSeq, cancelledTransfers };
 }
 
-/** Leaves room for further elections: the successor of a received term must be a safe integer. */
+/**
+ * The highest term accepted from a peer. It leaves room for further elections, because the next term must still be a
+ * safe integer.
+ */
 export const TERM_MAX: number = 2 ** 53 - 2 ** 32;
 
 function readTerm(reader: ByteReader): Term {

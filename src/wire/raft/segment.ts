@@ -1,6 +1,7 @@
 /**
- * The first 4,096 bytes of a segment file, and the file's name. raft.md 11.2. The header repeats the hard state and the list of snapshots, so that
- * older segments are not needed for them. The last four bytes are the checksum of all before.
+ * Defines a segment file's name and its 4,096-byte header. See raft.md 11.2. The header repeats the hard state and the
+ * list of snapshots, so that older segments are not needed to recover them. Its last four bytes are the checksum of the
+ * preceding bytes.
  */
 import { assert } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
@@ -16,7 +17,7 @@ import { readHardState, readRetention, writeHardState, writeRetention } from './
 import type { Retention } from './record.ts';
 
 export const SEGMENT_HEADER_BYTES = 4096;
-/** Raised when older versions of the program could misread the files of this one. */
+/** Increase this when older versions could misread the files that this version writes. */
 const LOG_FORMAT_VERSION = 1;
 
 const MAGIC = 0x464e5347; // FNSG
@@ -25,21 +26,24 @@ const MEMBER_HASH_BYTES = 8;
 const NAME = /^([0-9a-f]{14})-([0-9a-f]{14})\.wal$/;
 
 export interface SegmentHeader {
-  /** Undefined in a segment that was begun before the node belonged to a cluster. */
+  /** The cluster ID, or undefined if the segment was created before the node belonged to a cluster. */
   readonly clusterId: ClusterId | undefined;
-  /** The first eight bytes of SHA-256 over the member id. */
+  /** The first eight bytes of the SHA-256 of the member ID. */
   readonly memberHash: Uint8Array;
-  /** Rises by one, without gaps. */
+  /** The segment number, which increases by one without gaps. */
   readonly segment: number;
   readonly firstSequence: number;
-  /** The `chain` of the last batch of the segment before. */
+  /** The `chain` of the last batch in the previous segment. */
   readonly prevChain: number;
-  /** One above the last entry when the segment was begun. */
+  /** The index after the last entry at the time when the segment was created. */
   readonly firstIndex: LogIndex;
   readonly hardState: HardState;
   readonly commitHint: LogIndex;
   readonly retention: Retention;
-  /** Set when a torn batch was dropped as this segment was rewritten: what that batch was meant to hold (raft.md 11.4). */
+  /**
+   * If a torn batch was dropped when this segment was rewritten, the last entry that the batch was supposed to contain
+   * (raft.md 11.4).
+   */
   readonly tornTail: LogId | undefined;
 }
 
@@ -67,7 +71,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   return bytes;
 }
 
-/** `newer`: the header is undamaged, but a later version of the program wrote it, in a format that this one cannot read. */
+/** Returns `newer` if the header is intact, but a later version wrote it in a format that this version cannot read. */
 export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | FormatFault | 'newer' {
   if (bytes.length < SEGMENT_HEADER_BYTES)
     return new FormatFault(bytes.length, 'the file ends inside the segment header');
@@ -86,7 +90,7 @@ export function segmentFileName(segment: number, firstIndex: LogIndex): string {
   return `${hex14(segment)}-${hex14(firstIndex)}.wal`;
 }
 
-/** The name while the file is being filled. */
+/** Returns the temporary name that the file has while it is being filled. */
 export function segmentDraftName(segment: number): string {
   return `${hex14(segment)}.tmp`;
 }
@@ -102,7 +106,7 @@ export function parseSegmentFileName(
   return { segment, firstIndex: firstIndex as LogIndex };
 }
 
-/** 14 hexadecimal digits hold 2^53 - 1 and sort as numbers do. */
+/** Formats a number as 14 hexadecimal digits, which can represent 2^53 - 1 and sort in numeric order. */
 export function hex14(value: number): string {
   return value.toString(16).padStart(14, '0');
 }

@@ -1,9 +1,11 @@
 /**
- * A snapshot as a file. raft.md 10.2.
+ * The snapshot file format. See raft.md 10.2.
  *
- *   magic u32 | version u32 | headerSize u32 | header | headerCrc u32
- *   blocks: size u32 | crc u32 | 1 to 65,536 bytes
- *   0 u32 | blockCount u32 | totalSize u64 | sha256 of all before
+ * ```
+ * magic u32 | version u32 | headerSize u32 | header | headerCrc u32
+ * blocks: size u32 | crc u32 | 1 to 65,536 bytes
+ * 0 u32 | blockCount u32 | totalSize u64 | SHA-256 of all preceding bytes
+ * ```
  *
  * The log refers to a snapshot by this SHA-256.
  */
@@ -19,7 +21,7 @@ import { decodeConfiguration, encodeConfiguration, readLogId, writeLogId } from 
 import { FormatFault } from './format-fault.ts';
 import { hex14 } from './segment.ts';
 
-/** raft.md section 15. */
+/** The maximum size of a snapshot. See raft.md section 15. */
 const SNAPSHOT_BYTES_MAX: number = 1024 * 1024 * 1024;
 const BLOCK_BYTES = 64 * 1024;
 const MAGIC = 0x464e534e; // FNSN
@@ -37,7 +39,7 @@ export interface SnapshotFile {
   readonly sha256: Uint8Array;
 }
 
-/** The file in pieces of about 64 KiB, in order; returns its SHA-256. */
+/** Yields the file in order, in chunks of about 64 KiB, and returns its SHA-256. */
 export function* encodeSnapshotFile(meta: SnapshotMeta, bytes: Uint8Array): Generator<Uint8Array, Uint8Array> {
   assert(bytes.length <= SNAPSHOT_BYTES_MAX, 'a snapshot must not exceed its size limit');
   const hash = createHash('sha256');
@@ -58,7 +60,7 @@ export function* encodeSnapshotFile(meta: SnapshotMeta, bytes: Uint8Array): Gene
   return sha256;
 }
 
-/** Bytes of the file that {@link encodeSnapshotFile} makes of so many. */
+/** Returns the size of the file that {@link encodeSnapshotFile} produces for a snapshot of `bytes` bytes. */
 export function snapshotFileSize(meta: SnapshotMeta, bytes: number): number {
   const blocks = Math.ceil(bytes / BLOCK_BYTES);
   return encodeHeader(meta).length + bytes + BLOCK_HEAD_BYTES * blocks + FOOTER_BYTES + SHA256_BYTES;
@@ -111,13 +113,16 @@ function encodeHeader(meta: SnapshotMeta): Uint8Array {
   return framedHeader(MAGIC, VERSION, header.finish());
 }
 
-/** The header of a snapshot or backup file: `magic u32 | version u32 | headerSize u32 | header | headerCrc u32`. */
+/**
+ * Encodes the header of a snapshot or backup file as `magic u32 | version u32 | headerSize u32 | header | headerCrc
+ * u32`.
+ */
 export function framedHeader(magic: number, version: number, header: Uint8Array): Uint8Array {
   const out = new ByteWriter(header.length + 16).u32(magic).u32(version);
   return out.u32(header.length).raw(header).u32(crc32c(header)).finish();
 }
 
-/** Reads the header that follows magic and version, and verifies its checksum. */
+/** Reads the header that follows the magic number and the version, and verifies its checksum. */
 export function readFramedHeader(reader: ByteReader, bytesMax: number): ByteReader {
   const size = reader.u32();
   if (size > bytesMax) throw new DecodeError(`a header of ${size} bytes is longer than ${bytesMax}`);

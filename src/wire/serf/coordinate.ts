@@ -1,11 +1,14 @@
-/** The network coordinate on an ack: a version byte and a map, durations in seconds. serf-wire.md 18.3. */
+/**
+ * Encodes the network coordinate in an ack, as a version byte followed by a map. Durations are in seconds. See
+ * serf-wire.md 18.3.
+ */
 import type { NetworkCoordinate } from '../../model/gossip-request.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 import { decodedSerf, type SerfDecodeFailure } from './messages.ts';
 
 const VERSION = 1;
-/** More dimensions than real coordinates have (8), so that the caller can report a wrong number of them. */
+/** This exceeds the 8 dimensions of real coordinates, so that the caller can report a wrong number of dimensions. */
 const DIMENSIONS_MAX = 64;
 
 interface Fields {
@@ -25,7 +28,7 @@ export function encodeCoordinatePayload({ adjustment, error, height, vec }: Netw
   return out.finish();
 }
 
-/** Never throws. The caller checks whether the numbers make sense. */
+/** Never throws. The caller validates the values. */
 export function decodeCoordinatePayload(
   bytes: Uint8Array,
 ): { readonly kind: 'coordinate'; readonly coordinate: NetworkCoordinate } | SerfDecodeFailure {

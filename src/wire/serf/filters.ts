@@ -1,4 +1,4 @@
-/** Query filters: each a byte string of a type byte and msgpack. serf-wire.md 13.6. */
+/** Encodes query filters, each of which is a type byte followed by msgpack. See serf-wire.md 13.6. */
 import { DecodeError } from '../../base/errors.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
@@ -7,7 +7,7 @@ import { decodedSerf, type SerfDecodeFailure } from './messages.ts';
 export type QueryFilter =
   /** Matches the nodes with these names. */
   | { readonly kind: 'nodes'; readonly names: readonly string[] }
-  /** Matches nodes whose value of `tag` contains a match of `expression` (RE2 syntax). */
+  /** Matches the nodes whose value for `tag` contains a match for `expression` (RE2 syntax). */
   | { readonly kind: 'tag'; readonly tag: string; readonly expression: string };
 
 const TYPE_NODES = 0;
@@ -23,7 +23,7 @@ export function encodeFilter(filter: QueryFilter): Uint8Array {
   return out.finish();
 }
 
-/** Never throws. A filter that cannot be read matches no node. */
+/** Never throws. A filter that cannot be decoded matches no node. */
 export function decodeFilter(bytes: Uint8Array): QueryFilter | SerfDecodeFailure {
   return decodedSerf(() => {
     const reader = new MsgpackReader(bytes);

@@ -1,6 +1,7 @@
 /**
- * The messages that Serf sends as memberlist user messages: a type byte, then one msgpack struct with sorted keys.
- * serf-wire.md 13. What travels inside a query's payload is in `payloads.ts`, the push/pull state in `push-pull.ts`.
+ * Encodes the messages that Serf sends as memberlist user messages. Each is a type byte followed by one msgpack struct
+ * with sorted keys. See serf-wire.md 13. Query payloads are in `payloads.ts`, and the push/pull state is in
+ * `push-pull.ts`.
  */
 import { DecodeError } from '../../base/errors.ts';
 import { decoded } from '../decoded.ts';
@@ -20,19 +21,19 @@ export const SERF_TYPE = {
   relay: 9,
 } as const;
 
-/** Lamport times above this are refused, so that our own clocks can still be incremented four thousand million times. */
+/** Higher Lamport times are rejected, so that our own clocks can still be incremented four billion times. */
 export const LAMPORT_TIME_MAX: number = 2 ** 53 - 2 ** 32;
 
-/** In `query.flags` and `queryResponse.flags`: an acknowledgement is wanted, or is here. */
+/** In `query.flags`, this requests an acknowledgment. In `queryResponse.flags`, it marks the response as one. */
 export const QUERY_FLAG_ACK = 1;
-/** In `query.flags`: do not spread it further. */
+/** In `query.flags`, this prevents the query from being rebroadcast. */
 export const QUERY_FLAG_NO_BROADCAST = 2;
 
 export interface LeaveIntent {
   readonly kind: 'leaveIntent';
   readonly lamportTime: number;
   readonly node: string;
-  /** Forget the member altogether. */
+  /** Whether to forget the member completely. */
   readonly prune: boolean;
 }
 
@@ -56,15 +57,15 @@ export interface Query {
   readonly id: number;
   readonly name: string;
   readonly payload: Uint8Array | undefined;
-  /** Address for the response: IP bytes as the sender of the query wrote them. */
+  /** The IP address for the response, exactly as the query's sender encoded it. */
   readonly address: Uint8Array;
   readonly port: number;
   readonly sourceNode: string;
-  /** Each a filter of `filters.ts`; undefined as the wire's nil. */
+  /** The encoded filters (see `filters.ts`). Undefined corresponds to nil on the wire. */
   readonly filters: readonly Uint8Array[] | undefined;
   readonly flags: number;
   readonly relayFactor: number;
-  /** Nanoseconds, as on the wire. */
+  /** The timeout in nanoseconds, as on the wire. */
   readonly timeoutNs: number;
 }
 
@@ -83,19 +84,19 @@ export interface Relay {
   readonly port: number;
   readonly zone: string;
   readonly node: string;
-  /** A whole Serf message, to be forwarded unchanged. */
+  /** A complete Serf message, which is forwarded unchanged. */
   readonly message: Uint8Array;
 }
 
 export type SerfMessage = LeaveIntent | JoinIntent | UserEvent | Query | QueryResponse | Relay;
 
-/** Bytes that are not a Serf message. */
+/** The result for data that is not a valid Serf message. */
 export interface SerfDecodeFailure {
   readonly kind: 'undecodable';
   readonly reason: string;
 }
 
-/** Filters that one query may carry; real peers send two at most. */
+/** The maximum number of filters per query. Real peers send at most two. */
 const FILTERS_MAX = 16;
 
 export function encodeSerfMessage(message: SerfMessage): Uint8Array {
@@ -121,7 +122,7 @@ export function encodeSerfMessage(message: SerfMessage): Uint8Array {
   }
 }
 
-/** Runs a decoder; returns its {@link DecodeError} as a failure. */
+/** Runs a decoder, and converts a {@link DecodeError} to a failure. */
 export function decodedSerf<T>(decode: () => T): T | SerfDecodeFailure {
   const result = decoded(decode);
   return result instanceof DecodeError ? { kind: 'undecodable', reason: result.message } : result;
@@ -135,7 +136,7 @@ export function decodeSerfMessage(bytes: Uint8Array): SerfMessage | SerfDecodeFa
   });
 }
 
-/** Reads a Lamport time; refuses those above {@link LAMPORT_TIME_MAX}. */
+/** Reads a Lamport time, and rejects values above {@link LAMPORT_TIME_MAX}. */
 export function readLamportTime(reader: MsgpackReader): number {
   const value = reader.u64();
   if (value > LAMPORT_TIME_MAX) throw new DecodeError('a Lamport time is too large');

@@ -1,6 +1,7 @@
 /**
- * The request and response by which two funknodes with the same name settle which of them keeps it. They travel on a stream of their own, under type
- * bytes that no Serf message has. Each states the sender's identity, and its own state when it first met the other node.
+ * The request and response with which two funknodes that have the same name decide which of them keeps it. They are
+ * sent on a dedicated stream, with type bytes that Serf does not use. Each contains the sender's identity, and its
+ * state at the time when it first encountered the other node.
  */
 import type { NameClaim } from '../../model/name-claim.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
@@ -10,7 +11,9 @@ import { decodedSerf, type SerfDecodeFailure } from './messages.ts';
 export interface NameClaimMessage {
   readonly kind: 'nameClaim' | 'nameClaimAnswer';
   readonly claim: NameClaim;
-  /** The run (start of the process) that the request is for; empty when the sender does not know it yet. */
+  /**
+   * The run (process start) that the request is intended for, or an empty string if the sender does not know it yet.
+   */
   readonly to: string;
 }
 
@@ -47,7 +50,7 @@ interface RawClaim {
   readonly To: string;
 }
 
-/** Never throws. Undefined for other messages, such as Serf's. */
+/** Never throws. Returns undefined for other messages, such as Serf's. */
 export function decodeNameClaim(bytes: Uint8Array): NameClaimMessage | SerfDecodeFailure | undefined {
   const [type] = bytes;
   if (type !== TYPES.nameClaim && type !== TYPES.nameClaimAnswer) return undefined;

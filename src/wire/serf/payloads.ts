@@ -1,11 +1,14 @@
-/** The payloads of Serf's internal queries and their responses: conflict votes and keyring requests. serf-wire.md 13.8, 13.9. */
+/**
+ * Encodes the payloads of Serf's internal queries and their responses, which are conflict votes and keyring requests.
+ * See serf-wire.md 13.8 and 13.9.
+ */
 import { fromUtf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 import { decodedSerf, SERF_TYPE, type SerfDecodeFailure } from './messages.ts';
 
-/** In the order of the numbers on the wire. */
+/** The member statuses, indexed by their numbers on the wire. */
 export const WIRE_STATUSES = ['none', 'alive', 'leaving', 'left', 'failed'] as const;
 
 /** A member as Serf writes it in a conflict vote. */
@@ -15,19 +18,22 @@ export interface WireMember {
   readonly port: number;
   readonly status: (typeof WIRE_STATUSES)[number];
   readonly tags: ReadonlyMap<string, string>;
-  /** Min, max, current of memberlist's protocol, then of Serf's, as in an alive message. */
+  /**
+   * The minimum, maximum and current versions of memberlist's protocol, followed by those of Serf's, as in an alive
+   * message.
+   */
   readonly versions: readonly number[];
 }
 
 export interface ConflictResponse {
   readonly kind: 'conflictResponse';
-  /** Undefined: the voter does not know the name. */
+  /** The member, or undefined if the responding node does not know the name. */
   readonly member: WireMember | undefined;
 }
 
 export interface KeyRequest {
   readonly kind: 'keyRequest';
-  /** Empty when keys are to be listed. */
+  /** The key, which is empty in a request to list keys. */
   readonly key: Uint8Array;
 }
 
@@ -35,7 +41,7 @@ export interface KeyResponse {
   readonly kind: 'keyResponse';
   readonly result: boolean;
   readonly message: string;
-  /** In base64; undefined as the wire's nil. */
+  /** The keys in base64. Undefined corresponds to nil on the wire. */
   readonly keys: readonly string[] | undefined;
   readonly primaryKey: string;
 }
@@ -84,7 +90,10 @@ export function decodeQueryPayload(bytes: Uint8Array): QueryPayload | SerfDecode
   });
 }
 
-/** The name that a conflict vote is about: plain text, without a type byte. Undefined when it is no text. */
+/**
+ * Decodes the name that a conflict vote is about, which is plain text without a type byte. Returns undefined if it is
+ * not valid UTF-8.
+ */
 export function decodeConflictName(payload: Uint8Array): string | undefined {
   try {
     return fromUtf8(payload);

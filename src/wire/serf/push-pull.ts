@@ -1,4 +1,4 @@
-/** The user state that Serf adds to memberlist's push/pull. serf-wire.md 13.3. */
+/** Encodes the user state that Serf adds to memberlist's push/pull. See serf-wire.md 13.3. */
 import { DecodeError } from '../../base/errors.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
@@ -9,7 +9,7 @@ export interface RecentEvent {
   readonly payload: Uint8Array | undefined;
 }
 
-/** All user events of one Lamport time. */
+/** All user events with the same Lamport time. */
 export interface EventSlot {
   readonly lamportTime: number;
   readonly events: readonly RecentEvent[];
@@ -20,14 +20,20 @@ export interface PushPullState {
   readonly memberTime: number;
   readonly eventTime: number;
   readonly queryTime: number;
-  /** Serf's agents send 512 slots, mostly empty (undefined). We send the filled ones. Undefined as a whole is the wire's nil. */
+  /**
+   * Serf agents send 512 slots, most of which are empty (undefined), whereas we send only the filled ones. An undefined
+   * list corresponds to nil on the wire.
+   */
   readonly events: readonly (EventSlot | undefined)[] | undefined;
   readonly leftMembers: readonly string[];
   /** The Lamport time of every known member's status. */
   readonly statusTimes: ReadonlyMap<string, number>;
 }
 
-/** Slots that are read from one state; Serf's ring has 512, an operator may have configured more. */
+/**
+ * The maximum number of slots read from one state. Serf's ring buffer has 512, but an operator may have configured
+ * more.
+ */
 const SLOTS_MAX = 65_536;
 
 export function encodePushPull(state: PushPullState): Uint8Array {

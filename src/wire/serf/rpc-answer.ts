@@ -1,6 +1,7 @@
 /**
- * The responses of a Serf agent's RPC: a header `{Error, Seq}`, then for some commands a body; on streams, a header and a record for every
- * event. New-spec msgpack, struct keys sorted by byte order. serf-wire.md 20.2 to 20.5.
+ * Encodes the responses of the Serf agent RPC protocol. A response is an `{Error, Seq}` header, followed by a body for
+ * some commands. A stream sends a header and a record for every event. The encoding is new-spec msgpack, with struct
+ * keys sorted bytewise. See serf-wire.md 20.2 to 20.5.
  */
 import type { NetworkCoordinate } from '../../model/gossip-request.ts';
 import type { Member } from '../../model/member.ts';
@@ -9,7 +10,7 @@ import { MsgpackWriter } from '../msgpack/writer.ts';
 
 export interface RpcKeyResult {
   readonly messages: ReadonlyMap<string, string>;
-  /** Undefined as the wire's nil. */
+  /** The number of members that have each key. Undefined corresponds to nil on the wire. */
   readonly keys: ReadonlyMap<string, number> | undefined;
   readonly members: number;
   readonly failures: number;
@@ -22,7 +23,7 @@ export type RpcBody =
   | { readonly kind: 'keys'; readonly result: RpcKeyResult }
   | { readonly kind: 'stats'; readonly groups: ReadonlyMap<string, ReadonlyMap<string, string>> }
   | { readonly kind: 'coordinate'; readonly coordinate: NetworkCoordinate | undefined }
-  /** `event`: `member-join`, `member-leave` and so on. */
+  /** `event` is a name such as `member-join` or `member-leave`. */
   | { readonly kind: 'memberEvent'; readonly event: string; readonly members: readonly Member[] }
   | {
       readonly kind: 'userEvent';
@@ -46,7 +47,7 @@ export type RpcBody =
       readonly payload: Uint8Array | undefined;
     };
 
-/** One header, and the body behind it when there is one. `error` is empty when all is well. */
+/** Encodes a header, followed by the body if there is one. `error` is empty on success. */
 export function encodeRpcAnswer(seq: number, error: string, body?: RpcBody): Uint8Array {
   const out = new MsgpackWriter(256, 'parted');
   out.mapHeader(2).text('Error').text(error).text('Seq').int(seq);
@@ -96,7 +97,7 @@ function writeBody(out: MsgpackWriter, body: RpcBody): void {
   }
 }
 
-/** An agent writes a missing payload and an empty one in the same way. */
+/** A Serf agent encodes a missing payload and an empty payload identically. */
 function writePayload(out: MsgpackWriter, payload: Uint8Array): void {
   out.text('Payload').bytesOrNil(payload.length === 0 ? undefined : payload);
 }

@@ -1,11 +1,11 @@
 /**
- * The requests to a Serf agent's RPC: a header `{Command, Seq}`, then for most commands a body. There is no framing: one
- * msgpack value follows the other. serf-wire.md 20.1 to 20.3.
+ * Decodes the requests of the Serf agent RPC protocol. A request is a `{Command, Seq}` header, followed by a body for
+ * most commands. There is no framing, and the msgpack values directly follow each other. See serf-wire.md 20.1 to 20.3.
  */
 import { DecodeError } from '../../base/errors.ts';
 import { type FieldReaders, MsgpackReader, NeedMoreBytes } from '../msgpack/reader.ts';
 
-/** The body of each command; an empty one is not on the wire. Field names are the wire's. */
+/** The body of each command, with the field names used on the wire. An empty body is not sent. */
 export interface RpcBodies {
   readonly handshake: { readonly Version: number };
   readonly auth: { readonly AuthKey: string };
@@ -29,7 +29,7 @@ export interface RpcBodies {
     readonly Payload: Uint8Array;
     readonly RelayFactor: number;
     readonly RequestAck: boolean;
-    /** Nanoseconds; 0 asks for the default. */
+    /** The timeout in nanoseconds, or 0 for the default. */
     readonly Timeout: number;
   };
   readonly respond: { readonly ID: number; readonly Payload: Uint8Array };
@@ -49,15 +49,18 @@ export type RpcRequest = {
 }[RpcCommand];
 
 export type RpcReading =
-  /** `size`: how many bytes it took. */
+  /** `size` is the number of bytes that the request occupied. */
   | { readonly kind: 'request'; readonly size: number; readonly request: RpcRequest }
-  /** The request is incomplete: wait for more bytes. */
+  /** The request is incomplete, so the caller must wait for more bytes. */
   | { readonly kind: 'incomplete' }
-  /** The bytes are wrong, so the start of the next request is unknown: close the connection. */
+  /** The data is invalid, so the start of the next request is unknown and the caller must close the connection. */
   | { readonly kind: 'unknownCommand'; readonly command: string; readonly seq: number }
   | { readonly kind: 'malformed'; readonly reason: string };
 
-/** Largest request in bytes: an event or a query fits into a packet, and a `join` names far fewer than a thousand nodes. */
+/**
+ * The maximum request size in bytes. An event or a query fits in a packet, and a `join` lists far fewer than a thousand
+ * nodes.
+ */
 export const RPC_REQUEST_BYTES_MAX = 65_536;
 const NAME_BYTES_MAX = 1_024;
 const ITEMS_MAX = 1_024;
@@ -66,7 +69,7 @@ const text = (reader: MsgpackReader): string => reader.text();
 const name = (reader: MsgpackReader): string => reader.text(NAME_BYTES_MAX);
 const flag = (reader: MsgpackReader): boolean => reader.bool();
 const number = (reader: MsgpackReader): number => reader.i64();
-// A copy: requests outlive the buffer that they came in.
+// Copy the bytes, because requests outlive the buffer in which they arrived.
 const payload = (reader: MsgpackReader): Uint8Array => reader.bytes().slice();
 const names = (reader: MsgpackReader): readonly string[] => reader.array(name, ITEMS_MAX);
 const NONE = new Uint8Array(0);
@@ -89,7 +92,7 @@ interface BodyShape<T> {
 
 const KEY: BodyShape<{ readonly Key: string }> = { fields: { Key: name }, zero: { Key: '' } };
 
-/** The shape of each body; undefined where there is none. */
+/** The shape of each command's body, or undefined if the command has none. */
 const SHAPES: { readonly [C in RpcCommand]: BodyShape<RpcBodies[C]> | undefined } = {
   handshake: { fields: { Version: number }, zero: { Version: 0 } },
   auth: { fields: { AuthKey: name }, zero: { AuthKey: '' } },
@@ -145,13 +148,13 @@ interface Header {
 
 const HEADER: BodyShape<Header> = { fields: { Command: name, Seq: (r) => r.u64() }, zero: { Command: '', Seq: 0 } };
 
-/** Reads the request that begins at the first byte. Never throws. */
+/** Reads the request at the start of `bytes`. Never throws. */
 export function readRpcRequest(bytes: Uint8Array): RpcReading {
   try {
     const reader = new MsgpackReader(bytes, 0, RPC_REQUEST_BYTES_MAX);
     const { Command: command, Seq: seq } = reader.struct(HEADER.fields, HEADER.zero);
     if (!isCommand(command)) return { kind: 'unknownCommand', command, seq };
-    // The table pairs every command with its own shape; the compiler sees only the union of them.
+    // The table pairs each command with its own shape, but the compiler sees only the union of all shapes.
     const shape = SHAPES[command] as BodyShape<object> | undefined;
     const body = shape === undefined ? {} : reader.struct(shape.fields, shape.zero);
     return { kind: 'request', size: reader.at, request: { command, seq, body } as RpcRequest };

@@ -1,8 +1,11 @@
-/** Serf's snapshot file as text: one record a line, later ones override earlier ones. Pure. serf-wire.md 19.1. */
+/**
+ * Pure functions that read and write Serf's snapshot file. It has one record per line, and later records override
+ * earlier ones. See serf-wire.md 19.1.
+ */
 import { type Endpoint, formatEndpoint, parseEndpoint } from '../../model/endpoint.ts';
 import { LAMPORT_TIME_MAX } from './messages.ts';
 
-/** The newest Lamport times that were seen; 0 for never. */
+/** The latest Lamport times seen, or 0 if none has been seen. */
 export interface LamportTimes {
   readonly member: number;
   readonly event: number;
@@ -13,7 +16,7 @@ export interface SerfSnapshot {
   /** The nodes that were alive, by name. */
   readonly members: ReadonlyMap<string, Endpoint>;
   readonly times: LamportTimes;
-  /** How many lines could not be read. */
+  /** The number of lines that could not be parsed. */
   readonly skipped: number;
 }
 
@@ -23,7 +26,7 @@ export type SnapshotRecord =
   | { readonly kind: 'clock' | 'event-clock' | 'query-clock'; readonly time: number }
   | { readonly kind: 'leave' };
 
-/** With its line end. */
+/** Formats a record as a line, including the newline. */
 export function snapshotLine(record: SnapshotRecord): string {
   switch (record.kind) {
     case 'alive':
@@ -37,7 +40,7 @@ export function snapshotLine(record: SnapshotRecord): string {
   }
 }
 
-/** The same state in as few lines as possible. */
+/** Formats the complete state in as few lines as possible. */
 export function wholeSnapshot(members: ReadonlyMap<string, Endpoint>, times: LamportTimes): string {
   const lines = [...members].map(([name, address]) => snapshotLine({ kind: 'alive', name, address }));
   lines.push(snapshotLine({ kind: 'clock', time: times.member }));
@@ -46,7 +49,10 @@ export function wholeSnapshot(members: ReadonlyMap<string, Endpoint>, times: Lam
   return lines.join('');
 }
 
-/** A last line without a line end is incomplete and is ignored. A `leave` clears the state, unless the node is set to rejoin after leaving. */
+/**
+ * Parses a snapshot. A final line without a newline is incomplete and is ignored. A `leave` record clears the state,
+ * unless the node is configured to rejoin after leaving.
+ */
 export function readSnapshot(
   text: string,
   { rejoinsAfterLeave }: { readonly rejoinsAfterLeave: boolean },
@@ -77,7 +83,7 @@ function recordOf(line: string): SnapshotRecord | undefined {
   if (line === 'leave') return { kind: 'leave' };
   const [kind = '', rest = ''] = line.split(/: (.*)/s);
   if (kind === 'alive') {
-    // A name may hold spaces; an address may not.
+    // A name can contain spaces, but an address cannot.
     const at = rest.lastIndexOf(' ');
     const address = at > 0 ? parseEndpoint(rest.slice(at + 1)) : undefined;
     return address === undefined ? undefined : { kind, name: rest.slice(0, at), address };

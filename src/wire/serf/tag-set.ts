@@ -1,9 +1,10 @@
 /**
- * Tags that are too large for memberlist's meta. The meta then carries the most important tags, as many others as fit, and one tag that identifies
- * the whole set: `fn.tags` = `1:<bytes>:<hash>`, that is a format number, the encoded size of the set, and the first 128 bits of its SHA-256 in
- * base64url. Serf agents treat it like any other tag; funknodes use it to fetch the whole set.
+ * Handles tag sets that are too large for memberlist's meta field. The meta then carries the most important tags, as
+ * many others as fit, and one tag that identifies the full set. That tag is `fn.tags` = `1:<bytes>:<hash>`, which
+ * consists of a format number, the set's encoded size, and the first 128 bits of its SHA-256 in base64url. Serf agents
+ * treat it like any other tag, and funknodes use it to fetch the full set.
  *
- * Request and response are user messages on a stream, under type bytes that no Serf message has.
+ * The request and the response are user messages on a stream, with type bytes that Serf does not use.
  */
 import { createHash } from 'node:crypto';
 import { compareBytes, equalBytes, utf8 } from '../../base/bytes.ts';
@@ -13,7 +14,7 @@ import { MsgpackWriter } from '../msgpack/writer.ts';
 import { decodedSerf, type SerfDecodeFailure } from './messages.ts';
 import { decodeTags, encodeTags, META_SIZE_MAX } from './tags.ts';
 
-/** The largest set that any node may have. */
+/** The maximum size of any node's tag set. */
 export const TAG_SET_BYTES_MAX = 128_000;
 
 const TYPE_REQUEST = 0xf1;
@@ -22,14 +23,17 @@ const FORM = '1';
 const HASH_BYTES = 16;
 const HASH = /^[A-Za-z0-9_-]{22}$/;
 const SIZE = /^[1-9][0-9]{0,8}$/;
-/** Largest request in bytes. It holds a member's name, for which memberlist has no limit other than that of its packets. */
+/**
+ * The maximum size of a text field, in bytes. A request contains a member's name, which memberlist limits only by its
+ * packet size.
+ */
 const FIELD_BYTES_MAX = 1_024;
 
-/** The content of the tag `fn.tags`. */
+/** The content of the `fn.tags` tag. */
 export interface TagDigest {
-  /** The tag's value: equal for equal sets. */
+  /** The tag's value, which is the same for equal sets. */
   readonly text: string;
-  /** Bytes of the encoded set. */
+  /** The size of the encoded set in bytes. */
   readonly size: number;
 }
 
@@ -43,17 +47,17 @@ export interface TagSetRequest {
 export interface TagSetAnswer {
   readonly kind: 'tagSetAnswer';
   readonly digest: string;
-  /** The tags as {@link encodeTags} writes them; undefined when the node that answers does not have them (yet). */
+  /** The tags as encoded by {@link encodeTags}, or undefined if the responding node does not have them yet. */
   readonly set: Uint8Array | undefined;
 }
 
-/** The digest of an encoded set. */
+/** Computes the digest of an encoded set. */
 export function digestOf(set: Uint8Array): TagDigest {
   const hash = createHash('sha256').update(set).digest().subarray(0, HASH_BYTES).toString('base64url');
   return { text: `${FORM}:${set.length}:${hash}`, size: set.length };
 }
 
-/** Undefined for an unknown format. */
+/** Returns undefined for an unknown format. */
 export function parseDigest(text: string): TagDigest | undefined {
   const [form, size, hash, ...more] = text.split(':');
   if (form !== FORM || size === undefined || hash === undefined || more.length > 0) return undefined;
@@ -63,11 +67,11 @@ export function parseDigest(text: string): TagDigest | undefined {
 /** The meta that gossip carries for these tags. */
 export interface GossipedTags {
   readonly meta: Uint8Array;
-  /** Undefined when all tags fit into the meta. */
+  /** The digest of the full set, or undefined if all tags fit in the meta. */
   readonly digest: TagDigest | undefined;
 }
 
-/** Call {@link checkTags} first. */
+/** Builds the meta for a set of tags. Call {@link checkTags} first. */
 export function gossipedTags(tags: ReadonlyMap<string, string>): GossipedTags {
   const set = encodeTags(tags);
   if (set.length <= META_SIZE_MAX) return { meta: set, digest: undefined };
@@ -75,7 +79,7 @@ export function gossipedTags(tags: ReadonlyMap<string, string>): GossipedTags {
   return { meta: encodeTags(carriedTags(tags, digest)), digest };
 }
 
-/** Why these tags cannot be published; undefined when they can. */
+/** Returns the reason why these tags cannot be published, or undefined if they can. */
 export function checkTags(tags: ReadonlyMap<string, string>, bytesMax: number): string | undefined {
   if (tags.has(TAG_SET)) return `tag ${TAG_SET} is set by the node itself`;
   const set = encodeTags(tags);
@@ -88,7 +92,7 @@ export function checkTags(tags: ReadonlyMap<string, string>, bytesMax: number): 
   return `the required tag ${missing} does not fit into the ${META_SIZE_MAX} bytes that gossip carries`;
 }
 
-/** Names the first tag, in the order given, that exceeds the limit, and by how much. */
+/** Returns a message that names the first tag to exceed the limit, in the given order, and states the total excess. */
 function tooLarge(tags: ReadonlyMap<string, string>, whole: number, bytesMax: number): string | undefined {
   let size = 1 + MAP_HEADER_BYTES_MAX;
   for (const [name, value] of tags) {
@@ -99,7 +103,9 @@ function tooLarge(tags: ReadonlyMap<string, string>, whole: number, bytesMax: nu
   return `all tags need ${whole} bytes, ${whole - bytesMax} more than the ${bytesMax} allowed`;
 }
 
-/** The digest, then as many tags as fit, in the order of `META_ORDER`; one that does not fit is skipped. */
+/**
+ * Selects the digest, followed by as many tags as fit in the order of `META_ORDER`. A tag that does not fit is skipped.
+ */
 function carriedTags(tags: ReadonlyMap<string, string>, digest: TagDigest): ReadonlyMap<string, string> {
   const carried = new Map([[TAG_SET, digest.text]]);
   let left = META_SIZE_MAX - 1 - MAP_HEADER_BYTES_MAX - packedBytes(TAG_SET) - packedBytes(digest.text);
@@ -122,18 +128,21 @@ function rankOf(name: string): number {
   return META_ORDER.length + (name.startsWith('ep.') ? 0 : 1);
 }
 
-/** Header of a map with more than 15 entries. */
+/** The header size of a map with more than 15 entries. */
 const MAP_HEADER_BYTES_MAX = 3;
 
-/** The old msgpack form: one byte in front of 31 bytes of text at most, three of 65,535, else five. */
+/**
+ * Returns a string's size in old-spec msgpack. The prefix takes one byte for up to 31 bytes of text, three bytes for up
+ * to 65,535, and five bytes otherwise.
+ */
 function packedBytes(text: string): number {
   const size = utf8(text).length;
   return size + (size <= 31 ? 1 : size <= 0xffff ? 3 : 5);
 }
 
 /**
- * Decodes `set` when it matches `digest` and is in the form that {@link encodeTags} writes; otherwise returns what is wrong with it. `carried` are the
- * tags in the node's gossip meta: the set must contain all of them.
+ * Decodes `set` if it matches `digest` and is in the form that {@link encodeTags} writes. Otherwise returns an error
+ * message. `carried` holds the tags in the node's gossip meta, all of which the set must contain.
  */
 export function verifyTagSet(
   set: Uint8Array,
@@ -150,7 +159,10 @@ export function verifyTagSet(
   return tags;
 }
 
-/** Undefined for what {@link encodeTags} would have written otherwise: names out of order or twice, text that is not UTF-8, bytes behind the end. */
+/**
+ * Returns undefined unless the set is exactly what {@link encodeTags} would write. This rejects unsorted or duplicate
+ * names, invalid UTF-8, and trailing bytes.
+ */
 export function readTagSet(set: Uint8Array): ReadonlyMap<string, string> | undefined {
   if (set[0] !== encodeTags(new Map())[0]) return undefined;
   const tags = decodeTags(set);
@@ -166,7 +178,7 @@ export function encodeTagSetMessage(message: TagSetRequest | TagSetAnswer): Uint
   return out.text('Digest').text(message.digest).text('Set').bytesOrNil(message.set).finish();
 }
 
-/** Never throws. Undefined for other messages, such as Serf's. The set is a view into `bytes`. */
+/** Never throws. Returns undefined for other messages, such as Serf's. The set is a view into `bytes`. */
 export function decodeTagSetMessage(bytes: Uint8Array): TagSetRequest | TagSetAnswer | SerfDecodeFailure | undefined {
   const [type] = bytes;
   if (type !== TYPE_REQUEST && type !== TYPE_ANSWER) return undefined;

@@ -1,10 +1,13 @@
-/** Tags in memberlist's meta: a magic byte, then a msgpack map of text to text. serf-wire.md 18.1. */
+/**
+ * Encodes tags in memberlist's meta field, as a magic byte followed by a msgpack map of strings to strings. See
+ * serf-wire.md 18.1.
+ */
 import { compareBytes, utf8 } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { MsgpackReader } from '../msgpack/reader.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 
-/** Memberlist's limit of a node's meta, the magic byte included. */
+/** memberlist's size limit for a node's meta, including the magic byte. */
 export const META_SIZE_MAX = 512;
 
 const TAGS_MAGIC = 0xff;
@@ -12,7 +15,10 @@ const lossyText: InstanceType<typeof TextDecoder> = new TextDecoder('utf-8', {
   ignoreBOM: true,
 });
 
-/** In byte order of the names, so that equal tags have equal bytes. May be larger than {@link META_SIZE_MAX}. */
+/**
+ * Encodes the tags with their names sorted bytewise, so that equal tags produce equal bytes. The result may be larger
+ * than {@link META_SIZE_MAX}.
+ */
 export function encodeTags(tags: ReadonlyMap<string, string>): Uint8Array {
   const entries = [...tags].map(([name, value]) => ({ name: utf8(name), value }));
   entries.sort((a, b) => compareBytes(a.name, b.name));
@@ -22,8 +28,9 @@ export function encodeTags(tags: ReadonlyMap<string, string>): Uint8Array {
 }
 
 /**
- * Never throws; undefined for meta that is not a map. Meta without the magic byte is the `role` of a peer that speaks Serf's protocol 2. Text that is
- * not UTF-8 is shown with replacement characters; the meta itself is forwarded unchanged.
+ * Decodes tags, and never throws. Returns undefined if the meta is not a map. Meta without the magic byte is the `role`
+ * of a peer that uses Serf protocol 2. Invalid UTF-8 is decoded with replacement characters, but the meta itself is
+ * forwarded unchanged.
  */
 export function decodeTags(meta: Uint8Array): ReadonlyMap<string, string> | undefined {
   if (meta[0] !== TAGS_MAGIC) return new Map([['role', lossyText.decode(meta)]]);

@@ -1,6 +1,6 @@
 /**
- * The shard map in the format of clusterfunk's clients: a `shardpb.ShardDistribution` (proto/clusterfunk/shard.proto). Written by hand, since a map
- * holds ten thousand small messages and nothing else in `wire/` is protobuf.
+ * Encodes the shard map as a `shardpb.ShardDistribution` (proto/clusterfunk/shard.proto) for clusterfunk's clients. The
+ * encoder is handwritten, because a map holds ten thousand small messages and nothing else in `wire/` uses protobuf.
  */
 import { ByteWriter } from '../../base/bytes.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
@@ -8,13 +8,16 @@ import type { ShardCost } from '../../model/shard-settings.ts';
 
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
-/** Field numbers of ShardDistribution, WireNodes and WireShard. */
+/** The field numbers of `ShardDistribution`, `WireNodes` and `WireShard`. */
 const NODES = 1;
 const SHARDS = 2;
 const NODE = { id: 1, name: 2, workerId: 3 } as const;
 const SHARD = { id: 1, weight: 2, nodeId: 3 } as const;
 
-/** While the number of shards changes, this is the map with the old number: clusterfunk knows only one. */
+/**
+ * While the number of shards is changing, this encodes the map for the old number, because clusterfunk supports only
+ * one.
+ */
 export function encodeShardDistribution(
   { owners, ownerOf, shardCount }: Pick<ShardMap, 'owners' | 'ownerOf' | 'shardCount'>,
   costs: readonly ShardCost[],

@@ -1,6 +1,6 @@
 /**
- * The messages between the holder of a shard lease and the leader, as values and as bytes. docs/ownership.md section 2. In a relay batch a voter
- * forwards the messages of the non-voters that are connected to it (O-16).
+ * Defines and encodes the messages between the holder of a shard lease and the leader. See docs/ownership.md section 2.
+ * A voter uses relay batches to forward the messages of the non-voters that are connected to it (O-16).
  */
 import { assert, present } from '../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
@@ -9,23 +9,34 @@ import { isNodeId } from '../../model/ids.ts';
 import type { Boot, LogIndex, NodeId, Term } from '../../model/ids.ts';
 import { decoded, readId } from '../decoded.ts';
 
-/** `behind`: apply the map first (O-11). `leftOut`: a release is overdue (O-12). `idInUse`: another boot of this id runs (O-13). */
+/**
+ * The reason why a renewal was refused.
+ *
+ * - `behind`: the holder must apply the map first (O-11).
+ * - `leftOut`: a release is overdue (O-12).
+ * - `idInUse`: another boot with this ID is running (O-13).
+ */
 export type LeaseRefusalReason = 'behind' | 'leftOut' | 'idInUse';
 
 export interface LeaseRenew {
   readonly kind: 'renew';
   readonly node: NodeId;
   readonly boot: Boot;
-  /** Rises by one with every renewal of a boot; 1 is the first. */
+  /** The sequence number, which starts at 1 and increases by one with each renewal of a boot. */
   readonly seq: number;
   readonly appliedIndex: LogIndex;
-  /** The newest proposal for which this holder has released the shards it loses; 0 for none. */
+  /** The latest proposal for which this holder has released the shards that it loses, or 0 if there is none. */
   readonly releasedVersion: LogIndex;
-  /** The node holds the lock of its data directory, which proves that its older processes have ended (O-13). */
+  /**
+   * Whether the node holds the lock on its data directory, which proves that its earlier processes have exited (O-13).
+   */
   readonly dirLocked: boolean;
-  /** False with `--no-shards` and while draining: the leader then assigns it no shards. */
+  /** Whether the leader should assign shards to the node. This is false with `--no-shards` and while draining. */
   readonly wantsShards: boolean;
-  /** Term and seq of the newest answer this boot has seen; 0, 0 for none. It proves that the boot lived after that answer (O-13). */
+  /**
+   * The term and sequence number of the latest response that this boot has received, or 0 and 0 if there is none. They
+   * prove that the boot was alive after that response (O-13).
+   */
   readonly answeredTerm: Term;
   readonly answeredSeq: number;
 }
@@ -36,7 +47,7 @@ export interface LeaseGrant {
   readonly boot: Boot;
   readonly seq: number;
   readonly term: Term;
-  /** The leader's monotonic clock as it answered. */
+  /** The leader's monotonic time when it responded. */
   readonly leaderNow: number;
 }
 
@@ -61,7 +72,7 @@ export type LeaseMessage = LeaseRenew | LeaseGrant | LeaseRefusal | LeaseRelease
 /** A larger batch would delay the other messages on its stream (docs/ownership.md section 2). */
 export const LEASE_BATCH_MAX = 512;
 
-/** Numbers are only ever added. */
+/** These type numbers are append-only. */
 const RENEW = 1;
 const GRANT = 2;
 const REFUSAL = 3;
@@ -77,7 +88,7 @@ export function encodeLeaseMessage(message: LeaseMessage): Uint8Array {
   return writer.finish();
 }
 
-/** The message, or why the bytes are not one. */
+/** Returns the message, or a `DecodeError` if it is invalid. */
 export function decodeLeaseMessage(bytes: Uint8Array): LeaseMessage | DecodeError {
   return decoded(() => {
     const reader = new ByteReader(bytes);
@@ -87,7 +98,7 @@ export function decodeLeaseMessage(bytes: Uint8Array): LeaseMessage | DecodeErro
   });
 }
 
-/** One batch of a relay; at most {@link LEASE_BATCH_MAX} messages. */
+/** Encodes a relay batch of at most {@link LEASE_BATCH_MAX} messages. */
 export function encodeLeaseBatch(messages: readonly LeaseMessage[]): Uint8Array {
   assert(messages.length <= LEASE_BATCH_MAX, 'a lease batch must not exceed its limit');
   const writer = new ByteWriter(8 + messages.length * 48).varint(messages.length);

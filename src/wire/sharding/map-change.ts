@@ -1,13 +1,17 @@
 /**
- * The difference between two maps. Most log entries hold one instead of a whole map, since few shards move at a time. Owners that stay are identified
- * by their position, and only shards that got another owner or standby are listed. docs/ownership.md section 10.
+ * Encodes the difference between two maps. Most log entries contain a difference instead of a full map, because few
+ * shards move at a time. Owners that remain are identified by their position, and only shards whose owner or standby
+ * has changed are listed. See docs/ownership.md section 10.
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { NO_STANDBY, type Owner } from '../../model/shard-map.ts';
 import { type MapColumns, OWNERS_MAX, readOwners, writeOwners } from './owner-table.ts';
 
-/** Whether a map can be written as a change of the other: both have the same numbers of shards and of standbys. */
+/**
+ * Returns whether a map can be encoded as a change to the other, which requires both to have the same numbers of shards
+ * and standbys.
+ */
 export function isChangeOf(map: MapColumns, before: MapColumns): boolean {
   return (
     map.shardCount === before.shardCount &&
@@ -32,7 +36,7 @@ export function writeMapChange(writer: ByteWriter, map: MapColumns, before: MapC
   }
 }
 
-/** The map that results. Throws {@link DecodeError}. */
+/** Reads a change and returns the resulting map. Throws {@link DecodeError}. */
 export function readMapChange(reader: ByteReader, before: MapColumns): MapColumns {
   const removed = readRemoved(reader, before.owners.length);
   const added = readOwners(reader);
@@ -59,10 +63,10 @@ export function readMapChange(reader: ByteReader, before: MapColumns): MapColumn
 }
 
 interface OwnerChange {
-  /** Places in the table before, ascending. */
+  /** The indexes of the removed owners in the old table, in ascending order. */
   readonly removed: readonly number[];
   readonly added: readonly Owner[];
-  /** Per old owner: its position in the new table; NO_STANDBY when it was removed. The last element stands for "no standby". */
+  /** The index of each old owner in the new table, or `NO_STANDBY` if it was removed. */
   readonly numbers: Uint16Array;
 }
 
@@ -113,7 +117,10 @@ interface ColumnBefore {
   readonly numbers: Uint16Array;
 }
 
-/** Runs of neighbouring shards with the same new value: the gap before, the length, and the value plus one (0 for none). */
+/**
+ * Writes runs of adjacent shards with the same new value. Each run consists of the preceding gap, its length, and the
+ * value plus one (0 for none).
+ */
 function writeColumnChange(writer: ByteWriter, column: Uint16Array, { before, numbers }: ColumnBefore): void {
   const runs: number[] = [];
   let next = 0;

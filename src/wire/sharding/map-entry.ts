@@ -1,6 +1,7 @@
 /**
- * The log entries of the shard map, as values and as bytes. docs/ownership.md sections 2 and 10. Numbers are only ever added: new versions read old
- * logs. The bytes are the body of a `shardMap` command (wire/command/command.ts).
+ * Defines and encodes the shard map's log entries. See docs/ownership.md sections 2 and 10. Type numbers are
+ * append-only, because new versions must read old logs. The encoded entry is the body of a `shard` command
+ * (wire/command/command.ts).
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -23,38 +24,46 @@ import { readSettings, writeSettings } from './settings.ts';
 
 export interface ShardPropose {
   readonly kind: 'shardPropose';
-  /** The term its author led: dropped by the state machine when the entry's term differs. */
+  /** The term in which the author was the leader. The state machine drops the proposal if the entry's term differs. */
   readonly term: Term;
-  /** Wall clock of the leader that wrote it, Unix milliseconds: the quarantine of worker ids is measured by it. Absent in entries of old versions. */
+  /**
+   * The leader's wall-clock time in Unix milliseconds, which is used to time the quarantine of worker IDs. It is absent
+   * in entries from old versions.
+   */
   readonly atMs?: number;
   readonly shardCount: number;
-  /** Set while the number of shards changes: the shards of the new number follow the others in the lists below. */
+  /**
+   * The new number of shards, while the number is changing. In the lists below, the shards for the new number follow
+   * the existing ones.
+   */
   readonly nextShardCount?: number;
-  /** Sorted by node id, each node once. */
+  /** The owners, sorted by node ID, with each node listed once. */
   readonly owners: readonly Owner[];
-  /** Per shard: index into `owners`. */
+  /** The index into `owners` for each shard. */
   readonly ownerOf: Uint16Array;
-  /** Per rank and shard: index into `owners`, or NO_STANDBY. Absent when none are wanted. */
+  /** The index into `owners`, or `NO_STANDBY`, for each rank and shard. It is absent if no standbys are configured. */
   readonly standbys?: readonly Uint16Array[];
 }
 
-/** Does nothing unless `version` is the pending one. */
+/** Commits a proposal. It has no effect unless `version` is the pending version. */
 export interface ShardCommit {
   readonly kind: 'shardCommit';
   readonly term: Term;
   readonly version: LogIndex;
 }
 
-/** Does nothing unless `expects` is the version of the settings that are in force. */
+/** Replaces the settings. It has no effect unless `expects` is the version of the current settings. */
 export interface ShardConfigure {
   readonly kind: 'shardConfigure';
   readonly term: Term;
   readonly expects: LogIndex;
-  /** Their version is the index of the entry. */
+  /** The new settings, whose version is the index of the entry. */
   readonly settings: ShardSettings;
 }
 
-/** A change of another map than the active one. Has no effect: its author had another log. */
+/**
+ * A change that is based on a map other than the active one. It has no effect, because its author had a different log.
+ */
 export interface ShardStale {
   readonly kind: 'shardStale';
   readonly term: Term;
@@ -64,17 +73,20 @@ export type WrittenShardCommand = ShardPropose | ShardCommit | ShardConfigure;
 
 export type ShardCommand = WrittenShardCommand | ShardStale;
 
-/** The active map, when an entry may be written as a change of it. */
+/** The active map, against which an entry may be encoded as a change. */
 export type BaseMap = MapColumns & { readonly version: LogIndex };
 
-/** Numbers are only ever added. */
+/** These type numbers are append-only. */
 const PROPOSE_UNTIMED = 1;
 const COMMIT = 2;
 const PROPOSE = 3;
 const PROPOSE_CHANGE = 4;
 const CONFIGURE = 5;
 
-/** `base`: the map that will be active when the entry is applied. With it the entry may hold only the difference. */
+/**
+ * `base` is the map that will be active when the entry is applied. If it is given, the entry may contain only the
+ * difference.
+ */
 export function encodeShardCommand(command: WrittenShardCommand, base?: BaseMap): Uint8Array {
   switch (command.kind) {
     case 'shardCommit':
@@ -108,13 +120,13 @@ function encodePropose(command: ShardPropose, base: BaseMap | undefined): Uint8A
   const writer = new ByteWriter(1_024).u8(PROPOSE_CHANGE).varint(term).varint(atMs).varint(base.version);
   writeMapChange(writer, command, base);
   const change = writer.finish();
-  // One byte for a shard is what a whole map takes at best where it is no run.
+  // Without run-length encoding, a full map takes at least one byte per shard.
   if (change.length * 2 < ownerOf.length) return change;
   const full = whole();
   return change.length < full.length ? change : full;
 }
 
-/** The command, fully checked, or why the bytes are not one. `base`: the active map. */
+/** Returns the fully validated command, or a `DecodeError` if it is invalid. `base` is the active map. */
 export function decodeShardCommand(bytes: Uint8Array, base?: BaseMap): ShardCommand | DecodeError {
   return decoded(() => readShardCommand(new ByteReader(bytes), base));
 }

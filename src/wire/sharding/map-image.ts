@@ -1,6 +1,6 @@
 /**
- * The replicated shard map in a snapshot: the active map, the pending one and the last assigned worker id; in format 2 also the settings, the latest
- * time in the log, and the worker ids in quarantine.
+ * Encodes the replicated shard map for a snapshot. The image contains the active map, the pending map, and the last
+ * assigned worker ID. Format 2 adds the settings, the latest time in the log, and the quarantined worker IDs.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -23,11 +23,11 @@ import {
 } from './owner-table.ts';
 import { readSettings, writeSettings } from './settings.ts';
 
-/** A map that is proposed and not yet committed. */
+/** A map that has been proposed but not yet committed. */
 export interface PendingMap extends MapColumns {
-  /** Log index of its `ShardPropose`. */
+  /** The log index of its `ShardPropose` entry. */
   readonly version: LogIndex;
-  /** The term that proposed it. */
+  /** The term in which it was proposed. */
   readonly term: Term;
 }
 
@@ -36,9 +36,9 @@ export interface MapImage {
   readonly pending: PendingMap | undefined;
   readonly lastWorkerId: number;
   readonly settings: ShardSettings;
-  /** The latest wall clock in an entry of the log, Unix milliseconds; 0 before the first. */
+  /** The latest wall-clock time in any log entry, in Unix milliseconds, or 0 if there is none yet. */
   readonly logTimeMs: number;
-  /** Per worker id in quarantine: the log's time when its process left the map. */
+  /** For each quarantined worker ID, the log time at which its process left the map. */
   readonly quarantined: ReadonlyMap<number, number>;
 }
 
@@ -73,7 +73,7 @@ export function encodeMapImage(image: MapImage): Uint8Array {
   return writer.finish();
 }
 
-/** The active map alone: the compact form that clients of the management service can request. */
+/** Encodes only the active map, in the compact form that clients of the management service can request. */
 export function encodeMap(map: ShardMap): Uint8Array {
   const writer = new ByteWriter(1024).u8(FORMAT).varint(map.version).varint(map.committedAt);
   writeMap(writer, map);
@@ -81,7 +81,7 @@ export function encodeMap(map: ShardMap): Uint8Array {
   return writer.finish();
 }
 
-/** The map, or why the bytes are not one. */
+/** Returns the map, or a `DecodeError` if it is invalid. */
 export function decodeMap(bytes: Uint8Array): ShardMap | DecodeError {
   return decoded(() => {
     const reader = new ByteReader(bytes);
@@ -93,12 +93,12 @@ export function decodeMap(bytes: Uint8Array): ShardMap | DecodeError {
   });
 }
 
-/** The image, or why the bytes are not one. */
+/** Returns the image, or a `DecodeError` if it is invalid. */
 export function decodeMapImage(bytes: Uint8Array): MapImage | DecodeError {
   return decoded(() => readImage(new ByteReader(bytes)));
 }
 
-/** Whether the first format, which has no settings, can hold the whole image: older versions can then read it. */
+/** Returns whether the image fits the first format, which has no settings and which older versions can read. */
 function isPlain({ active, pending, settings, logTimeMs, quarantined }: MapImage): boolean {
   const isSimple = (map: MapColumns | undefined): boolean =>
     map === undefined || (map.nextShardCount === undefined && map.standbys === undefined);

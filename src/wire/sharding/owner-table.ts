@@ -1,4 +1,7 @@
-/** What map entries and map images share: the table of owners, and columns with one small number per shard. */
+/**
+ * Encodes the parts that map entries and map images share, which are the table of owners and the columns that hold one
+ * small number per shard.
+ */
 import { assert } from '../../base/assert.ts';
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
@@ -8,21 +11,21 @@ import { NO_STANDBY, type Owner, SHARD_COUNT_MAX, type ShardMap, slotCount } fro
 import { REPLICAS_MAX } from '../../model/shard-settings.ts';
 import { readId } from '../decoded.ts';
 
-/** As in clusterfunk: worker ids are below 2^14, and 0 and 1 are never assigned. */
+/** As in clusterfunk, worker IDs are below 2^14, and 0 and 1 are never assigned. */
 export const WORKER_ID_MIN = 2;
 export const WORKER_ID_MAX = 16_383;
-/** One worker id per owner. */
+/** Each owner needs its own worker ID. */
 export const OWNERS_MAX: number = WORKER_ID_MAX - WORKER_ID_MIN + 1;
 
 /** The content of a map without its versions. */
 export type MapColumns = Pick<ShardMap, 'shardCount' | 'nextShardCount' | 'owners' | 'ownerOf' | 'standbys'>;
 
-/** The encodings of a column. Numbers are only ever added. */
+/** The column encodings. These numbers are append-only. */
 const BYTE_EACH = 1;
 const TWO_BYTES_EACH = 2;
 const RUNS = 3;
 
-/** Sorted by node id, each node once. */
+/** Writes the owners, which must be sorted by node ID with each node listed once. */
 export function writeOwners(writer: ByteWriter, owners: readonly Owner[]): void {
   assert(owners.length <= OWNERS_MAX, 'a map must not have more owners than there are worker ids');
   writer.varint(owners.length);
@@ -52,7 +55,7 @@ export function readShardCount(reader: ByteReader): number {
   return count;
 }
 
-/** The whole content of a map. */
+/** Writes the full content of a map. */
 export function writeMap(writer: ByteWriter, map: MapColumns): void {
   const { owners, ownerOf, standbys = [] } = map;
   writer.varint(map.shardCount).varint(map.nextShardCount ?? 0);
@@ -84,7 +87,7 @@ export function readMap(reader: ByteReader): MapColumns {
   };
 }
 
-/** No standby is 0. */
+/** Adds 1 to each owner index, so that 0 can represent no standby. */
 function raised(column: Uint16Array): Uint16Array {
   return column.map((place) => (place === NO_STANDBY ? 0 : place + 1));
 }
@@ -93,11 +96,14 @@ function lowered(column: Uint16Array): Uint16Array {
   return column.map((value) => (value === 0 ? NO_STANDBY : value - 1));
 }
 
-/** Each value is below `bound`. Chooses the shortest encoding: runs, one byte each, or two bytes each. */
+/**
+ * Writes a column whose values are all below `bound`. It chooses the shortest encoding, which is run-length, one byte
+ * per value, or two bytes per value.
+ */
 export function writeColumn(writer: ByteWriter, column: Uint16Array, bound: number): void {
   const flatSize = column.length * (bound <= 256 ? 1 : 2);
   const runs = countRuns(column);
-  // A run takes two or three bytes and is slower to read: runs are used only where they halve the size.
+  // A run takes two or three bytes and is slower to read, so runs are used only if they halve the size.
   if (runs * 4 < flatSize) {
     const start = writer.size;
     writer.u8(RUNS).varint(runs);

@@ -1,4 +1,7 @@
-/** The agreed shard settings (model/shard-settings.ts) as log entries and snapshots carry them. Every list is in order, so one value has one form. */
+/**
+ * Encodes the replicated shard settings (model/shard-settings.ts) for log entries and snapshots. Every list is sorted,
+ * so each value has exactly one encoding.
+ */
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts';
 import { DecodeError } from '../../base/errors.ts';
 import { isNodeId } from '../../model/ids.ts';
@@ -18,7 +21,7 @@ import {
 import { SHARD_COUNT_MAX } from '../../model/shard-map.ts';
 import { readId } from '../decoded.ts';
 
-/** All but the version, which is the index of the entry. */
+/** Writes everything except the version, which is the index of the entry. */
 export function writeSettings(writer: ByteWriter, settings: ShardSettings): void {
   writer.u8(settings.replicas).varint(settings.moveCap).varint(settings.workerQuarantineMs);
   writer.varint(settings.shardCount).varint(settings.nextShardCount);
@@ -35,7 +38,7 @@ export function writeSettings(writer: ByteWriter, settings: ShardSettings): void
   for (const node of settings.excluded) writer.text(node);
 }
 
-/** Throws {@link DecodeError}. Returns valid settings only. */
+/** Reads and validates the settings. Throws {@link DecodeError} if they are invalid. */
 export function readSettings(reader: ByteReader, version: LogIndex): ShardSettings {
   const replicas = atMost(reader.u8(), REPLICAS_MAX, 'the number of standbys');
   const moveCap = atMost(reader.varint(), MOVE_CAP_MAX, 'the cap on moves');

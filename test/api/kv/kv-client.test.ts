@@ -1,4 +1,7 @@
-/** The client that tries again and does nothing twice, against a store whose answers get lost. raft.md 6.4. */
+/**
+ * Tests that the client retries without applying any write twice, against a store that loses responses. See
+ * raft.md 6.4.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
@@ -22,7 +25,7 @@ type Fate = 'done' | 'answer lost' | 'request lost' | 'no leader' | 'busy' | 'di
 class Store {
   kv: Kv = new Kv();
   readonly requests: KvRequest[] = [];
-  /** Of the next writes, in order; what follows is done. */
+  /** The outcomes of the next writes, in order. Later writes succeed. */
   fates: Fate[] = [];
   #index = 0;
 
@@ -46,7 +49,7 @@ class Store {
   };
 }
 
-test('a write whose answer was lost is tried again and takes effect once', async () => {
+test('a write whose response was lost is retried and takes effect once', async () => {
   const store = new Store();
   const client = new KvClient(store.ask);
   store.fates = ['answer lost', 'request lost', 'no leader', 'busy', 'answer lost'];
@@ -57,7 +60,7 @@ test('a write whose answer was lost is tried again and takes effect once', async
   assert.equal(new Set(marks.map((mark) => `${mark?.session}/${mark?.seq}`)).size, 1);
 });
 
-test('answers are acknowledged, and hundreds of writes at once get along with what is kept', async () => {
+test('responses are acknowledged, so hundreds of concurrent writes stay within the session limits', async () => {
   const store = new Store();
   const client = new KvClient(store.ask);
   await Promise.all(Array.from({ length: 3_000 }, (_, i) => client.put(`k${i % 50}`, `${i}`)));
@@ -67,7 +70,7 @@ test('answers are acknowledged, and hundreds of writes at once get along with wh
   assert.equal(store.kv.stats.sessions, 0);
 });
 
-test('a session that is gone is opened anew, unless the write may have taken effect', async () => {
+test('a lost session is reopened, unless the write may have taken effect', async () => {
   const store = new Store();
   const client = new KvClient(store.ask);
   await client.put('a', '1');
@@ -80,7 +83,7 @@ test('a session that is gone is opened anew, unless the write may have taken eff
   await assert.rejects(lost, OutcomeUnknownError);
 });
 
-test('what is refused for good rejects at once; what may yet be done, when its time is over', async () => {
+test('a permanent error rejects immediately, and a retryable one rejects at the timeout', async () => {
   const store = new Store();
   const client = new KvClient(store.ask);
   await assert.rejects(client.put('', '1'), InvalidKvRequestError);
@@ -98,7 +101,7 @@ test('what is refused for good rejects at once; what may yet be done, when its t
   await assert.rejects(aborted, /enough|aborted/);
 });
 
-test('a refusal says nothing about an earlier attempt, which may have taken effect', async () => {
+test('a rejected retry reports an unknown outcome if an earlier attempt may have taken effect', async () => {
   const store = new Store();
   const client = new KvClient(store.ask);
   store.fates = ['disk full'];
@@ -108,7 +111,7 @@ test('a refusal says nothing about an earlier attempt, which may have taken effe
   assert.equal((await client.get('a'))?.text, '1');
 });
 
-test('compare-and-set, deletes, prefixes', async () => {
+test('compare-and-set, deletes and prefix ranges work', async () => {
   const store = new Store();
   const client = new KvClient(store.ask);
   assert.equal((await client.compareAndSet('a', undefined, '1')).succeeded, true);

@@ -1,4 +1,4 @@
-/** Maps as what is different from an earlier one, through the bytes of the management service. */
+/** Tests shard map deltas, serialized as management service messages. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -26,7 +26,7 @@ function whole(map: ShardMap, parts: 'all' | 'packed'): NonNullable<WatchRespons
   return unpacked(shardMap);
 }
 
-/** A map of these owners, drawn by a seed. */
+/** Generates a map with the given owners from a seed. */
 function mapOf(version: number, names: readonly number[], seed: number): ShardMap {
   const owners = names.map((name) => ({
     node: `n${String(name).padStart(2, '0')}` as NodeId,
@@ -50,8 +50,8 @@ const someNames = fc
   .uniqueArray(fc.nat(12), { minLength: 1, maxLength: 8 })
   .map((names) => names.sort((a, b) => a - b));
 
-describe('management: maps as changes', () => {
-  it('the map before and the change make the map after, as it would have come whole or in its compact form', () => {
+describe('management: shard map deltas', () => {
+  it('applying a delta to the old map yields the new map, matching both its full and its packed form', () => {
     fc.assert(
       fc.property(someNames, someNames, fc.nat(50), fc.nat(50), (names, later, seed, other) => {
         const before = mapOf(10, names, seed);
@@ -68,7 +68,7 @@ describe('management: maps as changes', () => {
     );
   });
 
-  it('one node of 50 out of 10,000 shards is told in less than a kilobyte', () => {
+  it('removing one of 50 nodes from a map of 10,000 shards takes less than a kilobyte', () => {
     const candidates = Array.from({ length: 50 }, (_, i) => ({
       node: (0x1234_5678_9abc + i * 0x1_0000_0001).toString(16).padStart(16, '0') as NodeId,
       boot: (4_503_599_627_370_496 + i * 65_537) as Boot,
@@ -99,14 +99,15 @@ describe('management: maps as changes', () => {
     assert.equal(countLoads(out.ownerOf, 49).length, 49);
   });
 
-  it('clusterfunk reads the map it knows: nodes with worker ids, and each shard with its weight and node', () => {
+  it("the map is also encoded in clusterfunk's format: nodes with worker IDs, and shards with their weight and node", () => {
     const owners = [
       { node: 'a' as NodeId, boot: 1 as Boot, workerId: 2 },
       { node: 'b' as NodeId, boot: 1 as Boot, workerId: 300 },
     ];
     const map = { shardCount: 3, owners, ownerOf: Uint16Array.from([1, 0, 1]) };
     const hex = Buffer.from(encodeShardDistribution(map, [{ from: 2, to: 2, cost: 5 }])).toString('hex');
-    // As protoc --decode=shardpb.ShardDistribution reads it: nodes {0 a 2} {1 b 300}, shards {0 1 1} {1 1 0} {2 5 1}.
+    // protoc --decode=shardpb.ShardDistribution decodes this as nodes {0 a 2} {1 b 300}, shards {0 1 1} {1 1 0} {2 5
+    // 1}.
     assert.equal(
       hex,
       '0a05' +

@@ -1,4 +1,7 @@
-/** Our definitions of services write and read the same bytes as those of `@grpc/proto-loader`, which other clients use. */
+/**
+ * Tests that our service definitions use the same wire format as those from `@grpc/proto-loader`, which other clients
+ * use.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -17,8 +20,8 @@ const loaded = loadSync([...FILES, 'funk/v1/security.proto', 'funk/v1/operations
 });
 const NOTHING = Buffer.alloc(0);
 
-describe('definitions of services', () => {
-  it('have the paths, the kinds of streams and the empty messages of the contracts', () => {
+describe('service definitions', () => {
+  it('match the contracts in paths, streaming modes and empty messages', () => {
     for (const service of Object.values(loadProtos()) as readonly ServiceDefinition[]) {
       const name = Object.values(service)[0]?.path.split('/')[1] as string;
       const theirs = loaded[name] as ServiceDefinition;
@@ -36,7 +39,7 @@ describe('definitions of services', () => {
     }
   });
 
-  it('write lists of numbers, bytes, enums and large numbers alike', () => {
+  it('encode repeated numbers, bytes, enums and large numbers in the same way as proto-loader', () => {
     const map = {
       map: {
         version: 2 ** 40,

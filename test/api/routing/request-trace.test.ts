@@ -1,4 +1,4 @@
-/** Traces of requests that go to the owner of their shard: by headers alone, and with the spans of a registered tracer. */
+/** Tests the tracing of routed requests, both by header propagation alone and with spans from a registered tracer. */
 import { trace } from '@opentelemetry/api';
 import { credentials, Metadata } from '@grpc/grpc-js';
 import assert from 'node:assert/strict';
@@ -33,7 +33,7 @@ class Shop {
   readonly routing: HttpRouting;
   readonly server: Server;
   headers: IncomingHttpHeaders = {};
-  /** What an application sees that makes spans of its own. */
+  /** The active span ID, as seen by an application that creates its own spans. */
   active: string | undefined;
 
   constructor(id: string, cluster: FakeCluster) {
@@ -78,13 +78,13 @@ describe('traces of HTTP requests', { timeout: 120_000 }, () => {
   const ask = async (path: string): Promise<string> =>
     (await fetch(`http://127.0.0.1:${n1.endpoint.port}${path}`, { headers: SENT })).text();
 
-  it('pass the headers on as they came when the application has no tracer', async () => {
+  it('propagate their headers unchanged when the application has no tracer', async () => {
     assert.equal(await ask('/1'), 'n2');
     const { traceparent, tracestate } = n2.headers;
     assert.deepEqual({ traceparent, tracestate }, SENT);
   });
 
-  it('have a span for what goes to another node, and none for what is served at once', async () => {
+  it('have a span for a forwarded request, and none for one that is served immediately', async () => {
     using spans = new RecordedSpans();
     assert.equal(await ask('/0'), 'n1');
     assert.equal(n1.active, 'b7ad6b7169203331');
@@ -112,13 +112,13 @@ describe('traces of HTTP requests', { timeout: 120_000 }, () => {
     assert.equal(n2.active, span.spanContext().spanId);
   });
 
-  it('tell where a request waited, for which move, and why it was sent again', async () => {
+  it('record where a request waited, for which move, and why it was resent', async () => {
     using spans = new RecordedSpans();
     cluster.pause('n2');
     const asked = ask('/1');
     await until(() => n2.router.waiting === 1);
     cluster.move([1], 'n1', ['n2']);
-    // n2 knows the newer map, and sends the request back to n1, which waits for that map.
+    // n2 has the newer map and sends the request back to n1, which waits for that map.
     await until(() => n1.router.waiting === 1);
     cluster.tell(['n1']);
     assert.equal(await asked, 'n1');
@@ -142,7 +142,7 @@ describe('traces of HTTP requests', { timeout: 120_000 }, () => {
     assert.equal(atFirst.attributes['funknode.owner'], 'n1');
   });
 
-  it('end with the reason when nobody could be reached', async () => {
+  it('end with the reason when no owner could be reached', async () => {
     using spans = new RecordedSpans();
     n2.server.close();
     n2.server.closeAllConnections();
@@ -161,7 +161,7 @@ describe('traces of HTTP requests', { timeout: 120_000 }, () => {
     assert.deepEqual(spans.named('wait for owner')[0]?.attributes['funknode.reasons'], ['unreachable']);
   });
 
-  it('say why an owner refused, and where the request went then', async () => {
+  it('record why an owner rejected a request, and where it went next', async () => {
     using spans = new RecordedSpans();
     n2.router.close();
     const asked = ask('/1');
@@ -176,7 +176,7 @@ describe('traces of HTTP requests', { timeout: 120_000 }, () => {
     assert.deepEqual([attributes['funknode.owner.before'], attributes['funknode.owner']], ['n2', 'n1']);
   });
 
-  it('begin at the client, which tells what it waited for', async () => {
+  it('start at the client, which records what it waited for', async () => {
     using spans = new RecordedSpans();
     const source = new FakeSource();
     const web = new ShardFetch({ source, endpoint: 'shop', random: new SeededRandom(5) });
@@ -194,7 +194,7 @@ describe('traces of HTTP requests', { timeout: 120_000 }, () => {
     assert.deepEqual(wait?.attributes['funknode.reasons'], ['no-owner']);
   });
 
-  it('have one `traceparent` where `fetch` is instrumented, too', async () => {
+  it('have a single `traceparent` even when `fetch` is also instrumented', async () => {
     using spans = new RecordedSpans();
     const instrument = (message: unknown): void =>
       (message as { request: { addHeader(name: string, value: string): void } }).request.addHeader(
@@ -247,12 +247,12 @@ describe('traces of gRPC calls', { timeout: 120_000 }, () => {
     return sent;
   };
 
-  it('pass the metadata on as it came when the application has no tracer', async () => {
+  it('propagate their metadata unchanged when the application has no tracer', async () => {
     assert.equal((await client.say(1, 'hello', { metadata: metadata() })).echo?.node, 'n2');
     assert.deepEqual([heard.get('traceparent'), heard.get('tracestate')], [[SENT.traceparent], [SENT.tracestate]]);
   });
 
-  it('have a span for what goes to another node, with the wait for a move', async () => {
+  it('have a span for a forwarded call, including the wait for a move', async () => {
     using spans = new RecordedSpans();
     cluster.pause('n2');
     const said = client.say(1, 'hello', { metadata: metadata() });
@@ -277,7 +277,7 @@ describe('traces of gRPC calls', { timeout: 120_000 }, () => {
     assert.equal(active, span?.spanContext().spanId);
   });
 
-  it('begin at the client, with an event for each refusal', async () => {
+  it('start at the client, with an event for each rejection', async () => {
     using spans = new RecordedSpans();
     await using server = await new EchoServer('n1').start();
     let refusals = 0;

@@ -5,7 +5,7 @@ import type { LogIndex, NodeId } from '../../../src/model/ids.ts';
 import { decideRoute, type RouteFacts, type RouteQuestion } from '../../../src/api/routing/route-decision.ts';
 import { fakeShardMap } from '../../fake-node-handle.ts';
 
-/** A router at `self` whose map, of this version, gives the only shard to `owner`. */
+/** Returns the state of a router on `self` whose map has the given version and assigns the only shard to `owner`. */
 function routerAt(self: string, owner: string, version: number, ports: Readonly<Record<string, number>>): RouteFacts {
   const endpointOf = (node: NodeId): Endpoint | undefined =>
     ports[node] === undefined ? undefined : { host: '10.0.0.1', port: ports[node] };
@@ -17,7 +17,7 @@ function question(hops: number, map?: number): RouteQuestion {
   return { shardOf: () => 0, hops, map: map as LogIndex | undefined, wantsRedirect: false };
 }
 
-it('a request follows a shard that moves again and again, and is refused when it goes in a circle', () => {
+it('follows a shard that moves repeatedly, but rejects a request that is in a loop', () => {
   const ports = { n1: 1, n2: 2 };
   for (let hops = 0; hops < 8; hops++) {
     const [self, owner] = hops % 2 === 0 ? ['n1', 'n2'] : ['n2', 'n1'];
@@ -31,7 +31,7 @@ it('a request follows a shard that moves again and again, and is refused when it
     assert.equal(decideRoute(routerAt('n1', 'n2', 10, ports), asked).kind, 'refuse');
 });
 
-it('a router does not send to itself what is for a node whose port it has got', () => {
+it("does not forward to itself when it has taken over the owner's port", () => {
   const decision = decideRoute(routerAt('n1', 'n2', 10, { n1: 1, n2: 1 }), question(0));
   assert.deepEqual([decision.kind, 'reason' in decision && decision.reason], ['wait', 'no-endpoint']);
 });

@@ -8,7 +8,7 @@ const reader =
     values[name];
 
 describe('route headers', () => {
-  it('says of a request where it comes from, and nothing when nobody routed it', () => {
+  it("describe a request's routing history, and have defaults for an unrouted request", () => {
     assert.deepEqual(headers.readRouteRequest(reader({})), {
       shard: undefined,
       hops: 0,
@@ -24,7 +24,7 @@ describe('route headers', () => {
     assert.deepEqual(headers.readRouteRequest(routed), { shard: 0, hops: 2, map: 4711, wantsRedirect: true });
   });
 
-  it('takes hops that are no number for too many, and all else that is garbled for absent', () => {
+  it('treat a non-numeric hop count as too many hops, and other malformed values as absent', () => {
     for (const garbage of ['', '-1', '1.5', 'x', ' 1', '1e3', '99999999999999999', '9007199254740993']) {
       const read = headers.readRouteRequest(
         reader({ [headers.HEADER_HOPS]: garbage, [headers.HEADER_SHARD]: garbage, [headers.HEADER_MAP]: garbage }),
@@ -34,7 +34,7 @@ describe('route headers', () => {
     assert.ok(headers.readRouteRequest(reader({ [headers.HEADER_HOPS]: 'x' })).hops > headers.HOPS_MAX);
   });
 
-  it('says of an answer who served it, or where the shard is', () => {
+  it("identify the node that served a response, or the shard's location", () => {
     const moved = reader({
       [headers.HEADER_OWNER]: 'n2',
       [headers.HEADER_EPOCH]: '17',

@@ -1,4 +1,4 @@
-/** `cluster:///` for clients of grpc-js, against real servers on loopback and a painted cluster. */
+/** Tests the `cluster:///` scheme for grpc-js clients, with real servers on loopback and a fake cluster. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, it } from 'node:test';
@@ -20,7 +20,7 @@ afterEach(() => {
   while (open.length > 0) open.pop()?.();
 });
 
-/** An authority of its own, so that no test meets another's source. */
+/** Registers the source under a unique URI authority, so that tests do not share sources. */
 function served(source: FakeSource): string {
   authorities += 1;
   const authority = `t${authorities}`;
@@ -60,14 +60,17 @@ async function whoAnswers(to: EchoClient, calls = 12): Promise<string[]> {
 
 const PATIENCE_MS = 60_000;
 
-/** Whatever was put off until the present turn of the event loop is over has been done; a timer alone may come before it. */
+/**
+ * Waits for work that was deferred to the end of the current event loop turn. A timer alone could fire before that
+ * work.
+ */
 async function soon(): Promise<void> {
   await sleep(5);
   await new Promise((done) => setImmediate(done));
 }
 
-describe('the resolver interface of grpc-js, which is experimental', () => {
-  it('is what cluster-resolver.ts was written against', () => {
+describe('the experimental resolver interface of grpc-js', () => {
+  it('matches what cluster-resolver.ts was written against', () => {
     assert.equal(typeof experimental.registerResolver, 'function');
     assert.equal(experimental.registerResolver.length, 2);
     assert.equal(typeof experimental.createResolver, 'function');
@@ -76,7 +79,7 @@ describe('the resolver interface of grpc-js, which is experimental', () => {
     assert.equal(experimental.uriToString(target), 'cluster://interface/ep.echo');
   });
 
-  it('gives addresses as a status-or of endpoints, with attributes, service config and note behind it, never from within', async () => {
+  it('receives a StatusOr of endpoints, then attributes, a service config and a note, and never synchronously', async () => {
     const source = new FakeSource();
     source.showNodes({ a: { 'ep.echo': '10.0.0.1:70' } });
     const uri = { scheme: CLUSTER_SCHEME, authority: served(source).slice('cluster://'.length, -1), path: 'ep.echo' };
@@ -88,7 +91,7 @@ describe('the resolver interface of grpc-js, which is experimental', () => {
     const addresses = [{ addresses: [{ host: '10.0.0.1', port: 70 }] }];
     const config = { ok: true, value: { loadBalancingConfig: [{ round_robin: {} }], methodConfig: [] } };
     assert.deepEqual(told, [[{ ok: true, value: addresses }, {}, config, '']]);
-    // Asked again without news, it says nothing: an answer would begin a loop.
+    // If nothing has changed, the resolver stays silent, because a response would cause a loop.
     for (let again = 0; again < 10; again++) resolver.updateResolution();
     source.tellAgain();
     await soon();
@@ -98,7 +101,7 @@ describe('the resolver interface of grpc-js, which is experimental', () => {
     source.showNodes({ a: { 'ep.echo': '10.0.0.2:70' } });
     await soon();
     assert.equal(told.length, 1);
-    // A channel that fell idle begins anew.
+    // A channel that became idle starts resolving again.
     resolver.updateResolution();
     await soon();
     assert.equal(told.length, 2);
@@ -107,7 +110,7 @@ describe('the resolver interface of grpc-js, which is experimental', () => {
 });
 
 describe('cluster:///ep.name', () => {
-  it('stays in its zone while a node lives there', async () => {
+  it('stays in its zone while the zone has a live node', async () => {
     const [near, far] = (await servers('near', 'far')) as [EchoServer, EchoServer];
     const source = new FakeSource();
     const far1 = { 'ep.echo': far.address, zone: 'b' };
@@ -120,7 +123,7 @@ describe('cluster:///ep.name', () => {
     assert.deepEqual(await whoAnswers(to), ['far']);
   });
 
-  it('takes turns over all live endpoints, by either form of the name', async () => {
+  it('balances round-robin over all live endpoints, with either form of the name', async () => {
     const source = new FakeSource();
     const at = served(source);
     const running = await servers('a', 'b', 'c');
@@ -129,7 +132,7 @@ describe('cluster:///ep.name', () => {
     assert.deepEqual(await whoAnswers(client(`${at}echo`)), ['a', 'b', 'c']);
   });
 
-  it('follows endpoints that come, change and go, and several clients share one source', async () => {
+  it('tracks added, changed and removed endpoints for several clients that share a source', async () => {
     const source = new FakeSource();
     const at = served(source);
     const [a, b, c] = (await servers('a', 'b', 'c')) as [EchoServer, EchoServer, EchoServer];
@@ -139,7 +142,7 @@ describe('cluster:///ep.name', () => {
     show(source, [a, b]);
     await sleep(50);
     for (const one of both) assert.deepEqual(await whoAnswers(one), ['a', 'b']);
-    // The node b publishes another address: the old one is kept by nobody, though its server still runs.
+    // Node b publishes a new address. No client keeps the old one, although its server is still running.
     source.showNodes({ a: { 'ep.echo': a.address }, b: { 'ep.echo': c.address } });
     await sleep(50);
     for (const one of both) assert.deepEqual(await whoAnswers(one), ['a', 'c']);
@@ -149,7 +152,7 @@ describe('cluster:///ep.name', () => {
     assert.equal(source.listenerCount, 1);
   });
 
-  it('counts an address once that two nodes publish, and leaves out what is no address and who is not alive', async () => {
+  it('deduplicates addresses, and skips invalid addresses and nodes that are not alive', async () => {
     const source = new FakeSource();
     const uri = { scheme: CLUSTER_SCHEME, authority: served(source).slice('cluster://'.length, -1), path: 'echo' };
     const told: unknown[] = [];
@@ -169,7 +172,7 @@ describe('cluster:///ep.name', () => {
     resolver.destroy();
   });
 
-  it('waits for a source that is late, and for no longer than the deadline of the call', async () => {
+  it("waits for a slow source until the call's deadline", async () => {
     const source = new FakeSource();
     const at = served(source);
     const [a] = (await servers('a')) as [EchoServer];
@@ -182,7 +185,7 @@ describe('cluster:///ep.name', () => {
     assert.equal((await waiting).by, 'a');
   });
 
-  it('says at once that nobody publishes the name, and works as soon as somebody does', async () => {
+  it('fails immediately if no node publishes the name, and recovers as soon as one does', async () => {
     const source = new FakeSource();
     const at = served(source);
     const [a] = (await servers('a')) as [EchoServer];
@@ -197,7 +200,7 @@ describe('cluster:///ep.name', () => {
     await until('it is refused', async () => (await say(to)).code === status.UNAVAILABLE || 'answered', PATIENCE_MS);
   });
 
-  it('no update breaks a connection that stays, nor a call that is under way', async () => {
+  it('preserves remaining connections and in-flight calls across updates', async () => {
     const source = new FakeSource();
     const at = served(source);
     const [a, b] = (await servers('a', 'b')) as [EchoServer, EchoServer];
@@ -219,7 +222,7 @@ describe('cluster:///ep.name', () => {
       await sleep(20);
     }
     chat.write('2');
-    // Even its own server's withdrawal lets it end.
+    // The call completes even if its own server is withdrawn.
     show(source, [b]);
     await sleep(20);
     chat.write('3');
@@ -229,7 +232,7 @@ describe('cluster:///ep.name', () => {
     assert.equal(a.peers.size, 1, `connections to a: ${[...a.peers].join(' ')}`);
   });
 
-  it('survives the death of any server without a failed call, and is back at one that restarts within a second or two', async () => {
+  it('survives the failure of any server without a failed call, and reconnects within a second or two of its restart', async () => {
     const source = new FakeSource();
     const at = served(source);
     const running = await servers('a', 'b', 'c');
@@ -238,7 +241,7 @@ describe('cluster:///ep.name', () => {
     await whoAnswers(to);
     for (const victim of running) {
       victim.kill();
-      // Gossip takes its seconds: the source still shows the dead one.
+      // Gossip takes a few seconds to detect a failure, so the source still lists the dead server.
       const others = running.filter((one) => one !== victim).map((one) => one.name);
       assert.deepEqual(await whoAnswers(to, 30), others);
       await victim.start();
@@ -250,7 +253,7 @@ describe('cluster:///ep.name', () => {
     }
   });
 
-  it('a dead server is dialled a few times, not in a loop', async () => {
+  it('redials a dead server a few times instead of in a tight loop', async () => {
     const source = new FakeSource();
     const at = served(source);
     let asked = 0;
@@ -269,7 +272,7 @@ describe('cluster:///ep.name', () => {
     assert.ok(asked < 10, `the source was asked ${asked} times`);
   });
 
-  it('refuses a second source for one authority, and takes one when the first has ended', async () => {
+  it('rejects a second source for the same authority until the first is unregistered', async () => {
     const [first, second] = [new FakeSource(), new FakeSource()];
     const end = serveClusterScheme(first, { authority: 'taken' });
     open.push(end);
@@ -287,7 +290,7 @@ describe('cluster:///ep.name', () => {
     assert.deepEqual(await whoAnswers(to), ['b']);
   });
 
-  it('lets a service config of the channel stand', async () => {
+  it("honors the channel's own service config", async () => {
     const source = new FakeSource();
     const at = served(source);
     show(source, await servers('a', 'b', 'c'));

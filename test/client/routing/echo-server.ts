@@ -1,4 +1,7 @@
-/** A real grpc-js server on loopback that says who it is, to be killed and started again at the same port. */
+/**
+ * A real grpc-js server on loopback that identifies itself in its responses. It can be killed and restarted on the same
+ * port.
+ */
 import {
   type Client,
   type ClientOptions,
@@ -36,17 +39,17 @@ function method(name: string, stream: Shape = {}): MethodDefinition<string, stri
   };
 }
 
-/** Text in, text out; every answer begins with the name of the server. */
+/** Requests and responses are strings. Every response starts with the server's name. */
 export const ECHO: ServiceDefinition = {
   say: method('Say'),
-  /** Answers after the time in its text, in milliseconds. */
+  /** Responds after the number of milliseconds given in the request. */
   wait: method('Wait'),
   chat: method('Chat', { request: true, response: true }),
-  /** Each letter of the request. */
+  /** Streams each letter of the request. */
   list: method('List', { response: true }),
 };
 
-/** What a client of {@link ECHO} looks like, whichever way it was generated. */
+/** The interface of an {@link ECHO} client, regardless of how it was generated. */
 export interface EchoClient extends Client {
   say(text: string, metadata: Metadata, options: object, done: (error: Error | null, answer?: string) => void): unknown;
   wait(
@@ -68,16 +71,16 @@ export function echoClient(target: string, options: ClientOptions): EchoClient {
 
 export class EchoServer implements AsyncDisposable {
   readonly name: string;
-  /** The other ends of all connections that ever carried a request. */
+  /** The remote addresses of all connections that have carried a request. */
   readonly peers: Set<string> = new Set();
-  /** Requests that reached a handler. */
+  /** The number of requests that reached a handler. */
   handled = 0;
-  /** The metadata of the last one. */
+  /** The metadata of the most recent request. */
   lastMetadata: Metadata | undefined;
   port = 0;
-  /** `wait` sends its headers before it waits. */
+  /** Whether `wait` sends its headers before it waits. */
   headersFirst = false;
-  /** In place of an answer, for those it is not undefined for: what a router would say. */
+  /** Simulates a router. If it returns an error, the server sends that error instead of a response. */
   refuse: (metadata: Metadata, method: string) => { code: status; details: string; metadata: Metadata } | undefined =
     () => undefined;
   #server: Server | undefined;
@@ -90,7 +93,7 @@ export class EchoServer implements AsyncDisposable {
     return `127.0.0.1:${this.port}`;
   }
 
-  /** At the port it had before, if it ran before. */
+  /** Starts the server, reusing its previous port if it has run before. */
   async start(): Promise<this> {
     const server = new Server();
     server.addService(ECHO, {
@@ -127,7 +130,7 @@ export class EchoServer implements AsyncDisposable {
     return this;
   }
 
-  /** At once, and without a word: connections are cut. */
+  /** Stops the server immediately, dropping its connections without notice. */
   kill(): void {
     this.#server?.forceShutdown();
     this.#server = undefined;
@@ -147,14 +150,14 @@ export class EchoServer implements AsyncDisposable {
 }
 
 export interface Said {
-  /** The name of the server; empty when it failed. */
+  /** The name of the server that responded, or an empty string if the call failed. */
   readonly by: string;
   readonly text: string;
   readonly code: number;
   readonly details: string;
 }
 
-/** One unary call; never rejects. */
+/** Makes one unary call. The promise never rejects. */
 export function say(
   client: EchoClient,
   text: string,

@@ -1,4 +1,4 @@
-/** A cluster that a test paints: what it shows, and when it says so. */
+/** A fake cluster source. The test controls its contents and when it notifies listeners. */
 import { Listeners } from '../../../src/base/listeners.ts';
 import type { ClusterState, ClusterSource } from '../../../src/model/cluster-source.ts';
 import type { ClusterId, NodeId } from '../../../src/model/ids.ts';
@@ -8,7 +8,6 @@ export class FakeSource implements ClusterSource {
   readonly #listeners: Listeners = new Listeners();
   #picture: ClusterState | undefined;
 
-  /** How many listen. */
   get listenerCount(): number {
     return this.#listeners.size;
   }
@@ -21,7 +20,7 @@ export class FakeSource implements ClusterSource {
     return this.#listeners.add(listener);
   }
 
-  /** Shows the fields given, and those before; tells everyone. */
+  /** Merges the given fields into the current state, and notifies all listeners. */
   show(patch: Partial<ClusterState>): void {
     const nothing: ClusterState = {
       clusterName: 'demo',
@@ -34,7 +33,7 @@ export class FakeSource implements ClusterSource {
     this.#listeners.call();
   }
 
-  /** Nodes by name, each with the tags given. */
+  /** Sets the cluster's nodes from a map of node names to tags. */
   showNodes(
     nodes: Readonly<Record<string, Readonly<Record<string, string>>>>,
     status: FakeMember['status'] = 'alive',

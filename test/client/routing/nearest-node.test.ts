@@ -1,4 +1,4 @@
-/** Clients that know their zone: its nodes first, others by load. */
+/** Tests zone-aware clients, which prefer nodes in their own zone and use other nodes depending on load. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { NearestNode } from '../../../src/client/routing/nearest-node.ts';
@@ -20,14 +20,14 @@ function chosenBy(cache: OwnerCache): Target {
 }
 
 describe('a client in a zone', () => {
-  it('asks the nodes there in turn, and none elsewhere while they have little to do', () => {
+  it('spreads requests over the nodes in its zone, and uses no others while they are lightly loaded', () => {
     const { cache } = cacheFor('a', { n1: 'a', n2: 'a', n3: 'b' });
     const asked = Array.from({ length: 100 }, () => chosenBy(cache).node);
     assert.deepEqual([...new Set(asked)].sort(), ['n1', 'n2']);
     assert.ok(asked.filter((node) => node === 'n1').length >= 30);
   });
 
-  it('asks others, too, when those there have much to do, and comes back', () => {
+  it('spills over to other zones under heavy load, and returns afterwards', () => {
     const { cache } = cacheFor('a', { n1: 'a', n2: 'b' });
     const underWay = Array.from({ length: 100 }, () => {
       const target = chosenBy(cache);
@@ -40,7 +40,7 @@ describe('a client in a zone', () => {
     assert.equal(chosenBy(cache).node, 'n1');
   });
 
-  it('leaves a node that does not answer alone, and takes any where its zone has none', () => {
+  it('avoids an unresponsive node, and uses any node if its zone has none', () => {
     const { cache, source } = cacheFor('a', { n1: 'a', n2: 'b', n3: 'c' });
     cache.shun(chosenBy(cache));
     assert.notEqual(chosenBy(cache).node, 'n1');
@@ -50,7 +50,7 @@ describe('a client in a zone', () => {
     assert.equal(chosenBy(cache).node, 'n2');
   });
 
-  it('goes to the owner of a key, wherever that is', () => {
+  it('sends a request with a key to the owner, regardless of zone', () => {
     const { cache, source } = cacheFor('a', { n1: 'a', n2: 'b' });
     source.show({ shardMap: fakeShardMap(['n1', 'n2'], 12) });
     const target = cache.choose(() => 1);
@@ -58,7 +58,7 @@ describe('a client in a zone', () => {
     assert.equal(target.node, 'n2');
   });
 
-  it('tries a node that did not answer again after five seconds', () => {
+  it('retries an unresponsive node after five seconds', () => {
     const nearest = new NearestNode();
     const nodes = [
       { node: 'n1', isNear: true },

@@ -1,4 +1,4 @@
-/** Clients that go straight to the owner, against real servers on loopback and a painted cluster. */
+/** Tests clients that call the shard owner directly, with real servers on loopback and a fake cluster. */
 import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -25,7 +25,9 @@ interface Rig {
   readonly client: EchoClient;
 }
 
-/** Servers of these names, and ten shards dealt to them in turn: shard 0 to the first. */
+/**
+ * Starts servers with the given names. Ten shards are assigned to them round-robin, starting with shard 0 on the first.
+ */
 async function rig(names: readonly string[], options: Partial<ShardCallsOptions> = {}): Promise<Rig> {
   const servers = await Promise.all(names.map((name) => new EchoServer(name).start()));
   const source = new FakeSource();
@@ -66,7 +68,7 @@ function refusal(reason: string, headers: Readonly<Record<string, string>> = {})
 }
 
 describe('calls to the owner of a shard', () => {
-  it('go straight to it, with shard and map in their headers', async () => {
+  it('go directly to the owner, with the shard and map version in their headers', async () => {
     const at = await rig(['a', 'b']);
     show(at, ['a', 'b']);
     for (let shard = 0; shard < 10; shard++) {
@@ -79,14 +81,14 @@ describe('calls to the owner of a shard', () => {
     assert.deepEqual(at.calls.counts(), { calls: 10, retries: {}, refused: 0, waiting: 0, channels: 2 });
   });
 
-  it('ask for a redirect when told to', async () => {
+  it('request a redirect if configured to', async () => {
     const at = await rig(['a'], { redirect: true });
     show(at, ['a']);
     await say(at.client, '1');
     assert.deepEqual(at.servers[0]?.lastMetadata?.get('funknode-redirect'), ['1']);
   });
 
-  it('without a key go to any node in turn, and by the metadata of the call where that names a shard', async () => {
+  it('are balanced round-robin if they have no key, unless their metadata names a shard', async () => {
     const at = await rig(['a', 'b'], { shardOf: {} });
     show(at, ['a', 'b']);
     const all = new Set<string>();
@@ -97,7 +99,7 @@ describe('calls to the owner of a shard', () => {
     for (let call = 0; call < 4; call++) assert.equal((await say(at.client, 'x', { metadata })).by, 'b');
   });
 
-  it('stream both ways and one way, whatever the first message comes', async () => {
+  it('support bidirectional and one-way streams, regardless of when the first message is sent', async () => {
     const at = await rig(['a', 'b']);
     show(at, ['a', 'b']);
     const chat = at.client.chat(new Metadata());
@@ -119,7 +121,7 @@ describe('calls to the owner of a shard', () => {
     assert.deepEqual(listed, ['a:1', 'a:2']);
   });
 
-  it('a key that is none ends the call as the caller’s mistake', async () => {
+  it('fail with INVALID_ARGUMENT if the key is invalid', async () => {
     const at = await rig(['a']);
     show(at, ['a']);
     const refused = await say(at.client, 'not a number');
@@ -127,7 +129,7 @@ describe('calls to the owner of a shard', () => {
     assert.equal(at.servers[0]?.handled, 0);
   });
 
-  it('wait for a source that is late, and no longer than their deadline', async () => {
+  it('wait for a slow source until their deadline', async () => {
     const at = await rig(['a']);
     const expired = await say(at.client, '1', { timeoutMs: 60 });
     assert.equal(expired.code, status.DEADLINE_EXCEEDED);
@@ -140,7 +142,7 @@ describe('calls to the owner of a shard', () => {
 });
 
 describe('a shard that has moved', () => {
-  it('is followed by the hint of the answer at once, and for later calls, until the map knows', async () => {
+  it('is found through the hint in the response, which later calls also use until the map catches up', async () => {
     const at = await rig(['a', 'b']);
     const [a, b] = at.servers as [EchoServer, EchoServer];
     show(at, ['a']);
@@ -150,24 +152,24 @@ describe('a shard that has moved', () => {
     assert.deepEqual(at.calls.counts().retries, { moved: 1 });
     assert.equal((await say(at.client, '1')).by, 'b');
     assert.deepEqual(at.calls.counts().retries, { moved: 1 }, 'the second call knew');
-    // A map as new as the hint takes its place.
+    // A map that is at least as new as the hint replaces it.
     a.refuse = () => undefined;
     show(at, ['a'], 50);
     assert.equal((await say(at.client, '1')).by, 'a');
   });
 
-  it('is learned from an answer that was passed on, too', async () => {
+  it('is also discovered from a proxied response', async () => {
     const at = await rig(['a', 'b']);
     const [a] = at.servers as [EchoServer];
     show(at, ['a']);
-    // As if a had proxied: the answer names b as who served.
+    // Simulate node a proxying the call, so that the response names b as the serving node.
     const end = refusal('bad-key', { 'funknode-owner': 'b' });
     a.refuse = () => end;
     assert.equal((await say(at.client, '1')).details, 'refused: bad-key');
     assert.equal((await say(at.client, '1')).by, 'b');
   });
 
-  it('streams whose messages are all held follow it, too', async () => {
+  it('is followed by streams whose messages are all still buffered', async () => {
     const at = await rig(['a', 'b']);
     const [a, b] = at.servers as [EchoServer, EchoServer];
     show(at, ['a']);
@@ -188,7 +190,7 @@ describe('a shard that has moved', () => {
     );
   });
 
-  it('is waited for while nobody has it, and the call goes as soon as the map says who', async () => {
+  it('delays calls while it has no owner, until the map names one', async () => {
     const at = await rig(['a', 'b']);
     const [a] = at.servers as [EchoServer];
     show(at, ['a']);
@@ -198,10 +200,10 @@ describe('a shard that has moved', () => {
       return refusal('moving');
     };
     const waiting = say(at.client, '1');
-    // The first refusal comes over a connection that is yet to be made.
+    // The first refusal has to wait for the connection to be established.
     for (const end = performance.now() + 60_000; refusals === 0 && performance.now() < end; ) await sleep(5);
     await sleep(150);
-    // The call may just be on its way once more.
+    // The call may be in the middle of a retry.
     for (const end = performance.now() + 60_000; at.calls.counts().waiting === 0 && performance.now() < end; )
       await sleep(1);
     assert.equal(at.calls.counts().waiting, 1);
@@ -213,7 +215,7 @@ describe('a shard that has moved', () => {
     assert.equal(at.source.listenerCount, 1, 'the room listens to nothing while it is empty');
   });
 
-  it('nodes that send a call round in a ring are asked ever more slowly', async () => {
+  it('is retried with increasing back-off if nodes redirect in a loop', async () => {
     const at = await rig(['a', 'b']);
     const [a, b] = at.servers as [EchoServer, EchoServer];
     show(at, ['a']);
@@ -229,7 +231,7 @@ describe('a shard that has moved', () => {
     assert.ok(asked > 4 && asked < 60, `asked ${asked} times`);
   });
 
-  it('only so many calls wait; the next is refused at once, and seats are given back', async () => {
+  it('has a bounded call queue that rejects further calls immediately and frees slots afterwards', async () => {
     const at = await rig(['a'], { queuedMax: 3 });
     const held = [1, 2, 3].map((shard) => say(at.client, String(shard)));
     await sleep(20);
@@ -245,7 +247,7 @@ describe('a shard that has moved', () => {
     assert.equal(at.calls.counts().waiting, 0);
   });
 
-  it('a call without a deadline waits for its patience; a cancelled one leaves at once', async () => {
+  it('holds a call without a deadline until patienceMs elapses, and drops a canceled call immediately', async () => {
     const at = await rig(['a'], { waitTimeoutMs: 80 });
     const said = await new Promise<{ code?: number }>((resolve) => {
       at.client.say('1', new Metadata(), {}, (error) => resolve((error ?? {}) as { code?: number }));
@@ -262,13 +264,14 @@ describe('a shard that has moved', () => {
 });
 
 describe('an owner that dies', () => {
-  it('costs calls that were not sent nothing but time: they go to the next owner', async () => {
+  it('only delays unsent calls, which go to the next owner', async () => {
     const at = await rig(['a', 'b']);
     const [a, b] = at.servers as [EchoServer, EchoServer];
     show(at, ['a', 'b']);
     assert.equal((await say(at.client, '0')).by, 'a');
     a.kill();
-    // The client needs several turns of the event loop to notice the closed connection; on a busy machine one timer may take only one.
+    // The client needs several event loop turns to notice the closed connection. On a busy machine, a single timer may
+    // span only one turn.
     for (let turn = 0; turn < 20; turn++) await sleep(2);
     const waiting = Array.from({ length: 20 }, () => say(at.client, '0'));
     await sleep(200);
@@ -278,7 +281,7 @@ describe('an owner that dies', () => {
     assert.equal(b.handled, 21);
   });
 
-  it('and comes back at its address is used again within a second or two', async () => {
+  it('is used again within a second or two of restarting at the same address', async () => {
     const at = await rig(['a']);
     const [a] = at.servers as [EchoServer];
     show(at, ['a']);
@@ -292,7 +295,7 @@ describe('an owner that dies', () => {
     assert.ok(performance.now() - began < 3_000);
   });
 
-  it('a call that was under way is not sent again, unless its method is said to bear it', async () => {
+  it('causes an in-flight call to be retried only if its method is declared idempotent', async () => {
     const [none, wait] = [[], ['/test.Echo/Wait']];
     for (const [idempotent, headersFirst] of [
       [none, false],
@@ -302,7 +305,7 @@ describe('an owner that dies', () => {
     ] as const) {
       const at = await rig(['a', 'b'], { idempotent });
       const [a, b] = at.servers as [EchoServer, EchoServer];
-      // A connection may break in the middle of an answer, too.
+      // A connection can also break in the middle of a response.
       a.headersFirst = headersFirst;
       show(at, ['a']);
       const answered = new Promise<{ code: number; by: string }>((resolve) => {
@@ -319,7 +322,7 @@ describe('an owner that dies', () => {
     }
   });
 
-  it('an error of the application is the caller’s, and is never tried again', async () => {
+  it('is not confused with an application error, which is returned to the caller and never retried', async () => {
     const at = await rig(['a']);
     const [a] = at.servers as [EchoServer];
     show(at, ['a']);
@@ -329,7 +332,7 @@ describe('an owner that dies', () => {
 });
 
 describe('channels to owners', () => {
-  it('are closed when their address is published no more; what is under way ends first', async () => {
+  it('are closed after in-flight calls complete if their address is no longer published', async () => {
     const at = await rig(['a', 'b']);
     const [a, b] = at.servers as [EchoServer, EchoServer];
     show(at, ['a', 'b']);
@@ -349,7 +352,7 @@ describe('channels to owners', () => {
     assert.equal(a.handled, 2);
   });
 
-  it('waitForReady of a client waits until somebody can be asked', async () => {
+  it('make waitForReady wait until a node is available', async () => {
     const at = await rig(['a']);
     const late = new Promise<Error | undefined>((resolve) => at.client.waitForReady(new Date(0), resolve));
     assert.ok((await late) instanceof Error);
@@ -360,7 +363,7 @@ describe('channels to owners', () => {
     assert.equal(await ready, undefined);
   });
 
-  it('close refuses those that wait and all that come after', async () => {
+  it('reject waiting and subsequent calls once closed', async () => {
     const at = await rig(['a']);
     const waiting = say(at.client, '0');
     await sleep(10);
@@ -370,7 +373,7 @@ describe('channels to owners', () => {
   });
 });
 
-describe('errors of a single call', () => {
+describe('per-call error handling', () => {
   it('fails a waiting call whose channel cannot be created', async () => {
     const at = await rig(['a'], { channelOptions: { 'grpc.service_config': '{' } });
     const said = say(at.client, '1');

@@ -1,4 +1,4 @@
-/** HTTP requests to the owner, against real servers on loopback and a painted cluster. */
+/** Tests HTTP requests to the shard owner, with real servers on loopback and a fake cluster. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -20,9 +20,9 @@ class NamedServer {
   seen: IncomingMessage[] = [];
   bodies: string[] = [];
   port = 0;
-  /** Headers of a refusal, in place of an answer. */
+  /** Returns the headers of a refusal to send instead of a response. */
   refuse: () => Readonly<Record<string, string>> | undefined = () => undefined;
-  /** Breaks the connection after the request was read. */
+  /** Whether the server drops the connection after reading the request. */
   breaks = false;
   #server: Server | undefined;
 
@@ -83,7 +83,10 @@ function show(source: FakeSource, servers: readonly NamedServer[], owners: reado
   source.show({ shardMap: fakeShardMap(owners, 10, version) });
 }
 
-/** Where packets go unanswered, as at a host that is gone: a stopped process whose queue of connections is full. */
+/**
+ * Returns a port that ignores packets, like a host that is down. It belongs to a suspended process whose connection
+ * backlog is full.
+ */
 async function silentPort(): Promise<number> {
   const program = `require('net').createServer().listen({ port: 0, host: '127.0.0.1', backlog: 1 }, function () { console.log(this.address().port) })`;
   const child = spawn(process.execPath, ['-e', program], { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -102,7 +105,7 @@ async function silentPort(): Promise<number> {
 const of = (key: number) => ({ shardOf: (count: number) => shardOfInteger(key, count) });
 
 describe('fetch by shard', () => {
-  it('asks the owner, with path, query, body and headers of its own', async () => {
+  it('sends the path, query, body and custom headers to the owner', async () => {
     const { source, servers, web } = await rig(['a', 'b'], { redirect: true });
     show(source, servers, ['a', 'b']);
     const response = await web.fetch('/cart?x=1', { ...of(13), method: 'POST', body: 'apple', headers: { mine: '1' } });
@@ -114,14 +117,14 @@ describe('fetch by shard', () => {
     );
   });
 
-  it('without a key asks any node in turn', async () => {
+  it('balances requests without a key round-robin', async () => {
     const { source, servers, web } = await rig(['a', 'b']);
     show(source, servers, ['a', 'b']);
     const texts = [await web.fetch('/'), await web.fetch('/')].map((response) => response.text());
     assert.deepEqual((await Promise.all(texts)).sort(), ['a:/:', 'b:/:']);
   });
 
-  it('follows "moved" at once with the hint, body and all, and remembers it', async () => {
+  it('follows a "moved" hint immediately, resends the body, and remembers the hint', async () => {
     const { source, servers, web } = await rig(['a', 'b']);
     const [a, b] = servers as [NamedServer, NamedServer];
     show(source, servers, ['a']);
@@ -134,14 +137,14 @@ describe('fetch by shard', () => {
     const post = async (): Promise<string> =>
       await (await web.fetch('/x', { ...of(1), method: 'POST', body: 'apple' })).text();
     assert.equal(await post(), 'b:/x:apple');
-    // The Fetch standard itself asks once more after a 421.
+    // The Fetch standard itself retries once after a 421.
     const asked = a.seen.length;
     assert.ok(asked <= 2);
     assert.equal(await post(), 'b:/x:apple');
     assert.equal(a.seen.length, asked, 'the second request knew');
   });
 
-  it('waits while the owner is dead or the shard has none, and goes on with the next map', async () => {
+  it('waits while the owner is dead or the shard has no owner, and continues with the next map', async () => {
     const { source, servers, web } = await rig(['a', 'b']);
     const [a, b] = servers as [NamedServer, NamedServer];
     show(source, servers, ['a']);
@@ -164,7 +167,7 @@ describe('fetch by shard', () => {
     assert.deepEqual([await response.text(), mock.callCount()], ['a:/x:apple', 2]);
   });
 
-  it('leaves a host that has vanished after a second, when its shards have moved', async () => {
+  it('gives up on an unreachable host after a second if its shards have moved', async () => {
     const { source, servers, web } = await rig(['a', 'b']);
     const [a, b] = servers as [NamedServer, NamedServer];
     const silent = await silentPort();
@@ -178,7 +181,7 @@ describe('fetch by shard', () => {
     assert.ok(performance.now() - from < 6_000, `${performance.now() - from} ms`);
   });
 
-  it('sends again after a break what is idempotent, and nothing else', async () => {
+  it('retries only idempotent requests after a broken connection', async () => {
     const { source, servers, web } = await rig(['a']);
     const [a] = servers as [NamedServer];
     show(source, servers, ['a']);
@@ -191,7 +194,7 @@ describe('fetch by shard', () => {
     assert.equal(await (await waiting).text(), 'a:/x:');
   });
 
-  it('gives a refusal that is not about the owner to the caller', async () => {
+  it('returns a refusal that is unrelated to ownership to the caller', async () => {
     const { source, servers, web } = await rig(['a']);
     const [a] = servers as [NamedServer];
     show(source, servers, ['a']);
@@ -199,7 +202,7 @@ describe('fetch by shard', () => {
     assert.equal((await web.fetch('/x', of(1))).status, 421);
   });
 
-  it('ends by signal, by patience, and when too many wait', async () => {
+  it('fails on abort, on timeout, and when the queue is full', async () => {
     const { web } = await rig([], { queuedMax: 1, waitTimeoutMs: 300 });
     const aborter = new AbortController();
     const aborted = web.fetch('/x', { ...of(1), signal: aborter.signal });
@@ -210,7 +213,7 @@ describe('fetch by shard', () => {
     assert.equal(web.waiting, 0);
   });
 
-  it('throws what the shard function throws', async () => {
+  it('propagates errors from the shard function', async () => {
     const { source, servers, web } = await rig(['a']);
     show(source, servers, ['a']);
     await assert.rejects(web.fetch('/x', of(-1)), { code: 'FUNK_SHARD_KEY' });
@@ -230,7 +233,7 @@ describe('fetch by shard with unusual arguments', () => {
       assert.equal(await (await web.fetch(path, of(0))).text(), `a:${sent}:`);
   });
 
-  it('does not repeat a request whose body is a stream of Node.js', async () => {
+  it('does not retry a request whose body is a Node.js stream', async () => {
     const { source, servers, web } = await rig(['a'], { waitTimeoutMs: 2_000 });
     const [a] = servers as [NamedServer];
     show(source, servers, ['a']);

@@ -1,4 +1,7 @@
-/** Compiles the library and the programs of a released commit into a directory, unless it exists. Arguments: the commit and the directory. */
+/**
+ * Compiles the library and the programs of a released commit into a directory, unless the directory already exists. The
+ * arguments are the commit and the directory.
+ */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * Every call that README and manual of 0.1.0 (74fbfdf) show, written as they show it, on one node on loopback. It must compile against the types of today, and run
- * to its end. Later releases add calls and change none.
+ * Makes every call shown in the README and manual of 0.1.0 (74fbfdf), exactly as shown, against one node on loopback.
+ * This program must compile against the current types and run to completion. Later releases may add calls, but must not
+ * change existing ones.
  */
 import { createServer, type Server as HttpServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -90,7 +91,7 @@ const node = new FunkNode(options, {
   },
 });
 
-/** README, As a library. */
+/** Covers "As a library" in the README. */
 async function ownsItsShards(): Promise<void> {
   await node.start();
   const states: string[] = [];
@@ -115,7 +116,7 @@ async function ownsItsShards(): Promise<void> {
   expect('and its name', clusterName === node.config.clusterName && node.endpoints('shop').size === 1);
 }
 
-/** docs/kv.md */
+/** Covers docs/kv.md. */
 async function storesKeys(): Promise<void> {
   const { revision } = await node.kv.put('config/limit', '100');
   const limit = await node.kv.get('config/limit');
@@ -136,12 +137,13 @@ async function storesKeys(): Promise<void> {
   expect('the same from outside', deleted === 2);
 }
 
-/** README: user events and queries. */
+/** Covers user events and queries in the README. */
 async function gossips(): Promise<void> {
   const heard: string[] = [];
   const ends = [
     node.gossip.onEvent(({ name }) => heard.push(name)),
-    node.gossip.onQuery((query) => void query.respond('0.42').catch(() => undefined)), // too late, when the machine is busy
+    // The response can be too late on a busy machine.
+    node.gossip.onQuery((query) => void query.respond('0.42').catch(() => undefined)),
   ];
   node.streams.userEvents.subscribe(({ name }) => heard.push(name));
   const events = node.gossip.userEvents({ signal });
@@ -159,7 +161,7 @@ async function gossips(): Promise<void> {
   for (const end of ends) end();
 }
 
-/** docs/clients.md: reading. */
+/** Covers reading the cluster state in docs/clients.md. */
 async function reads(reader: ClusterReader): Promise<void> {
   await reader.ready({ signal });
   const { endpoint } = await reader.waitForEndpoint('shop', { signal });
@@ -181,7 +183,7 @@ async function reads(reader: ClusterReader): Promise<void> {
   await own.close();
 }
 
-/** docs/routing.md and docs/clients.md: gRPC. */
+/** Covers gRPC in docs/routing.md and docs/clients.md. */
 async function routesGrpc(reader: ClusterReader, shardRouter: ShardRouter): Promise<void> {
   const routing = new GrpcRouting(shardRouter);
   const server = new Server({ interceptors: [routing.interceptor] });
@@ -222,7 +224,7 @@ async function routesGrpc(reader: ClusterReader, shardRouter: ShardRouter): Prom
   routing.close();
 }
 
-/** docs/routing.md, docs/clients.md and README: HTTP. */
+/** Covers HTTP in docs/routing.md, docs/clients.md and the README. */
 async function routesHttp(reader: ClusterReader, shardRouter: ShardRouter): Promise<HttpServer> {
   const routing = new HttpRouting(shardRouter);
   const handler = routing.handler(
@@ -259,7 +261,10 @@ async function routesHttp(reader: ClusterReader, shardRouter: ShardRouter): Prom
   return server;
 }
 
-/** README, By gRPC: a plain client with the files of proto/, here those beside the package's own manifest. */
+/**
+ * Covers "By gRPC" in the README, which uses a plain client with the files in proto/. Here they are resolved relative
+ * to the package's manifest.
+ */
 async function asksByGrpc(): Promise<void> {
   const file = new URL('./proto/clusterfunk/management.proto', import.meta.resolve('funknode/package.json'));
   const loaded = loadPackageDefinition(loadSync(file.pathname, { enums: String, longs: Number, defaults: true }));
@@ -286,7 +291,7 @@ async function managesFromOutside(): Promise<void> {
   client.close();
 }
 
-/** docs/recovery.md: what is read of a node that has stopped. */
+/** Covers inspecting a stopped node's data in docs/recovery.md. */
 async function readsOffline(): Promise<void> {
   const { nodeId, clusterId } = inspectDirectory(join(folder, 'ada'));
   expect('a directory is inspected', nodeId === 'ada' && clusterId !== undefined);

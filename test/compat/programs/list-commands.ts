@@ -1,6 +1,6 @@
 /**
- * Loaded by `--import` before a program of a build: prints what the program registers with its parser of commands, in place of running one. COMPAT_BUILD is the
- * root of the build.
+ * Prints the commands that a program registers with its command-line parser, instead of running one. It is preloaded
+ * with `--import`, and COMPAT_BUILD must be set to the root of the build.
  */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * An application on a node of any build: it answers each request for a shard with who serves it, under which token, and takes requests for the shards of others,
- * too. Arguments: the root of the build, the options of the node, the port of the service.
+ * An application that runs on a node of any build. It responds to each request with the node that serves the shard and
+ * its fencing token, and also accepts requests for other nodes' shards. The arguments are the root of the build, the
+ * node options and the service port.
  */
 import { createServer } from 'node:http';
 import type * as library from '../../../src/index.ts';
@@ -20,7 +21,7 @@ node.subscribe((event) => process.stdout.write(`${JSON.stringify(event)}\n`));
 await node.start();
 router = new ShardRouter(node, { service: 'shop', waitMsMax: 60_000 });
 const routing = new HttpRouting(router);
-/** `/shards/17` */
+/** Extracts the shard from a path such as `/shards/17`. */
 const shardOf = (url = ''): number => Number(url.slice(url.lastIndexOf('/') + 1));
 const server = createServer(
   routing.handler(
@@ -36,7 +37,7 @@ server.listen(
 );
 
 process.once('SIGTERM', () => {
-  // The shards go first, while requests are still taken.
+  // Hand over the shards first, while requests are still being accepted.
   void node.stop().then(() => {
     router?.close();
     server.close();

@@ -1,4 +1,4 @@
-/** Reads what one `.d.ts` file declares and imports. A small reader for what `tsc` writes, no more. */
+/** Reads the declarations and imports of a `.d.ts` file. This minimal parser supports only the output of `tsc`. */
 import { readFileSync } from 'node:fs';
 
 export interface Declaration {
@@ -9,7 +9,7 @@ export interface Declaration {
 
 export interface DeclarationFile {
   readonly text: string;
-  /** By the name here: the name there, and the file as it is written. */
+  /** Maps each local name to its exported name and module specifier. */
   readonly imports: Map<string, { readonly name: string; readonly from: string }>;
   readonly declared: ReadonlyMap<string, readonly Declaration[]>;
 }
@@ -21,7 +21,10 @@ export function squeezed(text: string): string {
     .trim();
 }
 
-/** Where one of `ends` stands outside of all brackets that open after `from`; the arrow of a function is no bracket. */
+/**
+ * Returns the position of the first character in `ends` that is outside all brackets opened after `from`. The `>` of an
+ * arrow is not treated as a bracket.
+ */
 export function endOf(text: string, from: number, ends: string): number {
   let depth = 0;
   for (let at = from; at < text.length; at += 1) {

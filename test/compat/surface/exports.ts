@@ -1,4 +1,7 @@
-/** What the entry points of a package export, by their `.d.ts` files: names, members, parameters. And whether a changed type breaks whoever uses the old one. */
+/**
+ * Reads the names, members and parameters that a package's entry points export from their `.d.ts` files, and determines
+ * whether a type change breaks existing users.
+ */
 import { existsSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type { Build } from '../build.ts';
@@ -11,7 +14,7 @@ interface Found {
   readonly items: readonly Declaration[];
 }
 
-/** `what` to its text, for the names of all entry points and every type of the package that they lead to. */
+/** Maps names to declarations, for the exports of all entry points and every package type that they reference. */
 export function exportsOf(build: Build): Surface {
   return new ExportReader(build).read();
 }
@@ -91,7 +94,7 @@ class ExportReader {
   #describe({ path, name, items }: Found): void {
     const before = this.#seen.get(name);
     if (before === path) return;
-    // Two types of one name, in two files: both are kept apart by the file.
+    // Types with the same name in different files are distinguished by their file.
     const label = before === undefined ? name : `${name} of ${releasedPath(relative(this.#build.root, path))}`;
     if (this.#seen.get(label) === path) return;
     this.#seen.set(label, path);
@@ -106,7 +109,7 @@ class ExportReader {
       const text = `${item.head} ${called.length > 0 ? called.join(' ') : item.body}`;
       for (const word of new Set(text.match(/\b[A-Za-z_$][\w$]*\b/gu))) {
         const next = word === name ? undefined : this.#find(path, word);
-        // What grpc's generator wrote is checked by the protobuf files.
+        // Generated gRPC code is checked through the protobuf files instead.
         if (next !== undefined && !next.path.includes('/gen/') && /^[A-Z]/u.test(word)) this.#describe(next);
       }
     }
@@ -129,7 +132,7 @@ class ExportReader {
     return called;
   }
 
-  /** Members that an interface has from those that it extends. */
+  /** Describes the members that an interface inherits. */
   #describeInherited(label: string, path: string, { head }: Declaration): string[] {
     return (head.match(/\b[A-Z]\w*\b/gu) ?? []).flatMap((name) => {
       const base = this.#find(path, name);
@@ -141,7 +144,7 @@ class ExportReader {
     });
   }
 
-  /** A constructor of parts that nobody can name is not for users. */
+  /** A constructor whose parameter types are not exported is not part of the public API. */
   #canBeCalled(path: string, parameters: string): boolean {
     const words = parameters.match(/\b[A-Z]\w*\b/gu) ?? [];
     return words.every((word) => this.#exported.has(word) || this.#find(path, word) === undefined);
@@ -183,7 +186,7 @@ const RENAMED: ReadonlyMap<string, string> = new Map([
   ['ShardStretch', 'ShardRange'],
 ]);
 
-/** All words of `before` stand in `after`, in their order. */
+/** Returns whether all words of `before` appear in `after` in the same order. */
 function isWithin(before: string, after: string): boolean {
   const wanted = wordsOf(before).map((word) => RENAMED.get(word) ?? word);
   let at = 0;
@@ -196,7 +199,7 @@ interface Call {
   readonly rest: string;
 }
 
-/** The parameters and the rest of a text that is a call; undefined for any other. */
+/** Splits a call signature into its parameters and the remainder. Returns undefined for any other text. */
 function callOf(text: string): Call | undefined {
   const open = text.indexOf('(');
   const before = text.slice(0, Math.max(open, 0)).replace(/^function\s*/u, '');
@@ -211,13 +214,16 @@ function callOf(text: string): Call | undefined {
   return { parameters, rest: text.slice(end + 1) };
 }
 
-/** Objects that users make and give to us. */
+/** Matches the names of objects that users create and pass to the library. */
 const INPUT = /(?:Options?|Hooks|Settings|Question|Filter|ClusterQuery|Change|Request|Config)$/u;
 const typeIn = (name: string): string => name.split('.')[0] ?? '';
 
-/** Undefined when whoever used `before` can go on with `after`: more may be there, nothing less. Else what is wrong. */
+/**
+ * Returns a description of the incompatibility, or undefined if code that used `before` still works with `after`.
+ * Additions are allowed, but removals are not.
+ */
 export function brokenBy(name: string, before: string, after: string): string | undefined {
-  // As a type, a class is an interface.
+  // A class can replace an interface when it is used as a type.
   if (before === after || (before === 'interface' && after === 'class')) return undefined;
   const [old, now] = [callOf(before), callOf(after)];
   if (old !== undefined && now !== undefined) return brokenCall(old, now);
@@ -239,7 +245,7 @@ function brokenCall(old: Call, now: Call): string | undefined {
   return isWithin(old.rest, now.rest) ? undefined : 'it returns another type';
 }
 
-/** A member that was not there before and must be given breaks who gives such objects. */
+/** A new required member breaks callers that construct such objects. */
 export function mustBeGiven(name: string, text: string): boolean {
   return name.includes('.') && INPUT.test(typeIn(name)) && !text.startsWith('?') && callOf(text) === undefined;
 }

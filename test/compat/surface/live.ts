@@ -1,4 +1,7 @@
-/** What two running nodes offer: HTTP routes, metrics, the keys of funkctl's JSON, exit codes. And the codes of errors, as the built files name them. */
+/**
+ * Collects the HTTP routes, metrics, funkctl JSON keys and exit codes of two running nodes, and the error codes that
+ * appear in the built files.
+ */
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -14,7 +17,7 @@ import type { Surface } from './surface.ts';
 
 type Listing = Record<string, string>;
 
-/** Every place in a value with the kind of what stands there; the entries of a list count together. */
+/** Records the type at every path in a value. The elements of a list are merged. */
 function addShape(value: unknown, path: string, surface: Listing): void {
   if (Array.isArray(value)) {
     surface[path] = 'list';
@@ -32,7 +35,7 @@ async function addRoutes(node: NodeRun, surface: Listing): Promise<void> {
   const typeOf = (answer: Response): string | undefined => answer.headers.get('content-type')?.split(';')[0];
   for (const route of ROUTES) {
     let answer = await fetch(`${node.http}${route}`);
-    // A change of leader or of the shard map makes a node unready for a moment.
+    // A change of leader or shard map briefly makes a node unready.
     await until(`${route} is available`, async () => {
       if (answer.status === 503) answer = await fetch(`${node.http}${route}`);
       return answer.status !== 503;
@@ -48,7 +51,7 @@ async function addRoutes(node: NodeRun, surface: Listing): Promise<void> {
   await open.text();
 }
 
-/** Of these labels all values are always there, for alerts and dashboards to name. */
+/** Every value of these labels is always exported, so that alerts and dashboards can refer to it. */
 const WHOLE_SETS = new Set(['state', 'role', 'status', 'queue']);
 
 async function addMetrics(nodes: readonly NodeRun[], { root }: Build, surface: Listing): Promise<void> {
@@ -86,7 +89,7 @@ function addMetricsOf(text: string, documented: ReadonlyMap<string, string>, sur
     }
   }
   for (const [name, type] of types) {
-    // The platform's own are no promise of the product.
+    // The metrics of Node.js itself are not covered by the compatibility guarantee.
     if (name.startsWith('nodejs_') || name.startsWith('process_')) continue;
     surface[`metric ${name}`] = type;
     const labels = seen.get(name) ?? documented.get(name);
@@ -105,16 +108,16 @@ const COMMANDS = [
   ...['role add shop', 'role grant shop readwrite shop/ --prefix', 'role list', 'user list', 'step-down'],
 ];
 
-/** Refused or done, as the other node has come to vote or not. */
+/** This command succeeds or fails depending on whether the other node has become a voter yet. */
 const STEP_DOWN = 'step-down';
 
 async function addAnswers(node: NodeRun, folder: string, surface: Listing): Promise<void> {
   for (const command of COMMANDS) {
-    // What a command has changed is settled before the next one; so it is on a busy machine, too.
+    // Wait for the previous command's changes to settle, which can take a while on a busy machine.
     await node.ready();
     const words = command.replace('GOSSIP', node.gossip).replace('FOLDER', folder).split(' ');
     let { code, out } = await node.ctl(['--json', ...words]);
-    // On a busy machine a lease may lapse, and what needs all of them is refused for a moment.
+    // On a busy machine, a lease may expire, and commands that require all leases then fail briefly.
     for (let tries = 1; tries < 30 && code !== 0 && command !== STEP_DOWN; tries += 1) {
       await sleep(500);
       ({ code, out } = await node.ctl(['--json', ...words]));
@@ -125,13 +128,13 @@ async function addAnswers(node: NodeRun, folder: string, surface: Listing): Prom
   }
 }
 
-/** One value, or one on each line. */
+/** Parses either a single JSON value or one value per line. */
 function valuesIn(text: string): unknown[] {
   const read = (part: string): unknown[] => {
     try {
       return [JSON.parse(part)];
     } catch {
-      return []; // text for people
+      return []; // The output is human-readable text.
     }
   };
   const whole = read(text);
@@ -184,7 +187,7 @@ async function addExitCodes(build: Build, node: NodeRun, folder: string, surface
   silent.close();
 }
 
-/** Requests to etcd's JSON gateway, by the path below `/v3/`. */
+/** Requests for etcd's JSON gateway, with paths relative to `/v3/`. */
 const GATEWAY_CALLS: readonly (readonly [path: string, body: object])[] = [
   ['lease/grant', { ID: 7, TTL: 3_600 }],
   ['kv/put', { key: 'YQ==', value: 'MQ==', lease: 7 }],
@@ -213,7 +216,7 @@ async function addGateway(port: number, surface: Listing): Promise<void> {
     surface[`etcd /v3/${path}`] = String(response.status);
     addShape(JSON.parse(response.text), `etcd /v3/${path} json `, surface);
   }
-  // The field is omitted when it is false, which depends on which of the two nodes leads at the moment.
+  // The field is omitted when it is false, which depends on which of the two nodes is currently the leader.
   delete surface['etcd /v3/maintenance/status json .isLearner'];
   for (const route of ['/version', '/health']) {
     const response = await fetch(`http://127.0.0.1:${port}${route}`);

@@ -1,4 +1,6 @@
-/** What the programs offer: options, commands, arguments, defaults, environment variables, keys of the settings file, other names. */
+/**
+ * Collects the programs' options, commands, arguments, defaults, environment variables, settings file keys and aliases.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Build } from '../build.ts';
@@ -13,7 +15,10 @@ const TUNABLES = `probe-interval=2s probe-timeout=600ms indirect-checks=4 suspic
   query-response-size-limit=1200 query-timeout-mult=17 tags-size-limit=70000 queue-check-interval=29s queue-depth-warning=130
   max-queue-depth=5000 min-queue-depth=100 udp-buffer-size=1300 event-buffer=600 query-buffer=700 serf-protocol=4`;
 
-/** Nearly every option, each with a value that is not its default. They are given in each of the three ways. */
+/**
+ * Almost every option, each with a non-default value. They are passed as flags, as environment variables and in a
+ * settings file.
+ */
 const MOST = `cluster-name=shop node-id=n7 interface=127.0.0.1 auto-join=false voters=3 zeroconf=true join=127.0.0.1:21997,localhost:21996 shards=64
   shard-weight=2.5 no-shards=true leader-priority=7 raft-profile=steady lease=4s clock-drift=3% ack-timeout=600ms flap-hold=1m restart-grace=30s
   lease-reads=true hosts-never-suspend=true data-dir=/srv/data liveness-interval=200ms liveness-retries=4 tag=zone=a gossip-verify-incoming=false
@@ -25,7 +30,7 @@ const MOST = `cluster-name=shop node-id=n7 interface=127.0.0.1 auto-join=false v
   serf-discover=agents snapshot=/srv/members.snap rejoin-after-leave=true event-handler=user:deploy=/srv/deploy.sh thread=own coalesce-period=2s
   quiescent-period=2s user-coalesce-period=2s user-quiescent-period=2s metrics=none log-level=debug log-format=json encrypt=${KEY} ${TUNABLES}`;
 
-/** What excludes some of these, a third of each group in each of the three ways. */
+/** Options that conflict with some of those above. A third of each group is passed in each of the three ways. */
 const OTHERS = [
   'interface=127.0.0.1 in-memory=true bootstrap-expect=3 join=127.0.0.1:21997 keyring-file=KEYRING',
   'interface=127.0.0.1 service-name=shop join=127.0.0.1:21997',
@@ -35,7 +40,7 @@ const OTHERS = [
   etcd-ca-file=PEM etcd-cert-file=PEM etcd-key-file=PEM`,
 ];
 
-/** Other names of options, and what they come to. */
+/** Option aliases, whose resulting settings are recorded. */
 const ALIASES = [
   `--name n8 --zero-conf --serf-join-address 127.0.0.1:21997 --serf-snapshot-path /srv/s --raft-disk-store /srv/d --verbose --metrics blackhole --no-auto-join --gossip-compression=false`,
   '--raft-bootstrap --primary',
@@ -54,7 +59,7 @@ export async function optionsOf(build: Build, folder: string): Promise<Surface> 
   for (const { term, text } of helpItemsOf(help.out)) {
     if (!term.startsWith('-')) continue;
     const [, flags = '', value = ''] = /^(.*?)(?: ([<[].*))?$/u.exec(term) ?? [];
-    // A default in words may be said better; one that is a number may not change.
+    // A default that is described in prose may be reworded, but a numeric default must not change.
     const given = /\((?:default: )?(\d[^()]*)\)$/u.exec(text)?.[1] ?? '';
     for (const flag of flags.split(', '))
       surface[`option funknode ${flag}`] = [value === '' ? 'switch' : 'value', given].join('; ');
@@ -66,7 +71,10 @@ export async function optionsOf(build: Build, folder: string): Promise<Surface> 
   return surface;
 }
 
-/** Help lists only the current name of a renamed flag. The released name counts as offered if it sets the same option. */
+/**
+ * The help lists only the current name of a renamed flag. The released name counts as supported if it sets the same
+ * option.
+ */
 async function addRenamedFlags({ funknode }: Build, surface: Record<string, string>): Promise<void> {
   for (const { released, current, value } of RENAMED_FLAGS) {
     const offered = surface[`option funknode --${current}`];
@@ -81,7 +89,7 @@ async function addRenamedFlags({ funknode }: Build, surface: Record<string, stri
   }
 }
 
-/** Options of a help text, with what stands behind them joined to one line. */
+/** Parses the options in a help text, joining each description into one line. */
 function helpItemsOf(help: string): { readonly term: string; readonly text: string }[] {
   const items: { term: string; text: string }[] = [];
   for (const line of help.split('\n')) {
@@ -94,7 +102,10 @@ function helpItemsOf(help: string): { readonly term: string; readonly text: stri
   return items;
 }
 
-/** All commands of a program with their arguments and options, hidden ones too, as it registers them before it reads its arguments. */
+/**
+ * Lists all commands of a program with their arguments and options, including hidden ones, as registered before the
+ * command line is parsed.
+ */
 async function listCommands(
   { root }: Build,
   file: string,

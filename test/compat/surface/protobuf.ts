@@ -1,9 +1,14 @@
-/** What protobuf files say: services with their methods, messages with the numbers and types of their fields, enums. */
+/**
+ * Reads the services and methods, the messages with their field numbers and types, and the enums from protobuf files.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Surface } from './surface.ts';
 
-/** Names of fields count too, as programs read them by name. What an etcd offers is no promise of ours. */
+/**
+ * Field names are included, because programs access fields by name. etcd's own definitions are not covered by the
+ * compatibility guarantee.
+ */
 export function protobufOf(folder: string): Surface {
   const surface: Record<string, string> = {};
   const files = readdirSync(folder, { recursive: true, encoding: 'utf8' });

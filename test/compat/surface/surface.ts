@@ -1,4 +1,7 @@
-/** Compares what a build offers to users with what each released version offered, `VERSION.json` in this folder. More is fine; less, or something else, is a finding. */
+/**
+ * Compares a build's public API surface with that of each released version, which is recorded in `VERSION.json` in this
+ * directory. Additions are allowed, but removals and changes are reported as findings.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../../tools/source-tree.ts';
@@ -10,14 +13,17 @@ import { errorCodesOf, liveOf } from './live.ts';
 import { optionsOf } from './options.ts';
 import { protobufOf } from './protobuf.ts';
 
-/** What is offered, by name, with all that users rely on. */
+/** Maps the name of each public item to a description of everything that users rely on. */
 export type Surface = Readonly<Record<string, string>>;
 export type Section = 'types' | 'protobuf' | 'errors' | 'programs' | 'live';
 export type Sections = Partial<Record<Section, Surface>>;
 
 export const SURFACES: string = join(ROOT, 'test', 'compat', 'surface');
 
-/** Reads all sections of a build; it starts nodes and runs the programs for it. A section that cannot be read is a finding. */
+/**
+ * Reads all sections of a build's surface, which involves starting nodes and running the programs. A section that
+ * cannot be read is reported as a finding.
+ */
 export async function surfaceOf(build: Build, findings: Findings): Promise<Sections> {
   const sections: Sections = {};
   await findings.part('types', () => {
@@ -38,7 +44,7 @@ export async function surfaceOf(build: Build, findings: Findings): Promise<Secti
   return sections;
 }
 
-/** By the version that offered it. */
+/** Returns the recorded surfaces by version. */
 export function releasedSurfaces(): ReadonlyMap<string, Sections> {
   const files = readdirSync(SURFACES).filter((name) => name.endsWith('.json'));
   return new Map(
@@ -49,7 +55,7 @@ export function releasedSurfaces(): ReadonlyMap<string, Sections> {
   );
 }
 
-/** Names in `accepted.txt`: wrong results that are corrected. */
+/** Returns the names in `accepted.txt`, which lists intentional corrections of wrong behavior. */
 export function acceptedNames(
   text: string = readFileSync(join(SURFACES, 'accepted.txt'), 'utf8'),
 ): ReadonlySet<string> {
@@ -76,7 +82,7 @@ interface Terms {
   readonly accepted: ReadonlySet<string>;
 }
 
-/** A section that `now` lacks is passed over: why it could not be read has been told. */
+/** Skips any section that is missing from `now`, because the failure to read it has already been reported. */
 export function compareSurfaces(findings: Findings, before: Sections, now: Sections, terms: Terms): void {
   for (const [section, list] of Object.entries(before) as [Section, Surface][]) {
     const came = now[section];
@@ -108,7 +114,7 @@ function compareOne(findings: Findings, { section, what, text, list, came, versi
   const expected = `${text || 'it'} as in ${version}`;
   if (other === undefined) {
     if (section === 'live' && (isEmptyAbove(came, what) || what.endsWith(' labels'))) return;
-    // A type that no entry point names may get another name; whoever leads to it is compared.
+    // A type that no entry point exports may be renamed. The declarations that reference it are still compared.
     const isInner = !(typeOf(what) in came) && !isExported(list, typeOf(what)) && !/^(?:entry|export) /u.test(what);
     if (section === 'types' && isInner) return;
     findings.fail(what, expected, 'nothing: it is gone');
@@ -126,7 +132,10 @@ function isExported(list: Surface, type: string): boolean {
   return Object.keys(list).some((what) => what.startsWith('export ') && what.endsWith(` ${type}`));
 }
 
-/** In a running system a value may be null, or a list empty, that was not so when the list was made, and the other way round. */
+/**
+ * In a running system, a value may be null or a list may be empty that was not when the surface was recorded, and vice
+ * versa.
+ */
 function isEmptyAbove(list: Surface, what: string): boolean {
   const before = (end: number): number => Math.max(what.lastIndexOf('.', end - 1), what.lastIndexOf('[]', end - 1));
   for (let end = what.length; end > 0; end = before(end)) {

@@ -1,4 +1,4 @@
-/** An unexpected error while the core reads a packet fails that packet only. */
+/** Tests that an unexpected error while the core decodes a packet affects only that packet. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { InvariantError } from '../../../src/base/assert.ts';
@@ -54,7 +54,7 @@ describe('an error in a decoder', () => {
       whole(simulation, 'serving', 1_000);
     });
 
-  it('stops the node if it is a broken invariant', () => {
+  it('stops the node if it is an invariant violation', () => {
     const bytes = throwingBytes(new InvariantError('a planted invariant'));
     assert.throws(() => startNode().turn({ kind: 'datagram', channel: 'gossip', from: FROM, bytes }), InvariantError);
   });

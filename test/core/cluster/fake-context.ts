@@ -1,4 +1,4 @@
-/** Contexts for tests of single parts: those parts that a test gives, and around them others that do nothing. */
+/** Creates a context for testing individual components. Components that the test does not provide are no-op stubs. */
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { ClusterContext } from '../../../src/core/cluster/context.ts';
 import type { OwnMember } from '../../../src/core/cluster/own-member.ts';
@@ -20,7 +20,7 @@ export function fakeContext(parts: { readonly [Part in keyof ClusterContext]?: o
   return context as unknown as ClusterContext;
 }
 
-/** A replica that reports to `membership`. */
+/** Creates a replica that reports to `membership`. */
 export function replicaOf(
   clusterId: ClusterId,
   ownMember: { readonly [Part in keyof OwnMember]?: object } = {},

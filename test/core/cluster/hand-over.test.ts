@@ -1,4 +1,4 @@
-/** A leader hands over to the voter that is named, and refuses what cannot lead. */
+/** Tests that a leader transfers leadership to the named voter, and rejects a target that cannot lead. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterOutcome } from '../../../src/core/cluster/messages.ts';
@@ -6,7 +6,7 @@ import type { NodeId } from '../../../src/model/ids.ts';
 import { mustBecome } from '../../sim/swarm.ts';
 import { cluster, leaderOf } from './kv/asking.ts';
 
-test('leadership goes to the voter that is named, and to nobody else', () => {
+test('leadership is transferred to the named voter and to no other node', () => {
   const simulation = cluster(1, { voters: 3, nonVoters: 1 });
   const handOver = (to: NodeId): ClusterOutcome => {
     let outcome: ClusterOutcome | undefined;

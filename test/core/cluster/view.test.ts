@@ -1,4 +1,4 @@
-/** What a node shows of itself is what it does. */
+/** Tests that a node's view matches its actual behavior. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StartCheck } from '../../../src/core/cluster/identity/start-check.ts';
@@ -8,7 +8,7 @@ import { Simulation } from '../../sim/simulation.ts';
 import { mustBecome } from '../../sim/swarm.ts';
 import { Trace } from '../../sim/trace.ts';
 
-test('a node that may not serve because of its name shows no lease, although it was granted one', (t) => {
+test('a node that may not serve because of a name conflict reports no lease, even though it was granted one', (t) => {
   const simulation = new Simulation(quietOptions(1, { voters: 1 }), new Trace());
   const machine = simulation.addMachine('voter');
   simulation.start(machine);
@@ -19,7 +19,7 @@ test('a node that may not serve because of its name shows no lease, although it 
   assert.equal(simulation.view(machine)?.holdsLease, false);
 });
 
-test('a removed node that still runs has left for the others, knows it itself, and is back when it is taken back', () => {
+test('a removed node that is still running appears as left, knows that it was removed, and returns when added again', () => {
   const simulation = new Simulation(quietOptions(2, { voters: 3 }), new Trace());
   const [one, two, three] = [1, 2, 3].map(() => simulation.addMachine('voter'));
   assert(one && two && three);

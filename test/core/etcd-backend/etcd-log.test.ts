@@ -1,4 +1,7 @@
-/** One node with consensus through etcd, while others write there too: what it accepts, and what ends it. */
+/**
+ * Tests a node that uses etcd for consensus while other clients also write to it: which data it accepts, and what makes
+ * it stop.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../src/base/bytes.ts';
@@ -28,7 +31,7 @@ const PREFIX = '/test';
 const layout = new KeyLayout(PREFIX);
 const CLUSTER = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;
 
-/** Time, and an etcd without harm. */
+/** A simulated clock and a fault-free etcd. */
 class World {
   now = 0;
   readonly etcd: SimulatedEtcd;
@@ -73,7 +76,7 @@ class World {
     }
   }
 
-  /** Another etcd client, not a node of the cluster, makes this request and gets the answer. */
+  /** Performs a request as an etcd client that is not a cluster node. */
   tamper({ puts = [], deletes = [] }: { puts?: readonly EtcdPut[]; deletes?: readonly KeyRange[] }): void {
     this.#asks += 1;
     this.etcd.perform(this.#outsider, {
@@ -94,9 +97,9 @@ class Node implements EtcdClient {
   isUp = true;
   readonly #world: World;
 
-  /** Where others of its name were reached, and where it is. */
+  /** The reported addresses of other nodes with this node's name. */
   readonly others: string[] = [];
-  /** Where each leader was said to gossip. */
+  /** The reported gossip address of each leader. */
   readonly leaders: string[] = [];
   address: string;
 
@@ -133,7 +136,7 @@ class Node implements EtcdClient {
     );
   }
 
-  /** Why it has ended. */
+  /** The reason why the node stopped. */
   get stopReason(): string | undefined {
     const stop = this.effects.find((effect) => effect.kind === 'stop');
     return stop?.kind === 'stop' ? stop.reason : undefined;
@@ -160,7 +163,7 @@ function entry(index: number, term: number, text: string): Entry {
   return { index: index as LogIndex, term: term as Term, kind: 'command', data: utf8(text) };
 }
 
-/** A leader that has written three entries, and one that follows. */
+/** Creates a leader that has written three entries, and a follower. */
 function pair(): { readonly world: World; readonly leader: Node; readonly follower: Node } {
   const world = new World();
   const leader = world.node('a');
@@ -179,8 +182,8 @@ function pair(): { readonly world: World; readonly leader: Node; readonly follow
   return { world, leader, follower };
 }
 
-describe('agreement through etcd: what is not to be believed', () => {
-  it('that its lease is over, from a member of etcd that hung and does not know better', () => {
+describe('a node that uses etcd for consensus', () => {
+  it('does not trust a lease expiry reported by an etcd member that hung and is out of date', () => {
     const { world, leader } = pair();
     const { term } = leader.log;
     const words = (): number[] =>
@@ -230,7 +233,7 @@ describe('agreement through etcd: what is not to be believed', () => {
     ],
   ];
   for (const [what, harm, reason] of cases)
-    it(`ends whoever hears of it: ${what}`, () => {
+    it(`stops when it detects tampering: ${what}`, () => {
       const { world, leader, follower } = pair();
       harm(world, leader.log.term);
       world.run(200);
@@ -238,7 +241,7 @@ describe('agreement through etcd: what is not to be believed', () => {
       assert.match(follower.stopReason ?? '', /^etcd at the test, prefix \/test: /);
     });
 
-  it('knows again what it has heard, after it was away for long', () => {
+  it('detects missing entries that it had already read, even after a long absence', () => {
     for (const [harm, reason] of [
       [
         (world: World) => world.tamper({ puts: [{ key: layout.end, value: encodeIndex(2 as LogIndex) }] }),
@@ -261,7 +264,7 @@ describe('agreement through etcd: what is not to be believed', () => {
     }
   });
 
-  it('believes no image that is not whole, and reads one that is, with what comes after it', () => {
+  it('rejects an incomplete image, and reads a complete one along with the entries after it', () => {
     const { world, leader } = pair();
     const image = utf8('the state through 3');
     const meta = {
@@ -291,7 +294,7 @@ describe('agreement through etcd: what is not to be believed', () => {
   });
 });
 
-it('tells every node where the leader gossips, and after its death where the next one does', () => {
+it("learns the leader's gossip address, and that of the next leader after a failure", () => {
   const world = new World();
   const nodes = [world.node('a'), world.node('b'), world.node('c')];
   world.run(5_000);
@@ -305,8 +308,8 @@ it('tells every node where the leader gossips, and after its death where the nex
   assert.deepEqual(last?.leaders, [leader.address, next?.address]);
 });
 
-describe('two nodes of one name, which only etcd tells of each other', () => {
-  it('know where the other is: of two that start at once the second does', () => {
+describe('two nodes with the same name that are connected only through etcd', () => {
+  it('are detected by the second node if they start at the same time', () => {
     const world = new World();
     const nodes = [world.node('a'), world.node('a'), world.node('b')];
     world.run(1_000);
@@ -317,7 +320,7 @@ describe('two nodes of one name, which only etcd tells of each other', () => {
     assert.deepEqual(second.others, [first.address]);
   });
 
-  it('know it after a move and a restart, and nobody is told of itself', () => {
+  it('are detected after an address change and a restart, and no node mistakes itself for a duplicate', () => {
     const world = new World();
     const first = world.node('a');
     world.run(1_000);
@@ -330,7 +333,7 @@ describe('two nodes of one name, which only etcd tells of each other', () => {
     assert.deepEqual(second.others, ['10.0.1.9:7946']);
   });
 
-  it('goes on where somebody else has written what is no address', () => {
+  it('keep running if another client has written an invalid address', () => {
     const world = new World();
     world.tamper({ puts: [{ key: layout.address('a' as NodeId), value: Uint8Array.of(0xff) }] });
     const node = world.node('a');

@@ -1,4 +1,4 @@
-/** Users and roles in the store: etcd's refusals, and that they survive images of it. */
+/** Tests that users and roles in the store produce etcd's errors and are preserved in images. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteWriter, EMPTY_BYTES, fromUtf8, utf8 } from '../../../src/base/bytes.ts';
@@ -12,7 +12,7 @@ import { DrivenStore } from './driven-store.ts';
 
 const [reader, ann, passwordHash] = ['reader', 'ann', 'scrypt$salt$hash'];
 
-/** `done`, or the refusal without etcd's name. */
+/** Applies a change, and returns `done` or the error message without etcd's prefix. */
 function change(store: DrivenStore, asked: AuthChange): string {
   const before = store.kv.digest();
   const reply = store.apply({ kind: 'auth', change: asked });
@@ -31,7 +31,7 @@ function permissionsOf(kv: Kv): string[] {
   );
 }
 
-test('roles: each is made once, and what it allows changes by range', () => {
+test('a role can be created only once, and its permissions are changed per key range', () => {
   const store = new DrivenStore();
   assert.equal(change(store, { kind: 'addRole', role: '' }), 'role name is empty');
   assert.equal(grant(store, 'read', 'a'), 'role name not found');
@@ -54,7 +54,7 @@ test('roles: each is made once, and what it allows changes by range', () => {
   assert.deepEqual(permissionsOf(store.kv), ['readWrite desk-disk', 'read shop/-shop0']);
 });
 
-test('users: they are given roles that exist, and the one named root; a role that is deleted is taken from them', () => {
+test('users can be granted existing roles and the root role, and lose roles that are deleted', () => {
   const store = new DrivenStore();
   const role = { user: ann, role: reader };
   assert.equal(change(store, { kind: 'addUser', user: '', passwordHash }), 'user name is empty');
@@ -80,7 +80,7 @@ test('users: they are given roles that exist, and the one named root; a role tha
   assert.equal(change(store, { kind: 'deleteUser', user: ann }), 'user name not found');
 });
 
-test('they can be enforced once root has its role, and root stays then', () => {
+test('authentication can be enabled once root has the root role, after which root cannot be removed', () => {
   const store = new DrivenStore();
   const root = { user: 'root', role: 'root' };
   assert.equal(change(store, { kind: 'enable' }), 'root user does not exist');
@@ -101,7 +101,7 @@ test('they can be enforced once root has its role, and root stays then', () => {
   assert.equal(change(store, { kind: 'deleteUser', user: 'root' }), 'done');
 });
 
-test('a deleted user takes its tokens along, and a later one of the same name is another one', () => {
+test('deleting a user deletes their tokens, and a later user with the same name is distinct', () => {
   const store = new DrivenStore();
   const token = {
     id: 'a1',
@@ -128,7 +128,7 @@ test('a deleted user takes its tokens along, and a later one of the same name is
   assert.equal(isOfUser(withoutSince, later), false);
 });
 
-test('a token is there until somebody deletes it, which only one can', () => {
+test('a token exists until it is deleted, and only one deletion succeeds', () => {
   const store = new DrivenStore();
   const token = { id: 'b1', secretHash: 'aa', endsAt: 1_800_000_000_000, isForOneUse: true, authority: 'x' } as const;
   const login = { ...token, id: 'a1', use: { kind: 'login', user: ann } } as const;
@@ -143,7 +143,7 @@ test('a token is there until somebody deletes it, which only one can', () => {
   assert.deepEqual(store.kv.auth.tokens, []);
 });
 
-test('keys of logins stay until they end, or all tokens do', () => {
+test('login keys remain until they expire or all tokens are revoked', () => {
   const store = new DrivenStore();
   const [first, second, third] = [100, 200, 300].map((endsAt) => ({ publicKey: `key${endsAt}`, endsAt }));
   assert(first && second && third);
@@ -157,7 +157,7 @@ test('keys of logins stay until they end, or all tokens do', () => {
   assert.deepEqual(store.kv.auth.loginKeys, []);
 });
 
-test('an exchange of the authority goes from phase to phase, and only one is under way', () => {
+test('a CA rotation advances through its phases, and only one can be in progress', () => {
   const store = new DrivenStore();
   const begin = (next: string): string =>
     change(store, { kind: 'exchangeAuthority', former: 'a', next, gossipKey: 'k' });
@@ -172,7 +172,7 @@ test('an exchange of the authority goes from phase to phase, and only one is und
   assert.equal(store.kv.auth.exchange, undefined);
 });
 
-test('certificates of a removed node count for nothing, but those that it gets later', () => {
+test('the existing certificates of a removed node are invalid, but those issued later are valid', () => {
   const store = new DrivenStore();
   const [n1, n2] = ['n1', 'n2'] as NodeId[];
   assert(n1 && n2);
@@ -193,7 +193,7 @@ test('certificates of a removed node count for nothing, but those that it gets l
   assert.deepEqual(store.kv.auth.shutOut, []);
 });
 
-test('they are in images of a store that had some, and in no other', () => {
+test('an image includes auth data only if the store has ever had any', () => {
   const store = new DrivenStore();
   const sizeOfImage = (): number => {
     const out = new ByteWriter();
@@ -218,7 +218,7 @@ test('they are in images of a store that had some, and in no other', () => {
   assert.deepEqual(store.kv.auth, new Kv().auth);
 });
 
-test('users and roles have a limit in bytes, below which they can always be made fewer', () => {
+test('users and roles have a size limit, and can still be deleted when it is reached', () => {
   const store = new DrivenStore();
   change(store, { kind: 'addRole', role: reader });
   const half = 'x'.repeat(600_000);
@@ -228,7 +228,7 @@ test('users and roles have a limit in bytes, below which they can always be made
   assert.equal(change(store, { kind: 'addRole', role: reader }), 'done');
 });
 
-test('a change that this version does not know is no change', () => {
+test('an auth change that this version does not know fails to decode', () => {
   const bytes = encodeKvItem({ kind: 'auth', change: { kind: 'deleteUser', user: ann } });
   assert.deepEqual(decodeKvItem(bytes), { kind: 'auth', change: { kind: 'deleteUser', user: ann } });
   assert.throws(() => decodeKvItem(bytes.with(1, 99)), DecodeError);

@@ -1,4 +1,7 @@
-/** No committed entry can crash a replica or prevent a start, and the results that a replica builds do not affect its state. */
+/**
+ * Tests that no committed entry can crash a replica or prevent it from starting, and that the results that a replica
+ * builds do not affect its state.
+ */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { crc32c } from '../../../src/base/crc32c.ts';
@@ -11,10 +14,13 @@ import { AwkwardEntries } from './awkward-entries.ts';
 
 const ENTRIES = 300;
 const NO_SHARDS = new Uint8Array();
-/** The CRC-32C of the snapshot that version 0.2.0 writes after the entries of seeds 1 and 2. */
+/** The CRC-32C checksums of the snapshots that version 0.2.0 writes after the entries of seeds 1 and 2. */
 const SNAPSHOTS_OF_0_2_0: readonly number[] = [2394691818, 928434116];
 
-/** Applies the entries of a seed to replicas that differ in the results they build, and returns the checksum of their common snapshot. */
+/**
+ * Applies the entries of a seed to replicas that differ in the results they build, and returns the checksum of their
+ * common snapshot.
+ */
 function applySeed(seed: number, replies: Set<string>): number {
   const random = new SeededRandom(seed);
   const entries = new AwkwardEntries(random);

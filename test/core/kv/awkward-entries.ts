@@ -1,4 +1,7 @@
-/** A seeded generator of log entries that are valid but awkward: deep nesting, huge results, extreme integers and unusual names. */
+/**
+ * A seeded generator of log entries that are valid but awkward: deep nesting, huge results, extreme integers and
+ * unusual names.
+ */
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
 import { type Random, randomBelow } from '../../../src/base/random.ts';
 import type { AuthChange } from '../../../src/model/auth.ts';
@@ -21,7 +24,7 @@ const KEYS: readonly Uint8Array[] = [
   utf8('__proto__'),
   new Uint8Array(2_000).fill(107),
 ];
-/** Around 4,096 bytes, a session stops keeping a reply. */
+/** Sessions stop caching a reply at around 4,096 bytes. */
 const VALUE_BYTES: readonly number[] = [0, 0, 0, 1, 1, 30, 30, 1_900, 3_980, 3_995, 4_000, 9_000];
 const NODE = 'n1' as NodeId;
 
@@ -36,7 +39,7 @@ export class AwkwardEntries {
     this.#random = random;
   }
 
-  /** `revision` is the revision of the store, so that most requests name one that exists. */
+  /** `revision` is the store's current revision, which lets most requests refer to a revision that exists. */
   next(revision: number): Entry {
     this.#index += 1;
     this.#revision = revision;
@@ -50,7 +53,7 @@ export class AwkwardEntries {
   }
 
   #command(): Command {
-    // The leader turns a feature on before it writes a pause.
+    // The leader enables the feature before it writes a pause.
     if (this.#index === 1) return { kind: 'feature', number: 2 };
     const [holder, reason] = [this.#pick(NAMES).slice(0, 32), this.#pick(NAMES).slice(0, 32)];
     const [timeMs, endsAt] = [this.#pick(INTEGERS), this.#pick(INTEGERS)];
@@ -132,7 +135,7 @@ export class AwkwardEntries {
 
   #storeWrite(): StoreOperation {
     if (this.#odds(0.05)) {
-      // etcd's check for duplicate keys misses a deletion without an end, so the put finds its key deleted.
+      // etcd's duplicate key check misses an open-ended range deletion, so the put finds that its key has been deleted.
       const put = { ...this.#put(), ignoreLease: true };
       const all = { kind: 'delete', key: put.key, rangeEnd: Uint8Array.of(0), prevKv: true } as const;
       return { kind: 'txn', compares: [], success: [all, put], failure: [] };

@@ -1,4 +1,7 @@
-/** A store that is asked step by step, by way of the bytes of the log as in replicas, and whose watches are read to their end after each step. */
+/**
+ * A store that tests drive step by step. Requests go through the log encoding, as they do on replicas, and watches are
+ * drained after each step.
+ */
 import assert from 'node:assert/strict';
 import { ByteWriter } from '../../../src/base/bytes.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
@@ -9,12 +12,12 @@ import type { HistoryLimits, KvEvent, KvReply } from '../../../src/model/kv.ts';
 import { decodeKvBatch, encodeKvItem, type KvItem, writeKvBatch } from '../../../src/wire/kv/batch.ts';
 
 export const TERM = 3 as Term;
-/** So much that only commands compact. */
+/** Limits that are high enough that only explicit commands compact the history. */
 const ALL_HISTORY: HistoryLimits = { revisions: 1_000_000, ageMs: 0, bytes: 0 };
 
 export interface SeenWatch {
   readonly events: KvEvent[];
-  /** How many events each answer had. */
+  /** The revision of each response. */
   readonly revisions: number[];
   compacted: number | undefined;
 }
@@ -53,7 +56,7 @@ export class DrivenStore {
     return id;
   }
 
-  /** Lets watches that are behind read the history, a few events at a time. */
+  /** Lets lagging watches read the history, a few events at a time. */
   catchUp(countMax: number, stepsMax: number = Number.POSITIVE_INFINITY): void {
     for (let step = 0; step < stepsMax && this.kv.watchers.isBehind; step++) {
       this.kv.watchers.catchUp(countMax);
@@ -61,7 +64,7 @@ export class DrivenStore {
     }
   }
 
-  /** Goes on with a store that was restored from an image of this one. */
+  /** Replaces the store with one that is restored from its image. */
   restart(): void {
     const out = new ByteWriter();
     this.kv.writeImage(out);

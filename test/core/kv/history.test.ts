@@ -1,4 +1,7 @@
-/** The kept history: its limits, its memory, what older members can read, leases, and watches that are behind. */
+/**
+ * Tests the retained history: its limits, its memory use, compatibility with older members, leases, and lagging
+ * watches.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteWriter, EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
@@ -32,7 +35,7 @@ function imageOf(kv: Kv): Uint8Array {
   return out.finish();
 }
 
-test('history is kept up to a number of revisions', () => {
+test('history is retained up to a revision limit', () => {
   const store = new DrivenStore({ revisions: 10, ageMs: 0, bytes: 0 });
   for (let i = 0; i < 30; i++) store.apply(put('a', `${i}`));
   assert.equal(store.kv.compacted, 21);
@@ -41,14 +44,14 @@ test('history is kept up to a number of revisions', () => {
   assert.equal(reasonOf(store.kv.read(read(32))), STORE_ERRORS.futureRevision);
 });
 
-test('history is kept for a time of the log, give or take a sixteenth', () => {
+test('history is retained up to an age limit in log time, to within one sixteenth', () => {
   const store = new DrivenStore({ revisions: 1_000_000, ageMs: 16_000, bytes: 0 });
   for (let second = 1; second <= 100; second++) store.apply(put('a'), second * 1_000);
   const ageOfOldest = 100 - (store.kv.compacted - 1);
   assert(ageOfOldest >= 16 && ageOfOldest <= 17, `${ageOfOldest} s`);
 });
 
-test('the store may become larger with history, which members of version 0.1.0 do not read: they refuse at 64 MiB', () => {
+test('enabling history raises the size limit above the 64 MiB that version 0.1.0 supports', () => {
   const store = new DrivenStore({ revisions: 0, ageMs: 0, bytes: 0 });
   assert.equal(store.kv.stats.bytesMax, 64 * 1024 * 1024);
   store.apply({ kind: 'keepHistory', limits: { revisions: 10, ageMs: 0, bytes: 0 } });
@@ -58,14 +61,14 @@ test('the store may become larger with history, which members of version 0.1.0 d
   assert.equal(copy.stats.bytesMax, 512 * 1024 * 1024);
 });
 
-test('history is kept up to a number of bytes, give or take a sixteenth', () => {
+test('history is retained up to a size limit, to within one sixteenth', () => {
   const store = new DrivenStore({ revisions: 1_000_000, ageMs: 0, bytes: 160_000 });
   for (let i = 0; i < 1_000; i++) store.apply(put('a', 'x'.repeat(1_000 - 65)));
   const kept = store.kv.revision - store.kv.compacted;
   assert(kept >= 160 && kept <= 171, `${kept} revisions`);
 });
 
-test('without a limit that keeps history there is none, and the image is one that older members read', () => {
+test('no history is retained until a limit is set, and older members can read the image', () => {
   const store = new DrivenStore({ revisions: 0, ageMs: 0, bytes: 0 });
   for (const key of ['a', 'b', 'a']) store.apply(put(key));
   assert.equal(store.kv.compacted, store.kv.revision);
@@ -79,7 +82,7 @@ test('without a limit that keeps history there is none, and the image is one tha
   assert.equal(imageOf(store.kv)[0], 1);
 });
 
-test('an image with history that was changed is refused, or leaves a store that works', () => {
+test('a corrupted image with history is either rejected or yields a working store', () => {
   const store = new DrivenStore();
   store.apply({ kind: 'grantLease', id: '7', ttlSeconds: 60 });
   for (const key of ['a', 'b', 'a']) store.apply(put(key, 'value', '7'));
@@ -100,7 +103,7 @@ test('an image with history that was changed is refused, or leaves a store that 
   }
 });
 
-test('memory of what is compacted is used again', () => {
+test('memory is reused after compaction', () => {
   const records = new Records();
   const record = { key: utf8('key'), createRevision: 1, modRevision: 1, version: 1, lease: NO_LEASE };
   const round = (): number => {
@@ -117,7 +120,7 @@ test('memory of what is compacted is used again', () => {
   assert.equal(first, 0);
 });
 
-test('a lease ends by command: its keys are deleted as one write, a stale leader ends none', () => {
+test('revoking a lease deletes its keys in one write, and a stale leader cannot revoke it', () => {
   const store = new DrivenStore();
   const revoke = (id: string, term?: number): string => reasonOf(store.apply({ kind: 'revokeLease', id, term }));
   assert.equal(reasonOf(store.apply(put('a', '', '7'))), STORE_ERRORS.leaseNotFound);
@@ -136,7 +139,7 @@ test('a lease ends by command: its keys are deleted as one write, a stale leader
   assert.equal(revoke('7'), STORE_ERRORS.leaseNotFound);
 });
 
-test('a put that keeps the value of a key which its transaction has deleted is refused, and nothing has changed', () => {
+test('a put with ignoreValue on a key that its transaction deleted is rejected and changes nothing', () => {
   const store = new DrivenStore();
   store.apply({ kind: 'grantLease', id: '7', ttlSeconds: 60 });
   for (const key of ['a', 'b', 'c']) store.apply(put(key, 'value', '7'));
@@ -155,7 +158,7 @@ test('a put that keeps the value of a key which its transaction has deleted is r
   assert.equal(store.kv.keysOfLease('7')?.length, 3);
 });
 
-test('a watch from the compacted revision on has the deletion made there', () => {
+test('a watch that starts at the compacted revision receives the deletion at that revision', () => {
   const store = new DrivenStore();
   store.applyAll([
     put('a'),
@@ -171,7 +174,7 @@ test('a watch from the compacted revision on has the deletion made there', () =>
   assert.deepEqual(kinds, ['delete 4', 'delete 4', 'put 5', 'put 6']);
 });
 
-test('a compaction at a deletion leaves the revision where it is, also after a restart', () => {
+test('compacting at a deletion does not change the revision, even after a restart', () => {
   const store = new DrivenStore();
   store.apply(put('a'));
   store.apply({ kind: 'store', operation: { kind: 'delete', ...ALL, prevKv: false } });
@@ -182,7 +185,7 @@ test('a compaction at a deletion leaves the revision where it is, also after a r
   assert.equal(store.kv.revision, 4);
 });
 
-test('a transaction that reads what is compacted writes nothing, on a replica with a snapshot as on the others', () => {
+test('a transaction that reads a compacted revision writes nothing, whether or not the replica was restored from a snapshot', () => {
   const stores = [new DrivenStore(), new DrivenStore()] as const;
   for (const store of stores) for (const key of ['a', 'b', 'a']) store.apply(put(key));
   for (const store of stores) store.apply({ kind: 'compact', revision: 4 });
@@ -196,7 +199,7 @@ test('a transaction that reads what is compacted writes nothing, on a replica wi
   assert.equal(stores[0].kv.digest(), stores[1].kv.digest());
 });
 
-test('live watches do not wait for those that are behind, and a paused one misses nothing', () => {
+test('up-to-date watches do not wait for lagging ones, and a paused watch misses nothing', () => {
   const store = new DrivenStore();
   for (let i = 0; i < 1_000; i++) store.apply(put('a', `${i}`));
   const live = store.watch({ ...ALL, startRevision: 0, prevKv: false });

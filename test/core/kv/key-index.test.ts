@@ -1,4 +1,7 @@
-/** The ordered index beside a sorted list: keys that share long beginnings, end early, or hold zeros, as blocks fill, split and merge. */
+/**
+ * Compares the ordered index with a sorted list as blocks fill, split and merge. The keys share long prefixes, are
+ * prefixes of each other, or contain zero bytes.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { binaryText } from '../../../src/base/bytes.ts';
@@ -26,7 +29,7 @@ function bytesOf(text: string): Uint8Array {
   return Uint8Array.from(text, (character) => character.charCodeAt(0));
 }
 
-test('keys are found, counted and listed in their order, whatever they have in common', () => {
+test('keys are found, counted and listed in order, regardless of their common prefixes', () => {
   const random = new SeededRandom(7);
   const records = new Records();
   const index = new KeyIndex(records);

@@ -1,4 +1,4 @@
-/** The key-value state machine: etcd's revisions, transactions, sessions (raft.md 6.4), images, and digests. */
+/** Tests the key-value state machine: etcd's revisions, transactions, sessions (raft.md 6.4), images and digests. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -13,7 +13,7 @@ import { ByteReader } from '../../../src/base/bytes.ts';
 
 const TERM = 3 as Term;
 
-/** Applies by way of the bytes of the log, as replicas do. */
+/** Applies requests through the log encoding, as replicas do. */
 class Log {
   readonly kv: Kv;
   index = 0;
@@ -65,7 +65,7 @@ const query = (key: string, rangeEnd = '', more: Partial<RangeQuery> = {}): Rang
   ...more,
 });
 
-/** `key=value create/mod/version` of what is listed. */
+/** Formats the result of a range query as `key=value create/mod/version` lines. */
 function listed(kv: Kv, asked: RangeQuery): string[] {
   const reply = kv.range(asked);
   assert(reply.kind === 'done' && reply.result.kind === 'range');
@@ -91,7 +91,7 @@ function copyOf(kv: Kv): Kv {
   return copy;
 }
 
-test('revisions are those of etcd: the store, and create, mod and version of each key', () => {
+test("the store revision and each key's create revision, mod revision and version match etcd", () => {
   const log = new Log();
   assert.equal(log.kv.revision, 1);
   assert.equal(log.mutate(put('a', '1')).kind, 'done');
@@ -107,7 +107,7 @@ test('revisions are those of etcd: the store, and create, mod and version of eac
   assert.deepEqual(listed(log.kv, query('a')), ['a=4 6/6/1'], 'a key that was deleted begins anew');
 });
 
-test('ranges are half open, without end by a zero byte, limited, counted', () => {
+test('ranges are half-open, are unbounded if they end in a zero byte, and support limits and counts', () => {
   const log = new Log();
   for (const key of ['b', 'a', 'ab', 'c', 'aa']) log.mutate(put(key, key));
   const keys = (asked: RangeQuery): string[] => listed(log.kv, asked).map((line) => line.split('=')[0] as string);
@@ -124,7 +124,7 @@ test('ranges are half open, without end by a zero byte, limited, counted', () =>
   assert.deepEqual(keys(query('\0', '\0')), ['b', 'c']);
 });
 
-test('a transaction is one write, and its reads see what it wrote', () => {
+test('a transaction is a single write, and its reads see its own writes', () => {
   const log = new Log();
   log.mutate(put('a', '1'));
   const before = log.kv.revision;
@@ -155,7 +155,7 @@ test('a transaction is one write, and its reads see what it wrote', () => {
   assert.equal(log.kv.revision, before + 1, 'what only reads is no write');
 });
 
-test('a value that is not there is compared as false, in both ways', () => {
+test('both equal and notEqual comparisons are false for a missing value', () => {
   const log = new Log();
   for (const relation of ['equal', 'notEqual'] as const) {
     const compares = [{ key: utf8('a'), target: 'value', relation, operand: EMPTY_BYTES } as const];
@@ -163,7 +163,7 @@ test('a value that is not there is compared as false, in both ways', () => {
   }
 });
 
-test('what cannot be done changes nothing', () => {
+test('a rejected request changes nothing', () => {
   const log = new Log(new Kv(1_000));
   log.mutate(put('a', '1'));
   const digest = log.kv.digest();
@@ -184,7 +184,7 @@ test('what cannot be done changes nothing', () => {
   assert.equal(codeOf(log.mutate(put('a', 'x'.repeat(800)))), 'done', 'what takes the place of something needs less');
 });
 
-test('I-23: a request of a session takes effect once, and every try has the same reply', () => {
+test('I-23: a session request takes effect once, and every retry gets the same reply', () => {
   const log = new Log();
   const session = log.open();
   const mark = { session, seq: 1, ackedBelow: 1 };
@@ -193,14 +193,14 @@ test('I-23: a request of a session takes effect once, and every try has the same
   const again = log.mutate(put('a', '1', true), mark);
   assert.deepEqual(again, first);
   assert.deepEqual(listed(log.kv, query('a')), ['a=2 2/3/2']);
-  // In one and the same batch as well.
+  // This also holds within a single batch.
   const item: KvItem = { kind: 'mutate', mutation: put('b', '1'), session: { session, seq: 2, ackedBelow: 1 } };
   const [one, two] = log.apply([item, item]);
   assert.deepEqual(one, two);
   assert.deepEqual(listed(log.kv, query('b')), ['b=1 4/4/1']);
 });
 
-test('a refusal is remembered too: a copy that comes late does not do what was refused', () => {
+test('rejections are cached too, so a late duplicate of a rejected request has no effect', () => {
   const log = new Log(new Kv(200));
   const session = log.open();
   log.mutate(put('a', 'x'.repeat(100)));
@@ -210,7 +210,7 @@ test('a refusal is remembered too: a copy that comes late does not do what was r
   assert.equal(codeOf(log.mutate(put('b', 'x'.repeat(100)), mark)), 'NO_SPACE');
 });
 
-test('what was acknowledged is forgotten, and never done again', () => {
+test('an acknowledged request is forgotten and is never applied again', () => {
   const log = new Log();
   const session = log.open();
   log.mutate(put('a', '1'), { session, seq: 1, ackedBelow: 1 });
@@ -219,7 +219,7 @@ test('what was acknowledged is forgotten, and never done again', () => {
   assert.deepEqual(listed(log.kv, query('a')), ['a=2 2/3/2']);
 });
 
-test('64 replies wait for a session, and one more is refused until some are acknowledged', () => {
+test('a session caches 64 replies, and rejects further requests until some are acknowledged', () => {
   const log = new Log();
   const session = log.open();
   for (let seq = 1; seq <= 64; seq++) log.mutate(put('a', `${seq}`), { session, seq, ackedBelow: 1 });
@@ -227,7 +227,7 @@ test('64 replies wait for a session, and one more is refused until some are ackn
   assert.equal(codeOf(log.mutate(put('b', '1'), { session, seq: 65, ackedBelow: 2 })), 'done');
 });
 
-test('a reply that is too large is not kept, but that it was given is', () => {
+test('an oversized reply is not cached, but the request is still recorded as applied', () => {
   const log = new Log();
   const session = log.open();
   log.mutate(put('a', 'x'.repeat(5_000)));
@@ -237,7 +237,7 @@ test('a reply that is too large is not kept, but that it was given is', () => {
   assert.deepEqual(listed(log.kv, query('a')), ['a=1 2/3/2']);
 });
 
-test('sessions expire by log time, which does not run backwards, and by a leader of that term alone', () => {
+test('sessions expire by monotonic log time, and only the leader of the current term can expire them', () => {
   const log = new Log();
   const idle = log.open(1_000);
   const busy = log.open(1_000);
@@ -254,7 +254,7 @@ test('sessions expire by log time, which does not run backwards, and by a leader
   assert.equal(codeOf(log.mutate(put('a', '4'), { session: busy, seq: 4, ackedBelow: 1 })), 'SESSION_EXPIRED');
 });
 
-test('there are at most 10,000 sessions; who was silent for a minute makes room', () => {
+test('at most 10,000 sessions exist, and one that has been idle for a minute can be evicted', () => {
   const log = new Log();
   for (let i = 0; i < 10; i++)
     log.apply(
@@ -266,7 +266,7 @@ test('there are at most 10,000 sessions; who was silent for a minute makes room'
   assert.equal(codeOf(log.apply([{ kind: 'openSession' }], 61_001)[0] as KvReply), 'done');
 });
 
-test('an image goes on where it was made: keys, sessions and their replies, log time, digest', () => {
+test('an image preserves the keys, the sessions and their replies, the log time and the digest', () => {
   const log = new Log();
   const session = log.open();
   const mark = { session, seq: 1, ackedBelow: 1 };
@@ -283,7 +283,7 @@ test('an image goes on where it was made: keys, sessions and their replies, log 
   assert.equal(copy.kv.digest(), log.kv.digest());
 });
 
-test('an image that was changed is refused, and then nothing has changed', () => {
+test('a corrupted image is rejected without changing the store', () => {
   const log = new Log();
   log.mutate(put('a', 'value'));
   const out = new ByteWriter();
@@ -305,7 +305,7 @@ test('an image that was changed is refused, and then nothing has changed', () =>
   assert.equal(log.kv.digest(), digest);
 });
 
-test('R-5: a state that begins anew jumps ahead in revision, and its sessions are over', () => {
+test('R-5: a re-created state jumps ahead in revision, and its sessions expire', () => {
   const log = new Log();
   const session = log.open();
   log.mutate(put('a', '1'));
@@ -316,7 +316,7 @@ test('R-5: a state that begins anew jumps ahead in revision, and its sessions ar
   assert.deepEqual(listed(log.kv, query('a')), ['a=2 2/1000003/2']);
 });
 
-// Properties.
+// Property-based tests.
 
 const keyOf = fc.constantFrom('', 'a', 'aa', 'ab', 'b', 'b\u{ff}', 'c', 'd'.repeat(300));
 const operations: fc.Arbitrary<KvOperation> = fc.oneof(
@@ -345,7 +345,7 @@ const mutations: fc.Arbitrary<KvMutation> = fc.oneof(
   }),
 );
 
-test('any history: replicas agree, an image at any point makes no difference, and the sum is that of what is there', () => {
+test('for any history, replicas agree, restoring an image has no effect, and the checksum matches the contents', () => {
   fc.assert(
     fc.property(fc.array(mutations, { maxLength: 30 }), fc.nat(30), (history, cut) => {
       const left = new Log();
@@ -368,7 +368,7 @@ test('any history: replicas agree, an image at any point makes no difference, an
   );
 });
 
-test('many keys stay in order as they come and go', () => {
+test('many keys stay in order as they are added and deleted', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(3_000), { minLength: 1_200, maxLength: 2_000 }), (numbers) => {
       const log = new Log();

@@ -1,4 +1,4 @@
-/** Small entries that ask for huge results or for much work. */
+/** Tests small entries that request huge results or a large amount of work. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
@@ -53,7 +53,7 @@ it('a replica without a waiting caller performs a write and builds no result', (
   assert.deepEqual([kv.revision, kv.stats.keys], [204, 2]);
 });
 
-it('a transaction whose result exceeds the limit is refused as a read, and reported as committed as a write', () => {
+it('a transaction with an oversized result is rejected if it only reads, and is reported as committed if it writes', () => {
   const kv = filled(2, 1_000_000);
   const ranges = times(40, () => RANGE);
   const read = kv.read(txn(ranges));
@@ -64,13 +64,13 @@ it('a transaction whose result exceeds the limit is refused as a read, and repor
 
 it('a read whose comparisons would scan too many keys is refused', () => {
   const kv = filled(10_000, 0);
-  // It fails at the first key, so the test itself scans little.
+  // The comparison fails at the first key, so the test itself scans very little.
   const compare = { ...ALL, target: 'version', relation: 'equal', operand: 0 } as const;
   const read = kv.read(txn(times(40, () => txn(times(40, () => ({ ...txn([]), compares: [compare] }))))));
   assert.match(read.kind === 'refused' ? read.reason : 'done', /would scan more than 10000000 keys/);
 });
 
-it('a transaction with more deletions than a call can have arguments is applied', () => {
+it('a transaction is applied even if its deletions exceed the maximum number of function arguments', () => {
   const kv = filled(1, 0);
   const remove = { kind: 'delete', key: utf8('x'), rangeEnd: EMPTY_BYTES, prevKv: false } as const;
   const level = (count: number, part: StoreOperation): StoreOperation => {
@@ -81,7 +81,7 @@ it('a transaction with more deletions than a call can have arguments is applied'
   assert.deepEqual(outcomes(apply(kv, [{ kind: 'store', operation }])), ['done']);
 });
 
-it('a watch is ended as compacted if one revision has too many events for it', () => {
+it('a watch is canceled as compacted if a single revision has too many events for it', () => {
   const kv = filled(3_000, 0);
   kv.watchers.eventsMax = 2_000;
   kv.watchers.open(1, { ...ALL, startRevision: 0, prevKv: false });

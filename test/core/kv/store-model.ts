@@ -1,6 +1,6 @@
 /**
- * The store of etcd as its documentation has it, written a second time and as plainly as can be: the keys of every revision are a map of their own. What the
- * store answers, and what watches are given, is compared with it.
+ * A reference model of etcd's store, written from its documentation to be as simple as possible. It keeps a separate
+ * map of keys for every revision. The real store's responses and watch events are compared with it.
  */
 import { binaryText, compareBytes, EMPTY_BYTES } from '../../../src/base/bytes.ts';
 import type { WatchRequest } from '../../../src/model/store-request.ts';
@@ -22,7 +22,7 @@ import type { StoreStep } from './store-steps.ts';
 
 type Keys = ReadonlyMap<string, KeyValue>;
 
-/** Thrown inside a transaction, which then has not happened. */
+/** Thrown inside a transaction to abort it. */
 class Refusal extends Error {}
 
 export class StoreModel {
@@ -41,13 +41,13 @@ export class StoreModel {
     }
   }
 
-  /** What a read was answered while the store was at `revision`; undefined if it never was. */
+  /** Returns the result that a read would have had at `revision`, or undefined if the store never had that revision. */
   readAt(revision: number, query: StoreQuery): KvResult | undefined {
     const keys = this.#states.get(query.revision === undefined || query.revision === 0 ? revision : query.revision);
     return keys && this.#range(keys, { ...query, revision: 0 });
   }
 
-  /** What a watch is to be given in all, if it lasts. */
+  /** Returns all events that a watch should receive if it is never canceled. */
   eventsOf(request: WatchRequest, start: number): KvEvent[] {
     return this.#events.flatMap((event) => {
       const { kind, kv } = event;
@@ -103,7 +103,7 @@ export class StoreModel {
     return result;
   }
 
-  /** The branches that are taken: all compares are decided before anything is written. */
+  /** Selects the branches to run. All comparisons are evaluated before anything is written. */
   #branch(
     operation: Extract<StoreOperation, { kind: 'txn' }>,
     before: Keys,
@@ -174,7 +174,7 @@ export class StoreModel {
 
   #event(kind: KvEvent['kind'], kv: KeyValue): KvEvent {
     const prev = this.#now().get(binaryText(kv.key));
-    // A transaction may have deleted the key and made it again: etcd tells of nothing before it then.
+    // If a transaction deleted and re-created the key, etcd reports no previous value.
     return prev === undefined || kv.createRevision === kv.modRevision ? { kind, kv } : { kind, kv, prev };
   }
 

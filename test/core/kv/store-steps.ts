@@ -1,4 +1,4 @@
-/** Random requests of etcd's clients on a few keys, from a seed: for the store beside its model, and beside a real etcd. */
+/** Generates seeded random etcd requests on a few keys, to compare the store with its model and with a real etcd. */
 import { compareBytes, EMPTY_BYTES } from '../../../src/base/bytes.ts';
 import { type Random, randomBelow } from '../../../src/base/random.ts';
 import type { WatchRequest } from '../../../src/model/store-request.ts';
@@ -31,7 +31,7 @@ export class StoreSteps {
     this.#random = random;
   }
 
-  /** `revision` and `compacted`: where the store is, so that the step asks for what there is, most of the time. */
+  /** `revision` and `compacted` describe the store's current state, so that most steps request revisions that exist. */
   next(revision: number, compacted: number): StoreStep {
     this.#revision = revision;
     this.#compacted = compacted;
@@ -113,7 +113,7 @@ export class StoreSteps {
     const { key, rangeEnd } = this.#range();
     return {
       key: key.length === 0 ? WITHOUT_END : key,
-      // etcd's server refuses to watch a range that can hold no key.
+      // The etcd server rejects a watch on an empty range.
       rangeEnd: rangeEnd === WITHOUT_END || compareBytes(key, rangeEnd) < 0 ? rangeEnd : EMPTY_BYTES,
       startRevision: this.#pick([
         0,
@@ -143,7 +143,7 @@ export class StoreSteps {
     return this.#odds(0.7) ? NO_LEASE : this.#pick(LEASES);
   }
 
-  /** Both included. */
+  /** Both bounds are inclusive. */
   #between(low: number, high: number): number {
     return Math.max(0, low + randomBelow(this.#random, Math.max(1, high - low + 1)));
   }
@@ -161,7 +161,7 @@ export class StoreSteps {
   }
 }
 
-/** One byte for each character. */
+/** Encodes each character as one byte. */
 function bytesOf(text: string): Uint8Array {
   return Uint8Array.from(text, (character) => character.charCodeAt(0));
 }

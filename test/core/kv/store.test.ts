@@ -1,4 +1,7 @@
-/** The store as etcd's clients see it, beside a plain model of it: answers, history, leases, watches, and images at any point. */
+/**
+ * Compares the store, as etcd clients see it, with a simple model. It covers responses, history, leases, watches, and
+ * images taken at any point.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteWriter } from '../../../src/base/bytes.ts';
@@ -19,7 +22,7 @@ interface OpenWatch {
   readonly start: number;
 }
 
-/** An image that is written while the store goes on: it must be that of the moment at which it was begun. */
+/** An image that is written while the store keeps changing. It must reflect the state at the time it was started. */
 class SlowImage {
   readonly #out: ByteWriter = new ByteWriter();
   readonly #steps: Generator<void, void, undefined>;
@@ -35,7 +38,7 @@ class SlowImage {
     this.#steps.next();
   }
 
-  /** Takes a step; true at the end. */
+  /** Performs one step, and returns true when the image is complete. */
   step(): boolean {
     if (this.#steps.next().done !== true) return false;
     const bytes = this.#out.finish();
@@ -66,11 +69,11 @@ function run(seed: number): void {
     }
     if (random.next() < 0.03) store.restart();
     if (image === undefined || image.step()) image = random.next() < 0.1 ? new SlowImage(store.kv) : undefined;
-    // Watches that are behind get a turn at times only; a compaction may overtake them.
+    // Lagging watches catch up only occasionally, so a compaction may overtake them.
     if (random.next() < 0.3) store.catchUp(1 + Math.floor(random.next() * 8), 2);
   }
   store.catchUp(5);
-  // What was there before an event may be compacted when the watch comes to it.
+  // An event's previous value may have been compacted by the time the watch reaches it.
   const comparable = (events: readonly KvEvent[]): KvEvent[] =>
     events.map(({ kind, kv, prev }) =>
       prev === undefined || kv.modRevision <= model.compacted ? { kind, kv } : { kind, kv, prev },
@@ -83,6 +86,6 @@ function run(seed: number): void {
   }
 }
 
-test('any history: every answer and every event is that of the model, whatever is restored from images in between', () => {
+test('for any history, all responses and events match the model, even across restores from images', () => {
   for (let seed = 1; seed <= SEEDS; seed++) run(seed);
 });

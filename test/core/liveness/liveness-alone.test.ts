@@ -1,4 +1,4 @@
-/** The checker and the endpoint as an application uses them: real sockets on loopback. */
+/** Tests the checker and the endpoint as an application would use them, with real sockets on loopback. */
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -8,7 +8,7 @@ import { LivenessChecker } from '../../../src/node/library/liveness-checker.ts';
 import { LivenessEndpoint } from '../../../src/node/library/liveness-endpoint.ts';
 import { until } from '../../support/until.ts';
 
-/** What clusterfunk's endpoint does: two bytes of any packet go back. */
+/** Imitates clusterfunk's endpoint, which echoes the first two bytes of any packet. */
 async function clusterfunkEndpoint(): Promise<{ readonly port: number; readonly stop: () => Promise<void> }> {
   const socket = createSocket('udp4');
   socket.on('message', (bytes, from) => socket.send(bytes.subarray(0, 2), from.port, from.address));
@@ -26,13 +26,16 @@ function nextOf(listen: (listener: (id: string) => void) => () => void): Promise
   });
 }
 
-describe('LivenessChecker and LivenessEndpoint by themselves', () => {
-  it('a stopped endpoint is told dead and, started again at its port, alive', { timeout: 60_000 }, async () => {
+describe('standalone LivenessChecker and LivenessEndpoint', () => {
+  it('report a stopped endpoint as dead, and as alive once it restarts on the same port', {
+    timeout: 60_000,
+  }, async () => {
     const checker = new LivenessChecker({ intervalMs: 20, retries: 3 });
     const first = await LivenessEndpoint.start('127.0.0.1:0');
     const other = await LivenessEndpoint.start({ host: '127.0.0.1', port: 0 });
     try {
-      // On a slow machine a running endpoint can be reported dead for a moment, so the test waits for states and not for single events.
+      // On a slow machine, a running endpoint can briefly be reported dead, so the test waits for states rather than
+      // individual events.
       const dead = new Set<string>();
       checker.onDead((id) => dead.add(id));
       checker.onAlive((id) => dead.delete(id));
@@ -50,7 +53,7 @@ describe('LivenessChecker and LivenessEndpoint by themselves', () => {
     }
   });
 
-  it("clusterfunk's endpoint answers our checker, by name too", { timeout: 20_000 }, async () => {
+  it("accept echoes from clusterfunk's endpoint", { timeout: 20_000 }, async () => {
     const theirs = await clusterfunkEndpoint();
     const checker = new LivenessChecker({ intervalMs: 20, retries: 100 });
     try {
@@ -66,7 +69,9 @@ describe('LivenessChecker and LivenessEndpoint by themselves', () => {
     }
   });
 
-  it("our endpoint answers clusterfunk's checker: two bytes from a connected socket", { timeout: 20_000 }, async () => {
+  it("respond to clusterfunk's checker, which sends two bytes from a connected socket", {
+    timeout: 20_000,
+  }, async () => {
     const ours = await LivenessEndpoint.start('127.0.0.1:0');
     const theirs = createSocket('udp4');
     try {
@@ -81,7 +86,7 @@ describe('LivenessChecker and LivenessEndpoint by themselves', () => {
     }
   });
 
-  it('a name without an address is a peer that does not answer', { timeout: 20_000 }, async () => {
+  it('treat an unresolvable host name as an unresponsive peer', { timeout: 20_000 }, async () => {
     const checker = new LivenessChecker({ intervalMs: 20 });
     try {
       const dead = nextOf((listener) => checker.onDead(listener));
@@ -94,7 +99,7 @@ describe('LivenessChecker and LivenessEndpoint by themselves', () => {
     }
   });
 
-  it('settings and addresses out of range are refused with what is wrong', async () => {
+  it('reject invalid settings and addresses with a descriptive error', async () => {
     assert.throws(() => new LivenessChecker({ intervalMs: 1, retries: 0 }), /intervalMs is 1.*retries is 0/);
     const checker = new LivenessChecker();
     assert.throws(() => checker.add('n2', 'nonsense'), LivenessSettingsError);

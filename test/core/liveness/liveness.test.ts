@@ -15,13 +15,13 @@ const SECRET: Uint8Array = new Uint8Array(32).fill(7);
 const PEER: Endpoint = { host: '10.0.0.2', port: 7949 };
 const STRANGER: Endpoint = { host: '10.9.9.9', port: 4242 };
 
-/** Drives a core with virtual time; `answer` simulates the network and the peer. */
+/** Drives a core in virtual time. `answer` simulates the network and the peer. */
 class Bench {
   readonly core: Liveness;
   now = 1_000;
   readonly events: { readonly at: number; readonly event: LivenessEvent }[] = [];
   readonly sent: { readonly at: number; readonly to: Endpoint; readonly bytes: Uint8Array }[] = [];
-  /** The echo of a probe, and after how long it arrives; undefined for none. */
+  /** Returns the echo of a probe and its delay, or undefined if there is no echo. */
   answer: (to: Endpoint, bytes: Uint8Array) => { readonly bytes: Uint8Array; readonly afterMs: number } | undefined;
   #flying: { readonly at: number; readonly from: Endpoint; readonly bytes: Uint8Array }[] = [];
 
@@ -38,7 +38,7 @@ class Bench {
     this.#perform((effects) => this.core.step({ kind: 'unwatch', id }, this.now, effects));
   }
 
-  /** It speaks by another way every 50 ms, as a Raft leader does. */
+  /** Advances time while the peer sends other traffic every 50 ms, as a Raft leader does. */
   runWhileHeard(ms: number, id = 'n2'): void {
     for (let left = ms; left > 0; left -= 50) {
       this.run(Math.min(50, left));
@@ -50,7 +50,7 @@ class Bench {
     this.#perform((effects) => this.core.step({ kind: 'datagram', from, bytes }, this.now, effects));
   }
 
-  /** Lets time pass; every deadline and arrival is handled at its instant. */
+  /** Advances time, handling every deadline and arrival at its exact time. */
   run(ms: number): void {
     const end = this.now + ms;
     for (;;) {
@@ -64,7 +64,7 @@ class Bench {
     this.now = end;
   }
 
-  /** The process stands still: packets pile up in the socket, and the timer is the first to run afterwards. */
+  /** Simulates a process pause. Packets queue up in the socket, and the timer runs first afterwards. */
   pause(ms: number): void {
     this.now += ms;
     this.#perform((effects) => this.core.tick(this.now, effects));
@@ -105,19 +105,19 @@ function funknode(afterMs = 1): Bench['answer'] {
   };
 }
 
-/** clusterfunk reads two bytes of whatever comes, and sends them back. */
+/** clusterfunk echoes the first two bytes of any packet. */
 function clusterfunk(afterMs = 1): Bench['answer'] {
   return (_, bytes) => ({ bytes: bytes.slice(0, 2), afterMs });
 }
 
-describe('liveness: who answers lives', () => {
+describe('liveness: failure detection', () => {
   for (const [name, peer] of [
     ['a funknode', funknode()],
     ['a clusterfunk, which echoes two bytes of any packet,', clusterfunk()],
     ['a peer further away than the interval', funknode(400)],
     ['a clusterfunk further away than the interval', clusterfunk(400)],
   ] as const) {
-    it(`${name} is received every interval and nothing is said of it`, () => {
+    it(`${name} is probed every interval and causes no events`, () => {
       const bench = new Bench(peer);
       bench.watch();
       bench.run(30_000);
@@ -129,7 +129,7 @@ describe('liveness: who answers lives', () => {
     });
   }
 
-  it('a peer killed after long good health is dead within 600 ms', () => {
+  it('a peer that is killed after a long healthy period is declared dead within 600 ms', () => {
     for (let offset = 0; offset < 150; offset += 7) {
       const bench = new Bench(funknode());
       bench.watch();
@@ -145,7 +145,7 @@ describe('liveness: who answers lives', () => {
     }
   });
 
-  it('a peer that is heard otherwise is asked once a second, and dead within 700 ms of falling silent', () => {
+  it('a peer that sends other traffic is probed once a second, and is dead within 700 ms of going silent', () => {
     for (let offset = 0; offset < 1_000; offset += 37) {
       const bench = new Bench(funknode());
       bench.watch();
@@ -163,7 +163,7 @@ describe('liveness: who answers lives', () => {
     }
   });
 
-  it('a peer that does not echo is dead, heard or not', () => {
+  it('a peer that does not echo is declared dead, even if it sends other traffic', () => {
     const bench = new Bench(funknode());
     bench.watch();
     bench.run(2_000);
@@ -172,14 +172,14 @@ describe('liveness: who answers lives', () => {
     assert.deepEqual(bench.kinds(), ['dead']);
   });
 
-  it('a peer that never answered is dead after retries intervals', () => {
+  it('a peer that never responded is declared dead after the configured number of retries', () => {
     const bench = new Bench();
     bench.watch();
     bench.run(500);
     assert.deepEqual(bench.kinds(), ['dead']);
   });
 
-  it('a dead peer is asked once a second, and is alive soon after it answers again', () => {
+  it('a dead peer is probed once a second, and is declared alive soon after it responds again', () => {
     const bench = new Bench();
     bench.watch();
     bench.run(1_000);
@@ -192,7 +192,7 @@ describe('liveness: who answers lives', () => {
     assert.equal(bench.core.isAlive('n2'), true);
   });
 
-  it('one loss in ten, both ways counted, kills nobody in an hour; one in four does so a dozen times at most', () => {
+  it('10% round-trip loss causes no false deaths in an hour, and 25% causes at most a dozen', () => {
     const deaths = (oneIn: number): number => {
       const random = new SeededRandom(11);
       const bench = new Bench((to, bytes) => (randomBelow(random, oneIn) === 0 ? undefined : funknode()(to, bytes)));
@@ -204,7 +204,7 @@ describe('liveness: who answers lives', () => {
     assert.ok(deaths(4) <= 12, `${deaths(4)} deaths`);
   });
 
-  it('a peer that moves keeps its verdict and is asked at its new address only', () => {
+  it('a peer that moves keeps its status and is probed only at its new address', () => {
     const bench = new Bench((to, bytes) => (to.port === 1 ? undefined : funknode()(to, bytes)));
     bench.watch('n2', { host: '10.0.0.2', port: 1 });
     bench.run(800);
@@ -215,7 +215,7 @@ describe('liveness: who answers lives', () => {
     assert.ok(bench.sent.slice(moved).every(({ to }) => to.port === 2));
   });
 
-  it('nobody is asked, and nothing wakes the core, after unwatch', () => {
+  it('no probes are sent and no timer is set after unwatch', () => {
     const bench = new Bench(funknode());
     bench.watch();
     bench.run(500);
@@ -227,7 +227,7 @@ describe('liveness: who answers lives', () => {
     assert.equal(bench.core.isAlive('n2'), undefined);
   });
 
-  it('ids are told as they were given, two of them at one address too', () => {
+  it('IDs are reported exactly as given, even if two share an address', () => {
     const bench = new Bench();
     bench.watch('a node / with spaces');
     bench.watch('another');
@@ -239,8 +239,8 @@ describe('liveness: who answers lives', () => {
   });
 });
 
-describe('liveness: a pause of our own process', () => {
-  it('kills nobody, however long, when the echoes wait in the socket', () => {
+describe('liveness: a pause of the local process', () => {
+  it('causes no false deaths, regardless of its length, if the echoes are queued in the socket', () => {
     for (const pauseMs of [160, 400, 3_000, 60_000]) {
       const bench = new Bench(funknode());
       for (let i = 0; i < 50; i++) bench.watch(`n${i}`, { host: '10.0.0.2', port: 5_000 + i });
@@ -251,7 +251,7 @@ describe('liveness: a pause of our own process', () => {
     }
   });
 
-  it('kills nobody when it comes again and again', () => {
+  it('causes no false deaths if it happens repeatedly', () => {
     const bench = new Bench(funknode());
     bench.watch();
     bench.run(5_000);
@@ -262,7 +262,7 @@ describe('liveness: a pause of our own process', () => {
     assert.deepEqual(bench.events, []);
   });
 
-  it('does not save a peer that is dead afterwards', () => {
+  it('does not hide a peer that is really dead', () => {
     const bench = new Bench(funknode());
     bench.watch();
     bench.run(10_000);
@@ -274,7 +274,7 @@ describe('liveness: a pause of our own process', () => {
 });
 
 describe('liveness: forged and foreign packets', () => {
-  it('an echo counts only from the watched address', () => {
+  it('an echo is accepted only from the watched address', () => {
     const bench = new Bench();
     bench.watch();
     for (let i = 0; i < 20; i++) {
@@ -290,7 +290,7 @@ describe('liveness: forged and foreign packets', () => {
     assert.equal(bench.core.stats.echoesReceived, 0);
   });
 
-  it('a guessed echo in the name of the peer counts for nothing', () => {
+  it("a guessed echo with the peer's address is ignored", () => {
     const bench = new Bench();
     const random = new SeededRandom(3);
     bench.watch();
@@ -304,7 +304,7 @@ describe('liveness: forged and foreign packets', () => {
     assert.equal(bench.core.stats.dropped, 2_000);
   });
 
-  it('one echo counts once', () => {
+  it('a duplicated echo is counted only once', () => {
     const bench = new Bench();
     bench.watch();
     bench.run(1);
@@ -316,7 +316,7 @@ describe('liveness: forged and foreign packets', () => {
     assert.equal(bench.core.isAlive('n2'), false);
   });
 
-  it('two bytes are enough from a clusterfunk, and never again from a peer that echoed the whole question', () => {
+  it('two-byte echoes are accepted from clusterfunk, but not from a peer that has echoed a whole probe', () => {
     const bench = new Bench(funknode());
     bench.watch();
     bench.run(1_000);
@@ -325,7 +325,7 @@ describe('liveness: forged and foreign packets', () => {
     assert.equal(bench.core.isAlive('n2'), false);
   });
 
-  it('the questions to one peer say nothing of those to another', () => {
+  it('the probes to one peer reveal nothing about the probes to another', () => {
     const bench = new Bench(funknode());
     bench.watch('n2', { host: '10.0.0.2', port: 1 });
     bench.watch('n3', { host: '10.0.0.3', port: 1 });
@@ -341,7 +341,7 @@ describe('liveness: forged and foreign packets', () => {
     assert.equal(probes.has(Buffer.from(first.bytes).toString('hex')), false);
   });
 
-  it('no more peers are watched than the limit allows, and that is said', () => {
+  it('peers beyond the limit are not watched, and this is reported', () => {
     const bench = new Bench(funknode(), { watchedMax: 2 });
     for (const port of [1, 2, 3]) bench.watch(`n${port}`, { host: '10.0.0.2', port });
     assert.equal(bench.core.stats.watched, 2);
@@ -350,7 +350,7 @@ describe('liveness: forged and foreign packets', () => {
 });
 
 describe('liveness: the echo rule', () => {
-  it('answers clusterfunk with the two bytes it sent', () => {
+  it('responds to clusterfunk with the two bytes that it sent', () => {
     const bench = new Bench();
     bench.receive(STRANGER, Buffer.from('Yo'));
     assert.deepEqual(
@@ -359,7 +359,7 @@ describe('liveness: the echo rule', () => {
     );
   });
 
-  it('never answers with more than it was asked, nor long or empty packets at all', () => {
+  it('never sends more than it received, and ignores long and empty packets', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         const echo = echoOf(bytes);
@@ -372,7 +372,7 @@ describe('liveness: the echo rule', () => {
     assert.deepEqual(echoOf(new Uint8Array(32)), new Uint8Array(32));
   });
 
-  it('an echo is never echoed: two nodes on one socket each do not keep each other busy', () => {
+  it('never echoes an echo, so two nodes with one socket each do not loop', () => {
     const a = new Bench();
     const b = new Bench();
     const [atA, atB]: [Endpoint, Endpoint] = [
@@ -389,7 +389,7 @@ describe('liveness: the echo rule', () => {
     }
     assert.deepEqual([a.events, b.events], [[], []]);
     assert.ok(a.sent.length < 80, `${a.sent.length} packets in 5 s`);
-    // A late echo, of a probe that is forgotten by now, has no effect.
+    // A late echo of a probe that has already been forgotten has no effect.
     const late = echoOf(a.sent[0]?.bytes ?? new Uint8Array());
     assert.ok(late !== undefined);
     const before = a.sent.length;
@@ -397,7 +397,7 @@ describe('liveness: the echo rule', () => {
     assert.equal(a.sent.length, before);
   });
 
-  it('a forged exchange between an endpoint of ours and one that echoes everything dies out within a second', () => {
+  it('ends a spoofed loop with an endpoint that echoes everything within a second', () => {
     const bench = new Bench(clusterfunk(0));
     bench.receive(STRANGER, Buffer.from('Yo'));
     bench.run(1);
@@ -407,7 +407,7 @@ describe('liveness: the echo rule', () => {
     assert.equal(bench.sent.length, before);
   });
 
-  it('a flood of invented sources does not keep the next one from its echo', () => {
+  it('still echoes to a new source after a flood of spoofed sources', () => {
     const bench = new Bench();
     for (let i = 0; i < 50_000; i++) {
       bench.receive(
@@ -420,7 +420,7 @@ describe('liveness: the echo rule', () => {
     assert.equal(bench.sent.length, before + 1);
   });
 
-  it('an IPv4 sender seen by a dual-stack socket is the peer that is watched', () => {
+  it('matches an IPv4 sender on a dual-stack socket to the watched peer', () => {
     const bench = new Bench();
     bench.watch();
     bench.run(1);
@@ -432,7 +432,7 @@ describe('liveness: the echo rule', () => {
 });
 
 describe('liveness: settings', () => {
-  it('the defaults are valid, and every problem is told at once', () => {
+  it('the defaults are valid, and all problems are reported together', () => {
     assert.deepEqual(validateLivenessConfig(DEFAULT_LIVENESS_CONFIG), []);
     const problems = validateLivenessConfig({
       ...DEFAULT_LIVENESS_CONFIG,
@@ -443,7 +443,7 @@ describe('liveness: settings', () => {
     assert.equal(problems.length, 3);
   });
 
-  it('any weather leaves the invariants whole and the verdicts alternating', () => {
+  it('the invariants hold and the verdicts alternate under any network conditions', () => {
     fc.assert(
       fc.property(fc.integer(), fc.double({ min: 0, max: 1, noNaN: true }), fc.nat(900), (seed, loss, delay) => {
         const random = new SeededRandom(seed);

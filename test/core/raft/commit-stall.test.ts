@@ -1,4 +1,7 @@
-/** A leader whose heartbeats are answered while its entries get nowhere. raft.md 4.7. Step tests, one core each. */
+/**
+ * Step tests on a single core for a leader whose heartbeats are acknowledged while its entries make no progress. See
+ * raft.md 4.7.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterId, LogIndex, MemberId } from '../../../src/model/ids.ts';
@@ -19,7 +22,10 @@ import {
 
 const MINUTE_MS = 60_000;
 
-/** `peers` answer every heartbeat, and `more` runs after them. Returns how long the core has led. */
+/**
+ * Runs the leader while `peers` respond to every heartbeat, calling `more` after each round. Returns how long the core
+ * remained the leader.
+ */
 function leadFor(core: SingleCore, ms: number, peers: readonly MemberId[], more: () => void = () => undefined): number {
   const startedAt = core.now;
   while (core.raft.role === 'leader' && core.now - startedAt < ms) {
@@ -50,7 +56,7 @@ function sendingSnapshot(): SingleCore {
 }
 
 describe('a leader that cannot commit', () => {
-  it('steps down 3 s after an entry began to wait, and says why', () => {
+  it('steps down after an entry has waited for 3 s, and reports why', () => {
     const core = leadingCore();
     assert.equal(leadFor(core, 10_000, [N2, N3]), 10_000, 'nothing waits yet');
     const request = core.propose('large');
@@ -59,7 +65,7 @@ describe('a leader that cannot commit', () => {
     assert.match(JSON.stringify(core.events), /steppedDown[^}]*no entry was committed for 3s/);
   });
 
-  it('steps down although a minority keeps acknowledging new entries', () => {
+  it('steps down even if a minority keeps acknowledging new entries', () => {
     const core = leadingCore({ voters: ['n1', 'n2', 'n3', 'n4', 'n5'] });
     const write = (): void => {
       core.propose('x');
@@ -68,7 +74,7 @@ describe('a leader that cannot commit', () => {
     assertAbout(leadFor(core, MINUTE_MS, [N2, N3, N4, N5], write), 3_000);
   });
 
-  it('leaves the next election to the others, and campaigns if they elect nobody', () => {
+  it('leaves the next election to the other voters, and campaigns if they elect no leader', () => {
     const core = leadingCore();
     core.propose('large');
     leadFor(core, MINUTE_MS, [N2, N3]);
@@ -78,7 +84,7 @@ describe('a leader that cannot commit', () => {
     assert.notDeepEqual(core.takeKind('preVoteReq'), []);
   });
 
-  it('waits twice as long each time it is elected again, until something is committed', () => {
+  it('waits twice as long each time it is re-elected, until an entry is committed', () => {
     const core = leadingCore();
     const leadAgain = (): void => {
       core.pass(2_000);
@@ -94,28 +100,28 @@ describe('a leader that cannot commit', () => {
     assertAbout(leadFor(core, MINUTE_MS, [N2]), 3_000);
   });
 
-  it('steps down when a snapshot has failed and the next one gets no further', () => {
+  it('steps down if a snapshot transfer failed and the next one makes no more progress', () => {
     const core = sendingSnapshot();
     core.input({ kind: 'snapshotStatus', peer: N2, ok: false });
     assertAbout(leadFor(core, MINUTE_MS, [N2]), 3_000);
   });
 });
 
-describe('a leader that waits for what any leader would wait for', () => {
+describe('a leader whose delay would affect any other leader too', () => {
   const staysFor = (core: SingleCore, peers: readonly MemberId[], more?: () => void): void => {
     leadFor(core, 20_000, peers, more);
     assert.equal(core.raft.role, 'leader');
     assert.ok(core.raft.commitIndex < core.raft.lastIndex, 'an entry has waited all the time');
   };
 
-  it('stays while a voter waits for its disk', () => {
+  it('remains leader while a voter is waiting for its disk', () => {
     const core = leadingCore();
     core.propose('a');
     staysFor(core, [N2], () => core.receive(N2, { kind: 'diskWait', term: core.raft.term }));
     assertAbout(leadFor(core, MINUTE_MS, [N2]), 3_100);
   });
 
-  it('stays while its own disk is the one that is missing', () => {
+  it('remains leader while it is waiting for its own disk', () => {
     const core = leadingCore();
     core.hasFastDisk = false;
     core.propose('a');
@@ -123,7 +129,7 @@ describe('a leader that waits for what any leader would wait for', () => {
     staysFor(core, [N2]);
   });
 
-  it('stays while a voter catches up, or receives a snapshot', () => {
+  it('remains leader while a voter catches up or receives a snapshot', () => {
     const terms = Array.from({ length: 300 }, () => 1);
     const core = new SingleCore(logOf(THREE, terms));
     core.elect([N2]);
@@ -132,7 +138,7 @@ describe('a leader that waits for what any leader would wait for', () => {
     staysFor(sendingSnapshot(), [N2]);
   });
 
-  it('stays as one of two voters, and as the only one', () => {
+  it('remains leader if there are only one or two voters', () => {
     const pair = leadingCore({ voters: ['n1', 'n2'] });
     pair.propose('a');
     staysFor(pair, [N2]);
@@ -150,7 +156,7 @@ describe('a follower', () => {
     return core.takeKind('diskWait').length > 0;
   };
 
-  it('reports a write that has taken a second, until it is durable', () => {
+  it('reports a write that has been pending for a second, until it is durable', () => {
     const core = followingCore();
     core.hasFastDisk = false;
     core.append(N2, 2, at(1, 1), [entry(2, 2)]);

@@ -1,4 +1,7 @@
-/** Disruptive servers, and the requests that a core refuses from them. Step tests, one core each; dissertation 4.2.3, 9.6, raft.md 4.4, 4.5. */
+/**
+ * Step tests on a single core for disruptive servers and the requests that a core rejects from them. See sections 4.2.3
+ * and 9.6 of the Raft dissertation, and raft.md 4.4, 4.5.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
@@ -7,7 +10,7 @@ import { N1, N2, N3, SingleCore, at, granted, logOf } from './single-core.ts';
 
 const THREE: readonly string[] = ['n1', 'n2', 'n3'];
 
-describe('dissertation 4.2.3 and 9.6: those who would disrupt', () => {
+describe('dissertation 4.2.3 and 9.6: disruptive servers', () => {
   const bound = (): SingleCore => {
     const core = new SingleCore(logOf(THREE, []));
     core.pass(400);
@@ -15,7 +18,7 @@ describe('dissertation 4.2.3 and 9.6: those who would disrupt', () => {
     return core;
   };
 
-  it('P-13: within E of a leader’s word neither vote nor pre-vote is given, and no term taken over', () => {
+  it('P-13: a voter grants no vote or pre-vote and adopts no term within E of a leader’s message', () => {
     const core = bound();
     core.pass(100);
     assert.equal(granted(core.preVoteReq(N3, 9, at(9, 9))), false);
@@ -26,7 +29,7 @@ describe('dissertation 4.2.3 and 9.6: those who would disrupt', () => {
     assert.equal(granted(core.voteReq(N3, 9, at(9, 9))), true);
   });
 
-  it('P-74: the bond holds also when a stray refusal has raised our term', () => {
+  it('P-74: leader stickiness holds even if a stray rejection has raised the term', () => {
     const core = bound();
     core.pass(210);
     core.receive(N3, { kind: 'preVoteResp', term: 9 as Term, nextTerm: 3 as Term, granted: false, reason: '' });
@@ -34,7 +37,7 @@ describe('dissertation 4.2.3 and 9.6: those who would disrupt', () => {
     assert.equal(granted(core.voteReq(N3, 9, at(9, 9))), false);
   });
 
-  it('a leader votes for nobody while it leads', () => {
+  it('a leader grants no votes', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.elect([N2]);
     assert.equal(granted(core.preVoteReq(N3, 9, at(9, 9))), false);
@@ -42,7 +45,7 @@ describe('dissertation 4.2.3 and 9.6: those who would disrupt', () => {
     assert.equal(core.raft.role, 'leader');
   });
 
-  it('P-71: a voter that has just started gives no vote for E, to a transfer neither', () => {
+  it('P-71: a voter that has just started grants no vote for E, even for a transfer', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.pass(100);
     assert.equal(granted(core.preVoteReq(N3, 2, at(9, 9))), false);
@@ -51,7 +54,7 @@ describe('dissertation 4.2.3 and 9.6: those who would disrupt', () => {
     assert.equal(granted(core.voteReq(N3, 2, at(9, 9))), true);
   });
 
-  it('H-51: pre-votes, refused votes and old traffic do not put off our own campaign', () => {
+  it("H-51: pre-votes, rejected votes and stale messages do not delay the node's own campaign", () => {
     const core = new SingleCore(logOf(THREE, [], 3));
     for (let i = 0; i < 60; i++) {
       core.preVoteReq(N3, 4, at(0, 0));
@@ -62,7 +65,7 @@ describe('dissertation 4.2.3 and 9.6: those who would disrupt', () => {
     assert.ok(core.raft.stats.electionsStarted > 0);
   });
 
-  it('P-39: a stall alone starts no election; silence does', () => {
+  it('P-39: a local stall alone does not start an election, but a silent leader does', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.pass(400);
     core.heartbeat(N2, 2);
@@ -76,7 +79,7 @@ describe('dissertation 4.2.3 and 9.6: those who would disrupt', () => {
     assert.equal(core.raft.role, 'preCandidate');
   });
 
-  it('12.3: a late loop stretches its own timeout, up to eightfold', () => {
+  it('12.3: event loop delay extends the election timeout by up to eight times', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.input({ kind: 'loopDelay', p99Ms: 100 });
     core.pass(499);
@@ -89,14 +92,14 @@ describe('dissertation 4.2.3 and 9.6: those who would disrupt', () => {
     assert.equal(core.raft.role, 'preCandidate');
   });
 
-  it('a follower that hears its leader sleeps from heartbeat to heartbeat; a learner needs no timer', () => {
+  it('a follower with an active leader sleeps between heartbeats, and a learner needs no timer', () => {
     const core = bound();
     assert.ok(core.raft.nextDeadline() - core.now >= 100);
     const learner = new SingleCore(logOf(['n2', 'n3'], []));
     assert.equal(learner.raft.nextDeadline(), Number.POSITIVE_INFINITY);
   });
 
-  it('CheckQuorum: a leader that hears no quorum for E steps down in its term, and answers all who wait', () => {
+  it('CheckQuorum: a leader without quorum contact for E steps down in the same term and completes pending requests', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.elect([N2]);
     core.acknowledge(N2);
@@ -114,7 +117,7 @@ describe('dissertation 4.2.3 and 9.6: those who would disrupt', () => {
 });
 
 describe('I-2 and I-22', () => {
-  it('those who ask the wrong node, or a stopped one, are told so', () => {
+  it('requests to a non-leader or a stopped node are rejected with the reason', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.heartbeat(N2, 2);
     const outcome = core.outcome(core.propose('x'));
@@ -133,7 +136,7 @@ describe('I-2 and I-22', () => {
     assert.equal(core.raft.nextDeadline(), Number.POSITIVE_INFINITY);
   });
 
-  it('backpressure refuses at once: too large, too much, too many', () => {
+  it('backpressure immediately rejects oversized commands and too many uncommitted bytes or entries', () => {
     const core = new SingleCore(logOf(THREE, []), {
       config: { commandBytesMax: 10, uncommittedEntriesMax: 3, uncommittedBytesMax: 1_000 },
     });
@@ -149,7 +152,7 @@ describe('I-2 and I-22', () => {
     assert.equal(core.raft.stats.proposalsRefused, 2);
   });
 
-  it('P-21: a heartbeat that knows more of our log than we do stops this node', () => {
+  it('P-21: a heartbeat whose commit index is beyond the local log stops the node', () => {
     const core = new SingleCore(logOf(THREE, [1, 1]));
     const read = core.ask((requestId) => ({ kind: 'readIndex', requestId }));
     core.heartbeat(N2, 2, { commit: 9 });
@@ -161,7 +164,7 @@ describe('I-2 and I-22', () => {
     assert.equal(core.outcome(read)?.kind, 'refused');
   });
 
-  it('ignores messages from itself and from a second leader of one term', () => {
+  it('messages from the node itself and from a second leader in the same term are ignored', () => {
     const core = new SingleCore(logOf(THREE, []));
     const heartbeat: RaftMessage = {
       kind: 'heartbeat',

@@ -1,4 +1,4 @@
-/** Edge cases: exact limits, equal numbers, late messages, and counters. Step tests, one core each. */
+/** Step tests on a single core for edge cases: exact limits, equal values, late messages and counters. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { encodeConfiguration, entrySize } from '../../../src/wire/raft/entry.ts';
@@ -21,8 +21,8 @@ function learn(core: SingleCore, member: MemberId): RequestId {
   return core.ask((requestId) => ({ kind: 'changeMembers', requestId, change: { kind: 'addLearner', member } }));
 }
 
-describe('edges of following', () => {
-  it('who claims to lead a term that has a leader is not believed, by a follower or by the leader itself', () => {
+describe('follower edge cases', () => {
+  it('a second leader in the same term is ignored by both a follower and the leader', () => {
     const core = followingCore();
     const dropped = core.raft.stats.messagesDropped;
     core.heartbeat(N3, 2);
@@ -34,7 +34,7 @@ describe('edges of following', () => {
     assert.deepEqual([leader.take(), leader.raft.role], [[], 'leader']);
   });
 
-  it('11.6: a full disk takes no entries, and acknowledges appends without any', () => {
+  it('11.6: a node with a full disk accepts no entries, but acknowledges empty appends', () => {
     const core = followingCore();
     core.input({ kind: 'diskSpace', space: 'full' });
     core.append(N2, 2, at(1, 1), [entry(2, 2)]);
@@ -46,7 +46,7 @@ describe('edges of following', () => {
     );
   });
 
-  it('P-73: of cancelled transfers the highest counts: one more in the same term, and no late word of an earlier one', () => {
+  it('P-73: the highest canceled transfer number wins, even if an earlier one arrives late', () => {
     const told = (cancelled: readonly number[], seq: number): string => {
       const core = followingCore();
       for (const one of cancelled) core.heartbeat(N2, 2, { cancelled: one });
@@ -59,7 +59,7 @@ describe('edges of following', () => {
     assert.equal(told([2, 1], 3), 'candidate');
   });
 
-  it('O-15: a late word with an older commit index takes nothing back of what was heard', () => {
+  it('O-15: a late message with an older commit index does not undo what was already learned', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.append(N2, 2, at(1, 1), [entry(2, 2, '', 'noop')], 2);
     core.heartbeat(N2, 2, { commit: 1 });
@@ -69,7 +69,7 @@ describe('edges of following', () => {
     assert.equal(event?.kind === 'becameLeader' && event.restedOnLease, N2);
   });
 
-  it('O-15: an entry of the term that was compacted away still counts', () => {
+  it('O-15: a compacted entry of the last term still counts', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.append(N2, 2, at(1, 1), [entry(2, 2, '', 'noop')], 2);
     core.input({ kind: 'applied', index: 2 as LogIndex });
@@ -80,7 +80,7 @@ describe('edges of following', () => {
     assert.equal(event?.kind === 'becameLeader' && event.restedOnLease, N2);
   });
 
-  it('O-15: what was compacted away of an older term says nothing about the last one', () => {
+  it('O-15: compacted entries of an older term imply nothing about the last term', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.append(N2, 2, at(1, 1), [entry(2, 2)], 2);
     core.input({ kind: 'applied', index: 2 as LogIndex });
@@ -92,7 +92,7 @@ describe('edges of following', () => {
     assert.equal(event?.kind === 'becameLeader' && event.restedOnLease, undefined);
   });
 
-  it('R-2: whose disk has lost something stops, and says nothing more', () => {
+  it('R-2: a node whose disk has lost data stops and sends no further messages', () => {
     const core = followingCore();
     core.heartbeat(N2, 2, { commit: 9 });
     assert.deepEqual(
@@ -105,7 +105,7 @@ describe('edges of following', () => {
     assert.deepEqual([core.take(), core.raft.nextDeadline()], [[], Number.POSITIVE_INFINITY]);
   });
 
-  it('the times of the cluster count from when they are heard: the own timer is drawn anew', () => {
+  it("the cluster's timing settings apply as soon as they are received, and restart the election timer", () => {
     const core = followingCore();
     const { clockDrift } = DEFAULT_RAFT_CONFIG;
     core.input({ kind: 'timing', timing: { leaseMs: 9_000, clockDrift, heartbeatMs: 400, electionMs: 4_000 } });
@@ -115,7 +115,7 @@ describe('edges of following', () => {
     assert.equal(core.raft.role, 'preCandidate');
   });
 
-  it('two acknowledgements to one leader that wait for one write leave as the later one', () => {
+  it('two acknowledgements to the same leader that wait for the same write are merged into the later one', () => {
     const core = new SingleCore(logOf(THREE, [], 2), { config: { batchesInFlightMax: 1 } });
     core.hasFastDisk = false;
     core.append(N2, 2, at(1, 1), [entry(2, 2)]);
@@ -130,7 +130,7 @@ describe('edges of following', () => {
     );
   });
 
-  it('P-9: what was taken in and not written yet is written although a conflict behind it is cut', () => {
+  it('P-9: accepted but unwritten entries are still written when a later conflict is truncated', () => {
     const core = new SingleCore(logOf(THREE, [2], 2), { config: { batchesInFlightMax: 1 } });
     core.hasFastDisk = false;
     core.append(N2, 2, at(2, 2), [entry(2, 3)]);
@@ -149,7 +149,7 @@ describe('edges of following', () => {
     assert.equal(next?.truncateFrom, undefined);
   });
 
-  it('P-9: of several truncations that one write holds the deepest counts', () => {
+  it('P-9: the deepest of several truncations in one write takes effect', () => {
     const core = new SingleCore(logOf(THREE, [2, 2, 2, 2], 2), { config: { batchesInFlightMax: 1 } });
     core.hasFastDisk = false;
     core.heartbeat(N2, 3);
@@ -166,7 +166,7 @@ describe('edges of following', () => {
     assert.deepEqual(core.terms(), [1, 2, 2, 4]);
   });
 
-  it('I-21: behind what was compacted away a conflict is cut where it is, members that it named included', () => {
+  it('I-21: a conflict after the compacted prefix is truncated at the right index, along with its configuration', () => {
     const named = { ...entry(2, 22, '', 'config'), data: encodeConfiguration(configurationOf([...THREE, 'n4'])) };
     const core = new SingleCore({
       ...EMPTY_RECOVERED_LOG,
@@ -186,7 +186,7 @@ describe('edges of following', () => {
     assert.equal(core.committed.at(-1)?.index, 23);
   });
 
-  it('4.2: an older term is told of the newer one, and is given no round to count', () => {
+  it('4.2: a message from an older term gets a reply with the newer term and no read round', () => {
     const core = new SingleCore(logOf(THREE, [], 3));
     core.append(N2, 2, at(1, 1), []);
     core.heartbeat(N2, 2);
@@ -199,7 +199,7 @@ describe('edges of following', () => {
     );
   });
 
-  it('a write holds what has changed, and nothing else', () => {
+  it('a write contains only what has changed', () => {
     const fresh = new SingleCore(logOf(THREE, [], 2));
     fresh.hasFastDisk = false;
     fresh.append(N2, 2, at(1, 1), [entry(2, 2)]);
@@ -214,7 +214,7 @@ describe('edges of following', () => {
     assert.deepEqual(Object.keys(term ?? {}), ['batchSeq', 'underTerm', 'commitHint', 'hardState']);
   });
 
-  it('12.4: since when the disk has been owing something is known, and that it owes nothing', () => {
+  it('12.4: the time of the oldest unsynced write is tracked, and is cleared after a sync', () => {
     const core = followingCore();
     assert.equal(core.raft.unsyncedSince, undefined);
     core.hasFastDisk = false;
@@ -228,14 +228,14 @@ describe('edges of following', () => {
   });
 });
 
-describe('edges of leading', () => {
+describe('leader edge cases', () => {
   const appends = (core: SingleCore, to: MemberId): number[][] =>
     core
       .takeKind('appendReq')
       .filter((sent) => sent.to === to && sent.message.entries.length > 0)
       .map(({ message }) => message.entries.map(({ index }) => index));
 
-  it('an append holds what its limits allow, by count and by bytes, and one entry that is larger', () => {
+  it('an append is limited by entry count and size, but can hold a single oversized entry', () => {
     const byCount = leading({ appendEntriesMax: 2 });
     byCount.propose('a', 'b', 'c');
     assert.deepEqual(appends(byCount, N2), [[3, 4], [5]]);
@@ -248,7 +248,7 @@ describe('edges of leading', () => {
     assert.deepEqual(appends(short, N2), [[3], [4], [5], [6]]);
   });
 
-  it('the window is free again for what is acknowledged, exactly', () => {
+  it('an acknowledgement frees exactly the corresponding part of the in-flight window', () => {
     const core = leading({ inflightMessagesMax: 1 });
     core.propose('a');
     core.propose('b');
@@ -259,7 +259,7 @@ describe('edges of leading', () => {
     assert.deepEqual(appends(core, N2), [[4]]);
   });
 
-  it('the window closes by bytes as well', () => {
+  it('the in-flight window is also limited by size', () => {
     const core = leading({ inflightBytesMax: 2 * entrySize(entry(2, 3, 'a')) });
     for (const text of ['a', 'b', 'c']) core.propose(text);
     assert.deepEqual(appends(core, N2), [[3], [4]]);
@@ -270,7 +270,7 @@ describe('edges of leading', () => {
     assert.deepEqual(appends(byOne, N2), [[3], [4]], 'it closes when the limit is reached');
   });
 
-  it('9.2 rule 2: a change that is committed and not yet on the own disk holds up the next one', () => {
+  it("9.2 rule 2: a committed change that is not yet on the leader's disk blocks the next one", () => {
     const core = leading();
     core.hasFastDisk = false;
     const first = learn(core, N4);
@@ -287,7 +287,7 @@ describe('edges of leading', () => {
     assert.equal(codeOf(core, first), 'changed');
   });
 
-  it('10.4: a snapshot stream of which nothing is heard is given up, and another begun', () => {
+  it('10.4: a snapshot transfer that reports no status times out and is restarted', () => {
     const core = leading({ snapshotTimeoutMs: 300 }, [1, 1, 1]);
     learn(core, N4);
     core.acknowledge(N2);
@@ -318,8 +318,8 @@ describe('edges of leading', () => {
   });
 });
 
-describe('what is counted', () => {
-  it('nothing at first; an election once, whether a timer or a transfer began it', () => {
+describe('the counters', () => {
+  it('start at zero, and count each election once, whether a timer or a transfer started it', () => {
     const core = followingCore();
     const fresh = new SingleCore(logOf(THREE, [])).raft.stats;
     assert.deepEqual(
@@ -337,7 +337,7 @@ describe('what is counted', () => {
     assert.equal(timed.raft.stats.stepDowns, 1);
   });
 
-  it('messages each way, proposals, and those refused, also by who does not lead', () => {
+  it('track messages in both directions, proposals, and rejected proposals, including on non-leaders', () => {
     const core = leading();
     const { messagesSent, messagesReceived, proposals } = core.raft.stats;
     core.propose('a', 'b');
@@ -356,7 +356,7 @@ describe('what is counted', () => {
     assert.equal(follower.raft.stats.proposalsRefused, 1);
   });
 
-  it('bytes of the log, without what is compacted away', () => {
+  it('track the size of the log, excluding compacted entries', () => {
     const core = leading({}, [1, 1, 1]);
     const noop = entrySize(entry(2, 5, '', 'noop'));
     core.input({ kind: 'compacted', meta: meta(1, 4), firstIndex: 4 as LogIndex });
@@ -380,11 +380,11 @@ describe('what is counted', () => {
   });
 });
 
-describe('edges of settings', () => {
+describe('settings edge cases', () => {
   const problems = (changed: Partial<RaftConfig>): number =>
     validateRaftConfig({ ...DEFAULT_RAFT_CONFIG, ...changed }).length;
 
-  it('P-11: the least that is good is good, and the next below is not', () => {
+  it('P-11: the minimum valid value is accepted, and the next lower one is rejected', () => {
     const least = { heartbeatMs: 20, electionMs: 150 };
     assert.equal(problems(least), 0);
     assert.equal(problems({ ...least, heartbeatMs: 19 }), 1);

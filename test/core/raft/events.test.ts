@@ -1,4 +1,7 @@
-/** Which events a core reports, when, and how often; snapshots that cross; refused leadership transfers. Step tests, one core each. */
+/**
+ * Step tests on a single core for the events that it reports (when, and how often), overlapping snapshots, and rejected
+ * leadership transfers.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
@@ -16,7 +19,7 @@ function meta(term: number, index: number, configurationIndex = 1): SnapshotMeta
   };
 }
 
-/** In short, and forgotten. */
+/** Removes the pending events, and returns a short description of each. */
 function told(core: SingleCore): string[] {
   return core.events.splice(0).map((event: RaftEvent) => {
     switch (event.kind) {
@@ -47,7 +50,7 @@ function receive(core: SingleCore, term: number, snapshot: SnapshotMeta, from: M
 }
 
 describe('events', () => {
-  it('of an election, its end, and the next leader: each once', () => {
+  it('are reported once each for an election, its outcome, and the next leader', () => {
     const core = new SingleCore(logOf(THREE, []));
     const me = N1.replace(/#.*/, '');
     const other = N3.replace(/#.*/, '');
@@ -69,7 +72,7 @@ describe('events', () => {
     assert.deepEqual(told(core), ['nobody leads in 4', `${other} leads in 4`]);
   });
 
-  it('of members: when an entry names them, when it is committed, and when it is taken back', () => {
+  it('are reported when a configuration is appended, committed or rolled back', () => {
     const core = leading();
     core.ask((requestId) => ({ kind: 'changeMembers', requestId, change: { kind: 'addLearner', member: N4 } }));
     assert.deepEqual(told(core), ['configuration 3']);
@@ -84,7 +87,7 @@ describe('events', () => {
     assert.deepEqual(told(again), ['configuration 3', 'configuration 3 committed']);
   });
 
-  it('of an install: the members of the snapshot are committed', () => {
+  it('report the configuration of an installed snapshot as committed', () => {
     const core = new SingleCore(logOf(THREE, [1, 1]));
     core.heartbeat(N2, 5);
     told(core);
@@ -94,8 +97,8 @@ describe('events', () => {
   });
 });
 
-describe('snapshots that cross', () => {
-  it('10.4: one of a newer term brings the term; its install is acknowledged to the leader there is, and echoes no round', () => {
+describe('overlapping snapshots', () => {
+  it('10.4: a snapshot from a newer term raises the term, and is acknowledged to the current leader without a read round', () => {
     const core = new SingleCore(logOf(THREE, [1, 1]));
     core.heartbeat(N2, 2);
     receive(core, 3, meta(2, 20), N3);
@@ -107,7 +110,7 @@ describe('snapshots that cross', () => {
     ]);
   });
 
-  it('10.4: an install that ends when nobody leads is acknowledged to nobody', () => {
+  it('10.4: an install that completes while there is no leader is not acknowledged', () => {
     const core = new SingleCore(logOf(THREE, [1, 1]));
     core.heartbeat(N2, 2);
     receive(core, 2, meta(2, 20));
@@ -118,7 +121,7 @@ describe('snapshots that cross', () => {
     assert.deepEqual([core.take(), core.raft.lastIndex], [[], 20]);
   });
 
-  it('10.4: one that is being installed is not replaced; one that still waits for a write is', () => {
+  it('10.4: a snapshot is not replaced during its install, but is replaced while it waits for a write', () => {
     const asked = new SingleCore(logOf(THREE, [1, 1]));
     asked.heartbeat(N2, 2);
     receive(asked, 2, meta(2, 20));
@@ -141,7 +144,7 @@ describe('snapshots that cross', () => {
     );
   });
 
-  it('P-5: a grant of a pre-vote names the term that it is for, a refusal the own; a term that is not new is refused', () => {
+  it("P-5: a granted pre-vote carries the requested term, a rejection the voter's term, and a stale term is rejected", () => {
     const core = new SingleCore(logOf(THREE, [], 3));
     core.pass(260);
     const answer = (nextTerm: number): unknown[] => {
@@ -154,7 +157,7 @@ describe('snapshots that cross', () => {
     assert.deepEqual(answer(9), [false, 5, 9]);
   });
 
-  it('10.2: a snapshot of our own that is ready after a newer one was installed changes nothing', () => {
+  it('10.2: a local snapshot that completes after a newer one was installed has no effect', () => {
     const core = new SingleCore(logOf(THREE, [1, 1]));
     core.append(N2, 2, at(1, 3), [], 3);
     receive(core, 2, meta(2, 20));
@@ -164,7 +167,7 @@ describe('snapshots that cross', () => {
   });
 });
 
-describe('transfers that are not wanted, or take long', () => {
+describe('rejected and slow leadership transfers', () => {
   const transfer = (core: SingleCore, fields: { readonly target?: MemberId; readonly avoid?: MemberId[] }): RequestId =>
     core.ask((requestId) => ({ kind: 'transferLeader', requestId, ...fields }));
   const heard = (core: SingleCore, from: readonly MemberId[]): void => {
@@ -173,13 +176,13 @@ describe('transfers that are not wanted, or take long', () => {
     for (const id of from) core.receive(id, { kind: 'heartbeatResp', term: core.raft.term, readSeq, durableLast });
   };
 
-  it('who is not ready hands nothing over', () => {
+  it('a leader that is not ready rejects a transfer', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.elect([N2]);
     assert.equal(codeOf(core, transfer(core, { target: N2 })), 'NOT_READY');
   });
 
-  it('who is to be avoided is taken only when there is no other', () => {
+  it('a voter on the avoid list is chosen only if there is no other', () => {
     const target = (avoid: MemberId[]): MemberId | undefined => {
       const core = leading();
       transfer(core, { avoid });
@@ -188,7 +191,7 @@ describe('transfers that are not wanted, or take long', () => {
     assert.deepEqual([target([]), target([N2]), target([N3]), target([N2, N3])], [N2, N3, N2, N2]);
   });
 
-  it('who was not heard for an election timeout is no target', () => {
+  it('a voter that has been silent for an election timeout cannot be the target', () => {
     const core = leading();
     for (let i = 0; i < 6; i++) {
       core.pass(50);
@@ -199,7 +202,7 @@ describe('transfers that are not wanted, or take long', () => {
     assert.equal(core.takeKind('timeoutNow')[0]?.to, N3);
   });
 
-  it('one that ends with another leader, or with none for long, is of unknown outcome', () => {
+  it('the outcome is unknown if a different node is elected, or if there is no leader for a long time', () => {
     const told = (end: (core: SingleCore) => void): string => {
       const core = leading();
       const asked = transfer(core, { target: N2 });
@@ -230,7 +233,7 @@ describe('transfers that are not wanted, or take long', () => {
     );
   });
 
-  it('the word is repeated once per election timeout', () => {
+  it('TimeoutNow is resent once per election timeout', () => {
     const core = leading();
     transfer(core, { target: N2 });
     let words = 0;
@@ -242,7 +245,7 @@ describe('transfers that are not wanted, or take long', () => {
     assert.equal(words, 2);
   });
 
-  it('one whose target was never told to campaign costs no lease when it is given up', () => {
+  it('aborting a transfer before TimeoutNow was sent does not affect the lease', () => {
     const core = leading();
     core.propose('a');
     core.acknowledge(N3);

@@ -1,4 +1,6 @@
-/** Small scopes of the Raft core, explored (exploration.ts); and proof that the exploration would notice. */
+/**
+ * Explores small scopes of the Raft core (see exploration.ts), and verifies that the exploration detects planted bugs.
+ */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -20,14 +22,16 @@ const NOTHING: Scope = {
   statesMax: budget({ full: 40_000, long: 12_000_000 }),
 };
 
-/** What is committed is told in the act that commits it: no act is a short wait. */
+/** Sends commit notices in the same action as the commit, because the exploration has no action for a short wait. */
 const NOTICES_AT_ONCE: Change = {
   file: 'src/core/raft/leader.js',
   rule: 'COMMIT_NOTICE_MS = 3;',
   broken: 'COMMIT_NOTICE_MS = 0;',
 };
 
-/** Of the planted bugs, those that two elections or one of them with a command can show, and in what scope. */
+/**
+ * The planted bugs that two elections, or one election and a command, can expose, with the scope that each requires.
+ */
 const SHOWN: readonly (readonly [string, Partial<Scope>])[] = [
   ['P-1: a vote is granted before it is durable', {}],
   ['P-1: a message is sent before the state that it promises is durable', {}],
@@ -35,7 +39,7 @@ const SHOWN: readonly (readonly [string, Partial<Scope>])[] = [
   ['a node votes twice in one term', { timeouts: 2 }],
 ];
 
-describe('the Raft core: small scopes', () => {
+describe('the Raft core in small scopes', () => {
   after(removePlanted);
 
   const scopes: readonly (readonly [string, Partial<Scope>, 'to its end' | 'as far as it goes'])[] = [
@@ -45,7 +49,7 @@ describe('the Raft core: small scopes', () => {
     ['two elections, one crash, slow disks', { timeouts: 2, crashes: 1, hasSlowDisks: true }, 'as far as it goes'],
   ];
   for (const [name, scope, how] of scopes) {
-    it(`keeps every promise in every order of ${name}, ${how}`, async (t) => {
+    it(`maintains its invariants in every interleaving of ${name}, explored ${how}`, async (t) => {
       const explored = explore({ ...NOTHING, ...scope }, await opened());
       const { states, lives, depth, isExhausted, led, committed } = explored;
       t.diagnostic(
@@ -58,7 +62,7 @@ describe('the Raft core: small scopes', () => {
   }
 
   for (const [name, scope] of SHOWN) {
-    it(`shows the planted bug ${name}`, async (t) => {
+    it(`exposes the planted bug ${name}`, async (t) => {
       const bug = present(
         PLANTED_BUGS.find((one) => one.name === name),
         name,
@@ -75,7 +79,7 @@ describe('the Raft core: small scopes', () => {
   }
 });
 
-/** A core whose private fields can be read, with or without a bug in it. */
+/** Loads a copy of the core whose private fields are readable, optionally with a planted bug. */
 async function opened(bug?: Change): Promise<typeof RaftModule.Raft> {
   const folder = copyBuilt(['src']);
   breakRule(folder, NOTICES_AT_ONCE);

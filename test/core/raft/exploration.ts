@@ -1,10 +1,12 @@
 /**
- * Exhaustive exploration of small scopes (testing.md 1): three Raft cores, and every order in which timers fire, messages arrive or are lost, disk
- * writes finish, a client proposes and a process crashes, up to a small number of each. Breadth first, so that a violation is found by its shortest way.
+ * Exhaustively explores small scopes (testing.md 1). With three Raft cores, it tries every order in which timers fire,
+ * messages arrive or are lost, disk writes complete, a client proposes and a process crashes, up to a small number of
+ * each. The search is breadth-first, so it finds the shortest path to a violation.
  *
- * The explored core is the real one, whose inner state cannot be copied. A node is therefore stored as its history: the disk that it started with and
- * the inputs since; replaying them restores it. Histories that end in the same state are merged. To compare states, the private fields of the core
- * must be readable: {@link openFields} rewrites a copy of its code.
+ * It runs the real core, whose internal state cannot be copied. A node is therefore stored as its history, which
+ * consists of the disk that it started with and its inputs since then, and is restored by replaying them. Histories
+ * that end in the same state are merged. Comparing states requires access to the core's private fields, so
+ * {@link openFields} rewrites a copy of its code.
  */
 import { present } from '../../../src/base/assert.ts';
 import type { MemberId } from '../../../src/model/ids.ts';
@@ -15,30 +17,33 @@ import { type Act, Core, type Disk, type Envelope, type Life, MEMBERS, NAMES, na
 import { SeenStates } from './seen-states.ts';
 import { configurationOf, creationEntry } from './world.ts';
 
-/** Limits of the exploration. */
+/** The limits of an exploration. */
 export interface Scope {
-  /** Election timers that fire, in all nodes together. The first is always the first node's: the three are alike. */
+  /**
+   * The total number of election timeouts across all nodes. The nodes are symmetric, so the first timeout is always on
+   * the first node.
+   */
   readonly timeouts: number;
-  /** Heartbeat timers of leaders. */
+  /** The number of times that a leader's heartbeat timer fires. */
   readonly heartbeats: number;
   readonly proposals: number;
-  /** A crash with what was durable, and the start after it. */
+  /** The number of crashes, each followed by a restart from the durable state. */
   readonly crashes: number;
-  /** A disk finishes when it will, in the midst of anything; else before its node does anything more. */
+  /** Whether disk writes can complete at any point. Otherwise, they complete before the node does anything else. */
   readonly hasSlowDisks: boolean;
-  /** No further states beyond these. */
+  /** The maximum number of states to explore. */
   readonly statesMax: number;
 }
 
 export interface Explored {
   readonly states: number;
-  /** How many histories of single nodes were replayed. */
+  /** The number of single-node histories that were replayed. */
   readonly lives: number;
-  /** Inputs on the longest way. */
+  /** The number of inputs on the longest path. */
   readonly depth: number;
   /** Whether every state within the scope was reached. */
   readonly isExhausted: boolean;
-  /** States in which some node leads, and such in which an entry of a client is committed. */
+  /** The number of states that have a leader. `committed` counts those in which a client's entry is committed. */
   readonly led: number;
   readonly committed: number;
 }
@@ -50,11 +55,14 @@ interface Step {
 
 interface World {
   readonly lives: readonly Life[];
-  /** Messages that have not arrived, by number, sorted. One that is lost stays for ever. */
+  /** The sorted IDs of undelivered messages. A lost message stays here forever. */
   readonly bag: readonly number[];
-  /** The longest list of entries that any node knew to be committed, each with the term in which it was committed: `entry@term`. */
+  /**
+   * The longest list of entries that any node has known to be committed, each as `entry@term` with the term in which it
+   * was committed.
+   */
   readonly ledger: number;
-  /** Who led which term, as `term=node`. */
+  /** The leader of each term, as `term=node`. */
   readonly leaders: number;
   readonly left: { readonly timeouts: number; readonly heartbeats: number; readonly proposals: number };
   readonly crashesLeft: number;
@@ -65,12 +73,12 @@ const QUORUM = 2;
 
 export class Violation extends Error {}
 
-/** Explores all of `scope`; throws a {@link Violation} with the shortest way to a broken invariant. */
+/** Explores all of `scope`. Throws a {@link Violation} with the shortest path to any broken invariant. */
 export function explore(scope: Scope, raft: typeof Raft): Explored {
   return new Exploration(scope, raft).go();
 }
 
-/** The code of a module with every private field made a public one. */
+/** Returns a module's code with all private fields made public. */
 export function openFields(code: string): string {
   return code.replaceAll(/(?<=[\s.!(])#(?=[a-z])/g, '$');
 }
@@ -84,7 +92,7 @@ class Exploration {
   readonly #texts: string[] = [];
   readonly #textIds: Map<string, number> = new Map();
   readonly #seen: SeenStates;
-  /** Per state: the state before it, and the step between them. */
+  /** For each state, the previous state and the step that led from it. */
   readonly #parents: number[] = [];
   readonly #acts: number[] = [];
   readonly #lives: Map<string, Life> = new Map();
@@ -173,7 +181,7 @@ class Exploration {
     next.push(after);
   }
 
-  /** What the world knows by now of leaders and of commits; or what is broken. */
+  /** Returns the updated record of leaders and commits, or a description of the broken invariant. */
   #check(world: World, node: number): Pick<World, 'ledger' | 'leaders'> | { readonly broken: string } {
     const life = present(world.lives[node], 'a node has a life');
     const ledger = this.#textOf(world.ledger).split(' ').map(committedOf);
@@ -216,8 +224,9 @@ class Exploration {
   }
 
   /**
-   * Whether a message can no longer have an effect: its term is older than the one on the receiver's disk, or it answers a role that the receiver no
-   * longer has in that term. Such messages are removed, since each would double the number of states that follow.
+   * Returns whether a message can no longer have an effect, because its term is older than the one on the receiver's
+   * disk, or because it responds to a role that the receiver no longer has in that term. Such messages are removed,
+   * since each would double the number of subsequent states.
    */
   #isOver(id: number, receiver: Life): boolean {
     const { to, message } = present(this.#envelopes[id], 'a message has its envelope');
@@ -240,7 +249,7 @@ class Exploration {
     return step;
   }
 
-  /** Lives through a history; what its last act has sent is what counts as sent. */
+  /** Replays a history. Only the messages from its last action count as sent. */
   #live(node: number, born: Disk, acts: readonly Act[]): Step {
     const core = new Core({ node, disk: born, raft: this.#raft, hasSlowDisk: this.#scope.hasSlowDisks }, (id) =>
       present(this.#envelopes[id], 'a message has its envelope'),
@@ -308,7 +317,7 @@ function committedOf(text: string): { readonly entry: string; readonly term: num
   return { entry: text.slice(0, at), term: Number(text.slice(at + 1)) };
 }
 
-/** I-3: where two logs have an entry of one index and term, all before it is equal too. */
+/** I-3: if two logs have an entry with the same index and term, all preceding entries are identical. */
 function mismatch(one: readonly string[], other: readonly string[]): string | undefined {
   let isEqual = false;
   for (let i = Math.min(one.length, other.length) - 1; i >= 0; i--) {
@@ -320,7 +329,7 @@ function mismatch(one: readonly string[], other: readonly string[]): string | un
   return undefined;
 }
 
-/** A key that differs between different states. */
+/** Returns a key that uniquely identifies a state. */
 function numbersOf({ lives, bag, ledger, leaders, left, crashesLeft }: World): number[] {
   const spent = ((left.timeouts * 16 + left.heartbeats) * 16 + left.proposals) * 16 + crashesLeft;
   return [...lives.map(({ id }) => id), ledger, leaders, spent, ...bag];

@@ -1,4 +1,7 @@
-/** One core of an exploration: it replays a history, with a disk of its own and a clock that advances when a timer is to fire. */
+/**
+ * A single core in an exploration. It replays a history with its own disk, and with a clock that advances only when a
+ * timer is to fire.
+ */
 import { assert, present } from '../../../src/base/assert.ts';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { crc32c } from '../../../src/base/crc32c.ts';
@@ -10,7 +13,7 @@ import type { RaftEffect, RaftInput, RaftMessage } from '../../../src/core/raft/
 import type { Raft } from '../../../src/core/raft/raft.ts';
 import { member } from './world.ts';
 
-/** An input of one node. */
+/** An input to one node. */
 export type Act =
   | { readonly kind: 'start' }
   | { readonly kind: 'timer' }
@@ -32,11 +35,11 @@ export interface Envelope {
   readonly name: string;
 }
 
-/** One history of one node, and its result. */
+/** A node's history and the resulting state. */
 export interface Life {
   readonly id: number;
   readonly node: number;
-  /** The disk that its process started with, and the inputs since. */
+  /** The disk that the process started with. `acts` holds its inputs since then. */
   readonly born: Disk;
   readonly acts: readonly Act[];
   readonly disk: Disk;
@@ -44,18 +47,20 @@ export interface Life {
   readonly role: string;
   readonly term: Term;
   readonly commitIndex: number;
-  /** `term.kind.crc` of every entry that is written or about to be, in order. */
+  /** The `term.kind.crc` of every entry that has been or is about to be written, in order. */
   readonly written: readonly string[];
   readonly durable: readonly string[];
-  /** Has heard from a leader, or started, since it last waited. */
+  /** Whether the node has heard from a leader, or has started, since it last waited. */
   readonly isBound: boolean;
-  /** All of the above, and the core's whole state. */
+  /** A fingerprint of the fields above and of the core's entire state. */
   readonly fingerprint: string;
 }
 
 export const NAMES: readonly string[] = ['n1', 'n2', 'n3'];
 export const MEMBERS: readonly MemberId[] = NAMES.map(member);
-/** Every timeout is drawn from its middle: at 1.5 E, so that a follower can have waited E without campaigning. */
+/**
+ * Makes every election timeout the midpoint of its range, 1.5 E, so that a follower can wait for E without campaigning.
+ */
 const MIDDLE: Random = { next: () => 0.5 };
 const ELECTION_MS = DEFAULT_RAFT_CONFIG.electionMs;
 /** A core that replays a history, and its disk. */
@@ -69,7 +74,7 @@ export class Core {
   #queue: PersistBatch[] = [];
   #isBound = true;
   #requests = 0;
-  /** By the last act. */
+  /** The messages sent by the last action. */
   sent: { readonly to: MemberId; readonly message: RaftMessage }[] = [];
 
   constructor(
@@ -135,7 +140,10 @@ export class Core {
     };
   }
 
-  /** Asked for its vote, it has heard no leader for as long as it takes: what the bond forbids could happen a little later anyway. */
+  /**
+   * Before a vote request, waits until leader stickiness has expired. Anything that stickiness prevents could happen
+   * slightly later anyway.
+   */
   #take({ from, message }: Envelope): void {
     const isVoteAsked = message.kind === 'preVoteReq' || message.kind === 'voteReq';
     if (isVoteAsked && this.#isBound && this.#raft.role !== 'leader') {
@@ -190,7 +198,7 @@ export class Core {
   }
 }
 
-/** I-14: a vote and an acknowledgement are durable when they leave. */
+/** I-14: votes and acknowledgements are durable before they are sent. */
 function checkPromise({ hardState, entries }: Disk, to: MemberId, message: RaftMessage): void {
   if (message.kind === 'voteResp' && message.granted)
     assert(hardState.term === message.term && hardState.vote === to, 'I-14: a vote is durable');
@@ -206,7 +214,7 @@ export function nameOf({ term, kind, data }: { term: Term; kind: string; data: U
   return `${term}.${kind}.${crc32c(data)}`;
 }
 
-/** What counters have counted, and the list that the last effects went to, decide nothing. */
+/** The counters and the most recent effect list do not influence the core's behavior. */
 const DECIDES_NOTHING: ReadonlySet<string> = new Set(['counters', 'effects']);
 
 function fingerprintOf(parts: readonly unknown[]): string {

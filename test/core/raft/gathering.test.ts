@@ -1,11 +1,11 @@
-/** A voter that the majority does without gets its entries in batches. raft.md 5.4. */
+/** Tests that a voter that is not needed for the majority receives its entries in batches. See raft.md 5.4. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { COMMIT_NOTICE_MS } from '../../../src/core/raft/leader.ts';
 import { GATHER_MS } from '../../../src/core/raft/replication.ts';
 import { leadingCore, N2, N3, type SingleCore } from './single-core.ts';
 
-/** N2 has just committed an entry before N3 answered. */
+/** Returns a leader whose last entry was committed by N2's acknowledgement before N3 responded. */
 function outrun(): SingleCore {
   const core = leadingCore();
   core.acknowledge(N3);
@@ -17,13 +17,13 @@ function outrun(): SingleCore {
   return core;
 }
 
-/** How many entries each append to N3 had since the last call. */
+/** Returns the number of entries in each append sent to N3 since the last call. */
 function sentToSlower(core: SingleCore): number[] {
   return core.takeKind('appendReq').flatMap(({ to, message }) => (to === N3 ? [message.entries.length] : []));
 }
 
 describe('the slower voter', () => {
-  it('gets a run of writes in one append, with the commit notice at the latest', () => {
+  it('receives a series of writes in one append, no later than the commit notice', () => {
     const core = outrun();
     for (const item of ['a', 'b', 'c']) {
       const request = core.propose(item);
@@ -35,7 +35,7 @@ describe('the slower voter', () => {
     assert.deepEqual(sentToSlower(core), [3]);
   });
 
-  it('takes the place of a faster one that falls silent', () => {
+  it('takes over from a faster voter that goes silent', () => {
     const core = outrun();
     const request = core.propose('a');
     core.pass(GATHER_MS);
@@ -46,7 +46,7 @@ describe('the slower voter', () => {
     assert.deepEqual(sentToSlower(core), [1]);
   });
 
-  it('gets a lone write at once', () => {
+  it('receives an isolated write immediately', () => {
     const core = outrun();
     core.pass(GATHER_MS);
     core.take();
@@ -54,7 +54,7 @@ describe('the slower voter', () => {
     assert.deepEqual(sentToSlower(core), [1]);
   });
 
-  it('gets what was gathered when it has a read to serve', () => {
+  it('receives the batched entries when it has a read to serve', () => {
     const core = outrun();
     core.propose('a');
     core.receive(N3, { kind: 'readIndexReq', term: core.raft.term, id: 1 });

@@ -1,4 +1,7 @@
-/** Functions of a leader beyond replication: reads, its lease, leadership transfer, members, snapshots. Step tests, one core each. */
+/**
+ * Step tests on a single core for the leader's functions other than replication: reads, the lease, leadership transfer,
+ * membership and snapshots.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
@@ -24,8 +27,8 @@ function newestSeq(core: SingleCore): number {
   return core.takeKind('heartbeat').at(-1)?.message.readSeq ?? 0;
 }
 
-describe('what a peer has confirmed', () => {
-  it('P-15: is not taken back by an answer that comes late', () => {
+describe("a peer's match index", () => {
+  it('P-15: is not lowered by a late response', () => {
     const core = leading();
     core.propose('a', 'b', 'c');
     core.acknowledge(N2);
@@ -36,7 +39,7 @@ describe('what a peer has confirmed', () => {
 });
 
 describe('ReadIndex', () => {
-  it('P-48: a read is confirmed by echoes of a round that began after it was asked', () => {
+  it('P-48: confirms a read only with responses to a round that started after the request', () => {
     const core = leading();
     core.pass(51);
     const older = newestSeq(core);
@@ -49,7 +52,7 @@ describe('ReadIndex', () => {
     assert.deepEqual(core.outcome(read), { kind: 'readReady', index: 2 });
   });
 
-  it('P-49: a new leader confirms nothing before its own entry is committed', () => {
+  it('P-49: confirms no read on a new leader until an entry of its own term is committed', () => {
     const core = new SingleCore(logOf(THREE, [1, 1]));
     core.elect([N2]);
     const read = core.ask((requestId) => ({ kind: 'readIndex', requestId }));
@@ -60,7 +63,7 @@ describe('ReadIndex', () => {
     assert.deepEqual(core.outcome(read), { kind: 'readReady', index: 4 });
   });
 
-  it('reads of one turn share a round, and further ones wait when many rounds are under way', () => {
+  it('shares one round among the reads of a turn, and queues further reads while too many rounds are in flight', () => {
     const core = new SingleCore(logOf(THREE, []), { config: { readRoundsMax: 1 } });
     core.elect([N2]);
     core.acknowledge(N2);
@@ -79,7 +82,7 @@ describe('ReadIndex', () => {
     );
   });
 
-  it('a follower asks its leader, under a number that no earlier life has used', () => {
+  it("forwards a follower's read to the leader with an ID that no earlier run has used", () => {
     const asked = [1, 2].map((seed) => {
       const core = new SingleCore(logOf(THREE, []), { seed });
       core.heartbeat(N2, 2);
@@ -107,7 +110,7 @@ describe('ReadIndex', () => {
     assert.notEqual(asked[0], asked[1]);
   });
 
-  it('a leader answers a follower’s question, and says no when it loses leadership first', () => {
+  it('responds to a follower’s request, and rejects it if leadership is lost first', () => {
     const core = leading();
     core.receive(N2, { kind: 'readIndexReq', term: 2 as Term, id: 40 });
     echo(core, N3, core.takeKind('heartbeat').at(-1)?.message.readSeq ?? 0);
@@ -124,8 +127,8 @@ describe('ReadIndex', () => {
   });
 });
 
-describe('leader lease', () => {
-  it('P-72: counts from when the echoed round was sent, and only after the own entry is committed', () => {
+describe('the leader lease', () => {
+  it("P-72: starts when the acknowledged round was sent, and only after the leader's own entry is committed", () => {
     const core = new SingleCore(logOf(THREE, []));
     core.elect([N2]);
     const electedAt = core.now;
@@ -142,7 +145,7 @@ describe('leader lease', () => {
     assert.ok(Math.abs(core.raft.leaderLeaseUntil - (sentAt + LEASE_MS - 40)) < 1, '7.4 rule 4: a suspend shortens it');
   });
 
-  it('O-4: ends in the step in which the node leaves the role', () => {
+  it('O-4: ends in the same step in which the node steps down', () => {
     const core = leading();
     core.acknowledge(N2, core.raft.lastIndex, 1);
     assert.ok(core.raft.leaderLeaseUntil > core.now);
@@ -150,14 +153,14 @@ describe('leader lease', () => {
     assert.equal(core.raft.leaderLeaseUntil, Number.NEGATIVE_INFINITY);
   });
 
-  it('an echo of a round that was never begun is worth nothing', () => {
+  it('is not extended by a response to a round that was never started', () => {
     const core = leading();
     echo(core, N2, 1_000_000);
     assert.ok(core.raft.leaderLeaseUntil < core.now + LEASE_MS);
     assert.equal(core.raft.stats.messagesDropped > 0, true);
   });
 
-  it('O-15: a new leader knows whose node rested on its lease, when it heard of both halves', () => {
+  it('O-15: lets a new leader identify a predecessor that relied on it, if it saw both an entry of that term and its commit', () => {
     const rested = (steps: (core: SingleCore) => void): MemberId | undefined => {
       const core = new SingleCore(logOf(THREE, []));
       steps(core);
@@ -202,11 +205,11 @@ describe('leader lease', () => {
   });
 });
 
-describe('transfer', () => {
+describe('a leadership transfer', () => {
   const transfer = (core: SingleCore, target?: MemberId): RequestId =>
     core.ask((requestId) => ({ kind: 'transferLeader', requestId, ...(target === undefined ? {} : { target }) }));
 
-  it('brings the target level, tells it once per E, and refuses proposals meanwhile', () => {
+  it('brings the target up to date, sends TimeoutNow once per E, and rejects proposals in the meantime', () => {
     const core = leading();
     core.propose('x');
     core.acknowledge(N3);
@@ -226,7 +229,7 @@ describe('transfer', () => {
     assert.deepEqual(core.outcome(requestId), { kind: 'transferred', to: N2 });
   });
 
-  it('picks the voter that lacks least; refuses itself, strangers and learners', () => {
+  it('picks the most up-to-date voter, and rejects the leader itself, non-members and learners', () => {
     const core = leading();
     core.propose('x');
     core.acknowledge(N3);
@@ -246,7 +249,7 @@ describe('transfer', () => {
     assert.equal(codeOf(core, change(core, 'addLearner', N4)), 'TRANSFER_IN_PROGRESS');
   });
 
-  it('P-73: given up after 2 E, stays given up, and the lease returns only with echoes of later messages', () => {
+  it('P-73: is permanently aborted after 2 E, and only responses to later messages restore the lease', () => {
     const core = leading();
     const requestId = transfer(core, N2);
     let before = 0;
@@ -269,7 +272,7 @@ describe('transfer', () => {
     assert.equal(codeOf(core, core.propose('z')), 'waits');
   });
 
-  it('a live transfer overrides the bond to the leader; a cancelled one does not', () => {
+  it('overrides leader stickiness unless it has been canceled', () => {
     const voter = (cancelled: number): SingleCore => {
       const core = new SingleCore(logOf(THREE, []));
       core.pass(400);
@@ -281,7 +284,7 @@ describe('transfer', () => {
     assert.equal(granted(voter(1).voteReq(N3, 3, at(1, 1), 2)), true);
   });
 
-  it('P-75: the target drops the word of a cancelled transfer; a learner and a fresh start drop any', () => {
+  it('P-75: is ignored by the target if canceled, and is always ignored by a learner or a node that has just started', () => {
     const told = (core: SingleCore, seq: number): string => {
       core.receive(N2, { kind: 'timeoutNow', term: 2 as Term, transferSeq: seq });
       return core.raft.role;

@@ -1,7 +1,8 @@
 /**
- * Faults that threaten leader leases. A lease can be violated only when an old election message, an isolated leader and a running lease come
- * together. So election messages are delayed by up to a second, leaders are isolated from some or all nodes for about the duration of a lease, voters
- * crash and restart at once, and transfers are aborted while `TimeoutNow` is still under way.
+ * Injects faults that threaten leader leases. A lease can be violated only if a stale election message, an isolated
+ * leader and an active lease coincide. Therefore, election messages are delayed by up to a second, leaders are isolated
+ * from some or all nodes for about one lease duration, voters crash and restart immediately, and transfers are aborted
+ * while `TimeoutNow` is still in flight.
  */
 import { randomBetween } from '../../../src/base/random.ts';
 import type { MemberId } from '../../../src/model/ids.ts';
@@ -9,7 +10,7 @@ import type { RaftMessage } from '../../../src/core/raft/messages.ts';
 import { encodeRaftMessage } from '../../../src/wire/raft/rpc.ts';
 import type { Node, World } from './world.ts';
 
-/** The messages of an election, which are delayed; others are not. */
+/** The election messages, which are the only ones that are delayed. */
 const ELECTION: ReadonlySet<RaftMessage['kind']> = new Set([
   'preVoteReq',
   'preVoteResp',
@@ -53,7 +54,10 @@ export class LeaseNemesis {
     this.#world.at(randomBetween(random, least, most), next);
   }
 
-  /** The leader hears some of the others no more, and they do not hear it; now and then all are heard again. */
+  /**
+   * Isolates the leader from some of the other nodes in both directions. Occasionally, it restores all connections
+   * instead.
+   */
   #cutOff(): void {
     const { random } = this.#world;
     this.#world.heal();
@@ -63,7 +67,10 @@ export class LeaseNemesis {
     for (const other of this.#others(leader)) if (random.next() < part) this.#separate(leader.id, other.id);
   }
 
-  /** The voter that answered the leader last restarts: it has forgotten the leader, which does not know that. */
+  /**
+   * Isolates the leader and restarts a random follower. The follower forgets its leader, and the leader does not know
+   * this.
+   */
   #startAgain(): void {
     const world = this.#world;
     const leader = world.leader();

@@ -1,4 +1,7 @@
-/** The limits at which a leader refuses proposals, to the entry and to the byte; and its behaviour after it has lost the connection to a peer. raft.md 3.5, 5. */
+/**
+ * Tests the exact entry and byte limits at which a leader rejects proposals, and its behavior after it loses the
+ * connection to a peer. See raft.md 3.5, 5.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
@@ -29,24 +32,24 @@ function echo(core: SingleCore, from: MemberId, readSeq: number): void {
   core.receive(from, { kind: 'heartbeatResp', term: core.raft.term, readSeq, durableLast: core.raft.lastIndex });
 }
 
-describe('I-24: room for proposals', () => {
+describe('I-24: proposal limits', () => {
   const codes = (core: SingleCore, texts: readonly string[]): string[] =>
     texts.map((text) => codeOf(core, core.propose(text)));
 
-  it('a command may have so many bytes, and no more', () => {
+  it('the size of a command is limited', () => {
     assert.deepEqual(codes(leading({ commandBytesMax: 3 }), ['abc', 'abcd']), ['waits', 'TOO_LARGE']);
     const mixed = leading({ commandBytesMax: 3 });
     assert.equal(codeOf(mixed, mixed.propose('a', 'abcd')), 'TOO_LARGE');
   });
 
-  it('so many proposals may wait', () => {
+  it('the number of pending proposals is limited', () => {
     const core = leading({ waitingRequestsMax: 2 });
     assert.deepEqual(codes(core, ['a', 'b', 'c']), ['waits', 'waits', 'BUSY']);
     core.acknowledge(N2);
     assert.deepEqual(codes(core, ['d']), ['waits']);
   });
 
-  it('so many entries may be uncommitted, those of the proposal included', () => {
+  it('the number of uncommitted entries is limited, including those in the new proposal', () => {
     const core = leading({ uncommittedEntriesMax: 3 });
     assert.equal(codeOf(core, core.propose('a', 'b')), 'waits');
     assert.equal(codeOf(core, core.propose('c', 'd')), 'BUSY');
@@ -54,7 +57,7 @@ describe('I-24: room for proposals', () => {
     assert.equal(codeOf(core, core.propose('d')), 'BUSY');
   });
 
-  it('so many bytes may be uncommitted, and so many committed and not applied', () => {
+  it('the sizes of uncommitted entries and of committed but unapplied entries are limited', () => {
     const size = entrySize(entry(2, 3, 'a'));
     const uncommitted = leading({ uncommittedBytesMax: size + 2 });
     assert.deepEqual(codes(uncommitted, ['a', 'abc', 'ab', 'a']), ['waits', 'BUSY', 'waits', 'BUSY']);
@@ -68,14 +71,14 @@ describe('I-24: room for proposals', () => {
     assert.deepEqual(codes(unapplied, ['d']), ['waits']);
   });
 
-  it('so many learners', () => {
+  it('the number of learners is limited', () => {
     const core = leading({ learnersMax: 1 });
     learn(core, N4);
     core.acknowledge(N2);
     assert.equal(codeOf(core, learn(core, N5)), 'INVALID_CHANGE');
   });
 
-  it('who is no member can be neither promoted nor demoted', () => {
+  it('a node that is not a member cannot be promoted or demoted', () => {
     const core = leading();
     for (const kind of ['promote', 'demote'] as const) {
       const asked = core.ask((requestId) => ({ kind: 'changeMembers', requestId, change: { kind, member: N5 } }));
@@ -83,7 +86,7 @@ describe('I-24: room for proposals', () => {
     }
   });
 
-  it('11.6: a full disk takes neither commands nor changes of members', () => {
+  it('11.6: a leader with a full disk rejects commands and membership changes', () => {
     const core = leading();
     core.input({ kind: 'diskSpace', space: 'full' });
     assert.deepEqual(
@@ -93,8 +96,8 @@ describe('I-24: room for proposals', () => {
   });
 });
 
-describe('I-24: room for reads', () => {
-  it('so many reads may wait at the leader; a follower is told no as well', () => {
+describe('I-24: read limits', () => {
+  it('the number of pending reads on the leader is limited, including those from followers', () => {
     const core = leading({ waitingRequestsMax: 1 });
     const first = read(core);
     assert.deepEqual([codeOf(core, first), codeOf(core, read(core))], ['waits', 'BUSY']);
@@ -108,13 +111,13 @@ describe('I-24: room for reads', () => {
     assert.equal(codeOf(core, read(core)), 'BUSY', 'for one');
   });
 
-  it('so many may be on their way to the leader', () => {
+  it('the number of reads that a follower has in flight to the leader is limited', () => {
     const core = new SingleCore(logOf(THREE, []), { config: { waitingRequestsMax: 1 } });
     core.heartbeat(N2, 2);
     assert.deepEqual([codeOf(core, read(core)), codeOf(core, read(core))], ['waits', 'BUSY']);
   });
 
-  it('a leader that cannot confirm a read of a follower says no, and the follower says so', () => {
+  it('a follower rejects a read that the leader could not confirm', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.heartbeat(N2, 2);
     core.take();
@@ -124,7 +127,7 @@ describe('I-24: room for reads', () => {
     assert.equal(codeOf(core, asked), 'NOT_LEADER');
   });
 
-  it('who does not lead tells a follower so; who leads no more answers what waited', () => {
+  it("a non-leader rejects a follower's read, and a leader that steps down completes its pending requests", () => {
     const core = new SingleCore(logOf(THREE, []));
     core.heartbeat(N2, 2);
     core.take();
@@ -136,7 +139,7 @@ describe('I-24: room for reads', () => {
     assert.deepEqual([codeOf(leader, local), codeOf(leader, waiting)], ['NOT_LEADER', 'unknown']);
   });
 
-  it('the only voter reads and holds its lease without asking anybody (C-15)', () => {
+  it('a sole voter serves reads and holds its lease without contacting other nodes (C-15)', () => {
     const core = new SingleCore(logOf(['n1'], []));
     core.pass(30);
     assert.equal(core.raft.leaderLeaseUntil, core.now + LEASE_MS);
@@ -144,7 +147,7 @@ describe('I-24: room for reads', () => {
   });
 });
 
-describe('a way to a peer that was lost', () => {
+describe('after the connection to a peer is lost', () => {
   const meta = (term: number, index: number): SnapshotMeta => ({
     clusterId: WORLD_CLUSTER,
     lastLog: at(term, index),
@@ -160,7 +163,7 @@ describe('a way to a peer that was lost', () => {
       readSeq: 0,
     });
 
-  it('what was under way to a peer that cannot be reached is sent again, once, from where the logs meet', () => {
+  it('in-flight entries are resent once, starting from the last matching entry', () => {
     const core = leading();
     core.propose('a');
     core.propose('b');
@@ -179,7 +182,7 @@ describe('a way to a peer that was lost', () => {
     );
   });
 
-  it('a window of bytes is free again when the way was lost', () => {
+  it('the in-flight byte window is reset', () => {
     const size = entrySize(entry(2, 3, 'a'));
     const core = leading({ inflightBytesMax: 2 * size });
     core.propose('a');
@@ -195,7 +198,7 @@ describe('a way to a peer that was lost', () => {
     );
   });
 
-  it('an acknowledgement of what was never sent is dropped, a report of a snapshot that nobody waits for as well', () => {
+  it('an acknowledgement of unsent entries and an unexpected snapshot status are both ignored', () => {
     const core = leading();
     const { messagesDropped } = core.raft.stats;
     core.acknowledge(N2, 99 as LogIndex);
@@ -206,7 +209,7 @@ describe('a way to a peer that was lost', () => {
     assert.equal(core.takeKind('appendReq').filter(({ to }) => to === N2).length, 2, 'it is still replicated to');
   });
 
-  it('E-28: an acknowledgement below what is still held does not end the wait for a snapshot', () => {
+  it('E-28: an acknowledgement below the first retained entry does not end the wait for a snapshot', () => {
     const core = leading({}, [1, 1, 1]);
     learn(core, N4);
     core.acknowledge(N2);
@@ -223,7 +226,7 @@ describe('a way to a peer that was lost', () => {
     assert.equal(core.takeKind('appendReq').filter(({ to }) => to === N4).length, 1);
   });
 
-  it('E-20: that an entry is committed is told by the next entries, or soon without a heartbeat', () => {
+  it('E-20: the commit index is sent with the next entries, or soon afterwards without waiting for a heartbeat', () => {
     const core = leading();
     const commits = (): unknown[] =>
       core.takeKind('appendReq').map(({ to, message }) => [to, message.entries.length, message.commit]);
@@ -243,7 +246,7 @@ describe('a way to a peer that was lost', () => {
     ]);
   });
 
-  it('peers are told in the order of their ids, whenever they came', () => {
+  it('messages are sent to peers in ID order, regardless of when they joined', () => {
     const core = leading();
     for (const id of [N5, N4]) {
       learn(core, id);
@@ -258,7 +261,7 @@ describe('a way to a peer that was lost', () => {
     );
   });
 
-  it('a snapshot that arrived is gone on from, once the peer is heard', () => {
+  it('replication continues from a delivered snapshot once the peer responds', () => {
     const core = leading({}, [1, 1, 1]);
     learn(core, N4);
     core.acknowledge(N2);
@@ -273,7 +276,7 @@ describe('a way to a peer that was lost', () => {
     assert.deepEqual([probe?.prev.index, probe?.entries.map(({ index }) => index)], [6, [7]]);
   });
 
-  it('9.2 rule 4: a joint step that was committed during a transfer is left when the transfer is over', () => {
+  it('9.2 rule 4: a joint configuration that was committed during a transfer is left once the transfer ends', () => {
     const core = leading();
     for (const id of [N4, N5]) {
       learn(core, id);
@@ -297,7 +300,7 @@ describe('a way to a peer that was lost', () => {
     assert.deepEqual(core.raft.configuration, configurationOf(['n1', 'n3', 'n4', 'n5']));
   });
 
-  it('7.4: rounds that a learner has echoed count for the lease as soon as it is a voter', () => {
+  it('7.4: rounds that a learner has acknowledged count towards the lease as soon as it becomes a voter', () => {
     const core = new SingleCore(logOf(['n1'], []));
     core.pass(10);
     learn(core, N2);

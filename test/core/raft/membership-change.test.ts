@@ -1,4 +1,7 @@
-/** Configuration changes, and snapshots for members that are too far behind. Step tests, one core each; raft.md 9 and 10. */
+/**
+ * Step tests on a single core for configuration changes, and for snapshots sent to members that are too far behind. See
+ * raft.md 9 and 10.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
@@ -46,7 +49,10 @@ function exchange(core: SingleCore, promote: readonly MemberId[], remove: readon
   return core.ask((requestId) => ({ kind: 'changeMembers', requestId, change: { kind: 'exchange', promote, remove } }));
 }
 
-/** It was a follower when the joint configuration was appended, and does not know yet that it is committed. */
+/**
+ * Returns a core that was a follower when the joint configuration was appended, and does not yet know that it is
+ * committed.
+ */
 function jointLog(incoming: readonly string[], outgoing: readonly string[]): SingleCore {
   const { entries } = logOf(outgoing, []);
   const joint = {
@@ -59,8 +65,8 @@ function jointLog(incoming: readonly string[], outgoing: readonly string[]): Sin
   return new SingleCore({ ...EMPTY_RECOVERED_LOG, hardState, entries: [...entries, entered] });
 }
 
-describe('members', () => {
-  it('P-32: no change before an entry of the own term is committed, and one at a time', () => {
+describe('membership changes', () => {
+  it('P-32: changes require a committed entry of the current term, and happen one at a time', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.elect([N2]);
     assert.equal(codeOf(core, change(core, 'addLearner', N4)), 'NOT_READY');
@@ -72,7 +78,7 @@ describe('members', () => {
     assert.deepEqual(core.outcome(added), { kind: 'changed', configuration: configurationOf(THREE, ['n4']) });
   });
 
-  it('no change leaves voters of whom no majority answers: the group would stand still until one came back', () => {
+  it('a change is rejected if a majority of the resulting voters is unresponsive, because the group would stall', () => {
     const core = leading();
     for (let i = 0; i < 12; i++) {
       core.pass(DEFAULT_RAFT_CONFIG.electionMs / 10);
@@ -85,7 +91,7 @@ describe('members', () => {
     assert.deepEqual(core.raft.configuration, configurationOf(['n1', 'n2']), 'who is silent can be spared');
   });
 
-  it('9.3: a learner is promoted when it has caught up, and counts from then on', () => {
+  it('9.3: a learner can be promoted once it has caught up, and then counts towards the quorum', () => {
     const core = leading();
     change(core, 'addLearner', N4);
     core.acknowledge(N2);
@@ -102,7 +108,7 @@ describe('members', () => {
     assert.equal(core.raft.commitIndex, core.raft.lastIndex);
   });
 
-  it('a member that was dropped is told so, and then left alone', () => {
+  it('a removed member is informed of its removal, and then receives no further messages', () => {
     const core = leading();
     change(core, 'remove', N3);
     assert.deepEqual(
@@ -117,7 +123,7 @@ describe('members', () => {
     assert.deepEqual([...new Set(core.takeKind('heartbeat').map(({ to }) => to))], [N2]);
   });
 
-  it('9.2 rules 3, 4: several voters change by a joint step that needs both halves, and is left by itself', () => {
+  it('9.2 rules 3, 4: changing several voters uses a joint configuration that needs both majorities and ends automatically', () => {
     const core = leading();
     change(core, 'addLearner', N4);
     for (const id of [N2, N3, N4]) core.acknowledge(id);
@@ -149,7 +155,7 @@ describe('members', () => {
     });
   });
 
-  it('9.2 rule 4: a new leader leaves what its predecessor entered, and not before an entry of its own term is committed', () => {
+  it("9.2 rule 4: a new leader leaves its predecessor's joint configuration only after committing in its own term", () => {
     const core = jointLog(['n1', 'n4', 'n5'], THREE);
     core.elect([N2, N4]);
     assert.equal(core.raft.role, 'leader', 'two of each half');
@@ -162,7 +168,7 @@ describe('members', () => {
     assert.equal(core.raft.commitIndex, 3);
   });
 
-  it('9.2 rule 3: no majority of one half elects, and no majority of one half keeps a leader', () => {
+  it('9.2 rule 3: a majority of only one half can neither elect nor sustain a leader', () => {
     const core = jointLog(['n1', 'n4', 'n5'], THREE);
     core.elect([N4, N5]);
     assert.notEqual(core.raft.role, 'leader');
@@ -176,7 +182,7 @@ describe('members', () => {
     assert.equal(led.raft.role, 'follower', 'CheckQuorum: the outgoing half was not heard');
   });
 
-  it('9.2 rule 6: a leader of the outgoing half alone leaves the joint step, does not count itself, and goes', () => {
+  it('9.2 rule 6: a leader that is only in the outgoing half completes the change without counting itself, and steps down', () => {
     const core = jointLog(['n3', 'n4', 'n5'], THREE);
     core.elect([N2, N3, N4]);
     assert.equal(core.raft.role, 'leader');
@@ -191,7 +197,7 @@ describe('members', () => {
     assert.equal(core.raft.role, 'follower');
   });
 
-  it('9.2 rule 8: a voter campaigns until its removal is committed, then neither campaigns nor votes', () => {
+  it('9.2 rule 8: a voter campaigns until its removal is committed, and then neither campaigns nor votes', () => {
     const removal = (commit: number): SingleCore => {
       const core = new SingleCore(logOf(['n2', 'n3', 'n4'], [], 2));
       const { entries } = logOf(['n1', 'n2', 'n3', 'n4'], []);
@@ -213,7 +219,7 @@ describe('members', () => {
     assert.equal(granted(gone.preVoteReq(N3, 9, at(9, 9))), false);
   });
 
-  it('E-9: a leader that is outside the configuration steps down when that is committed', () => {
+  it('E-9: a leader that is not in the configuration steps down once that configuration is committed', () => {
     const { entries } = logOf(['n1', 'n2', 'n3', 'n4'], []);
     const removed = { ...(logOf(['n2', 'n3', 'n4'], []).entries[0] ?? assert.fail()), ...at(2, 2) };
     const core = new SingleCore({
@@ -231,7 +237,7 @@ describe('members', () => {
     assert.equal(core.raft.role, 'follower');
   });
 
-  it('9.2 rule 7: truncating a configuration gives back the one before', () => {
+  it('9.2 rule 7: truncating a configuration entry restores the previous configuration', () => {
     const core = new SingleCore(logOf(THREE, []));
     const added = { ...(logOf(['n1', 'n2', 'n3', 'n4'], []).entries[0] ?? assert.fail()), ...at(2, 2) };
     core.append(N2, 2, at(1, 1), [added]);
@@ -244,7 +250,7 @@ describe('members', () => {
     assert.deepEqual(seen, [4, 3]);
   });
 
-  it('E-4, P-44: whoever is asked votes, though it does not know yet that it may', () => {
+  it('E-4, P-44: a node votes when asked, even if it does not yet know that it is a voter', () => {
     const learner = new SingleCore({ ...logOf(['n2', 'n3'], [1]) });
     learner.pass(300);
     assert.equal(granted(learner.voteReq(N2, 2, at(1, 2))), true);
@@ -259,7 +265,7 @@ describe('snapshots', () => {
     configurationIndex: 1 as LogIndex,
   });
 
-  it('P-27, E-26: who lacks what is compacted away gets a snapshot, and leaves that state by any answer that meets the log', () => {
+  it('P-27, E-26: a peer that needs compacted entries gets a snapshot, and resumes on any response that matches the log', () => {
     const core = leading(THREE, [1, 1, 1]);
     core.propose('a', 'b');
     core.acknowledge(N2);
@@ -302,7 +308,7 @@ describe('snapshots', () => {
     );
   });
 
-  it('a failed stream goes back to probing, and to a new one', () => {
+  it('a failed transfer falls back to probing, and then to a new transfer', () => {
     const core = leading(THREE, [1, 1, 1]);
     change(core, 'addLearner', N4);
     core.acknowledge(N2);
@@ -319,7 +325,7 @@ describe('snapshots', () => {
     assert.equal(core.others.filter(({ kind }) => kind === 'streamSnapshot').length, 2);
   });
 
-  it('P-18: an install replaces the log, waits for writes under way, and leaves the term alone', () => {
+  it('P-18: an install waits for in-flight writes, replaces the log, and does not change the term', () => {
     const core = new SingleCore(logOf(THREE, [1, 1]));
     core.hasFastDisk = false;
     core.append(N2, 5, at(1, 3), [entry(5, 4)]);
@@ -341,7 +347,7 @@ describe('snapshots', () => {
     assert.equal(core.committed.at(-1)?.index, 21);
   });
 
-  it('10.4: a snapshot of what the log holds moves only the commit index; an old one nothing', () => {
+  it('10.4: a snapshot of entries already in the log only advances the commit index, and an old one has no effect', () => {
     const core = new SingleCore(logOf(THREE, [1, 1]));
     core.heartbeat(N2, 2);
     core.input({ kind: 'snapshotReceived', from: N2, term: 2 as Term, meta: meta(1, 2) });
@@ -356,7 +362,7 @@ describe('snapshots', () => {
     assert.deepEqual([core.raft.commitIndex, core.others], [2, []]);
   });
 
-  it('H-32: a restart from snapshot and the entries that trail it', () => {
+  it('H-32: a node restarts from a snapshot and its trailing entries', () => {
     const entries = [...logOf(THREE, [1, 1, 1, 2, 2]).entries].slice(2);
     const recovered = {
       ...EMPTY_RECOVERED_LOG,
@@ -377,7 +383,7 @@ describe('snapshots', () => {
 });
 
 describe('settings', () => {
-  it('P-11: every problem is told at once', () => {
+  it('P-11: all problems are reported together', () => {
     assert.deepEqual(validateRaftConfig(DEFAULT_RAFT_CONFIG), []);
     assert.deepEqual(validateRaftConfig(STEADY_RAFT_CONFIG), []);
     const bad = {
@@ -391,7 +397,7 @@ describe('settings', () => {
     assert.equal(validateRaftConfig(bad).length, 6);
   });
 
-  it('the least lease is what the ownership rules count with', () => {
+  it('the minimum lease matches the value that the ownership rules assume', () => {
     assert.equal(Math.round(LEASE_MS), 240);
     assert.equal(member('n1'), N1);
   });

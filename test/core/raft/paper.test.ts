@@ -1,4 +1,4 @@
-/** The rules of the Raft paper and dissertation, one core at a time. The topics are those of etcd's paper tests. */
+/** Tests the rules of the Raft paper and dissertation on a single core. The topics follow etcd's paper tests. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, Term } from '../../../src/model/ids.ts';
@@ -9,7 +9,7 @@ const THREE: readonly string[] = ['n1', 'n2', 'n3'];
 const FIVE: readonly string[] = ['n1', 'n2', 'n3', 'n4', 'n5'];
 
 describe('Raft §5.1: terms', () => {
-  it('a follower, a candidate and a leader all take over a newer term from a message', () => {
+  it('followers, candidates and leaders all adopt a newer term from a message', () => {
     const follower = new SingleCore(logOf(THREE, []));
     follower.append(N2, 4, at(1, 1), []);
     assert.deepEqual([follower.raft.role, follower.raft.term, follower.raft.leader], ['follower', 4, N2]);
@@ -29,7 +29,7 @@ describe('Raft §5.1: terms', () => {
     assert.ok(leader.events.some((event) => event.kind === 'steppedDown'));
   });
 
-  it('an old leader is told the newer term, and other old words are dropped', () => {
+  it('a stale leader is informed of the newer term, and other stale messages are dropped', () => {
     const core = new SingleCore(logOf(THREE, [], 7));
     core.append(N2, 6, at(1, 1), []);
     core.heartbeat(N2, 6);
@@ -44,7 +44,7 @@ describe('Raft §5.1: terms', () => {
     assert.equal(core.raft.leader, undefined);
   });
 
-  it('P-3: whatever a node was, it starts as a follower with the term and vote that it had', () => {
+  it('P-3: a node always restarts as a follower, with its persisted term and vote', () => {
     const recovered = { ...logOf(THREE, [1, 2]), hardState: { term: 5 as Term, vote: N3 } };
     const core = new SingleCore(recovered);
     assert.deepEqual([core.raft.role, core.raft.term, core.raft.leader], ['follower', 5, undefined]);
@@ -55,7 +55,7 @@ describe('Raft §5.1: terms', () => {
 });
 
 describe('Raft §5.2: elections', () => {
-  it('a follower that hears nothing campaigns after a time drawn from [E, 2E)', () => {
+  it('a follower that receives no messages campaigns after a random timeout in [E, 2E)', () => {
     const times = Array.from({ length: 60 }, (_, seed) => {
       const core = new SingleCore(logOf(THREE, []), { seed });
       const from = core.now;
@@ -66,7 +66,7 @@ describe('Raft §5.2: elections', () => {
     assert.ok(new Set(times.map((time) => Math.round(time / 5))).size > 25, 'P-38: times differ');
   });
 
-  it('a pre-candidate asks everyone, raises no term, and campaigns when a quorum would vote for it', () => {
+  it('a pre-candidate polls all voters without raising its term, and campaigns if a quorum would vote for it', () => {
     const core = new SingleCore(logOf(FIVE, [1, 1]));
     core.pass(500);
     const asked = core.takeKind('preVoteReq');
@@ -86,7 +86,7 @@ describe('Raft §5.2: elections', () => {
     });
   });
 
-  it('P-1, P-4: vote request and own vote wait for the disk', () => {
+  it("P-1, P-4: vote requests and the candidate's own vote wait for the disk", () => {
     const core = new SingleCore(logOf(THREE, []));
     core.hasFastDisk = false;
     core.pass(500);
@@ -100,7 +100,7 @@ describe('Raft §5.2: elections', () => {
     assert.equal(core.raft.role, 'leader');
   });
 
-  it('P-1: a vote leaves when it is durable, and one of a term that is over not at all', () => {
+  it('P-1: a vote is sent only once it is durable, and not at all if its term has ended', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.pass(260);
     core.hasFastDisk = false;
@@ -111,7 +111,7 @@ describe('Raft §5.2: elections', () => {
     assert.ok(!kinds.includes('voteResp') && kinds.includes('appendOk'));
   });
 
-  it('P-5: an answer to an older candidacy does not count', () => {
+  it('P-5: a response to an earlier candidacy is ignored', () => {
     const core = new SingleCore(logOf(THREE, []));
     const toCandidate = (): void => {
       core.pass(600);
@@ -127,7 +127,7 @@ describe('Raft §5.2: elections', () => {
     assert.equal(core.raft.role, 'leader');
   });
 
-  it('a vote goes to the first who asks, once per term', () => {
+  it('a vote goes to the first candidate that requests it, once per term', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.pass(260);
     assert.equal(granted(core.voteReq(N2, 2, at(1, 1))), true);
@@ -135,7 +135,7 @@ describe('Raft §5.2: elections', () => {
     assert.equal(granted(core.voteReq(N3, 2, at(1, 1))), false);
   });
 
-  it('a candidate gives way to a leader of its own term', () => {
+  it('a candidate yields to a leader of the same term', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.pass(500);
     core.receive(N2, { kind: 'preVoteResp', term: 2 as Term, nextTerm: 2 as Term, granted: true, reason: '' });
@@ -143,7 +143,7 @@ describe('Raft §5.2: elections', () => {
     assert.deepEqual([core.raft.role, core.raft.leader], ['follower', N3]);
   });
 
-  it('a candidate that a quorum refuses goes back to following', () => {
+  it('a candidate that is rejected by a quorum becomes a follower again', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.pass(500);
     for (const id of [N2, N3]) {
@@ -152,7 +152,7 @@ describe('Raft §5.2: elections', () => {
     assert.deepEqual([core.raft.role, core.raft.term], ['follower', 1]);
   });
 
-  it('after an undecided election the next try comes within [0.4 E, E)', () => {
+  it('an undecided election is retried within [0.4 E, E)', () => {
     for (let seed = 0; seed < 20; seed++) {
       const core = new SingleCore(logOf(THREE, []), { seed });
       while (core.raft.role === 'follower') core.pass(1);
@@ -163,7 +163,7 @@ describe('Raft §5.2: elections', () => {
     }
   });
 
-  it('C-15: the only voter leads within one write, again after each restart, learners or not', () => {
+  it('C-15: a sole voter becomes leader within one write after every restart, with or without learners', () => {
     const core = new SingleCore(logOf(['n1'], [1, 1]));
     assert.deepEqual([core.raft.role, core.raft.isReady, core.now], ['leader', true, 1_000]);
     assert.equal(core.raft.leaderLeaseUntil, core.now + (250 * 0.98) / 1.02);
@@ -172,8 +172,8 @@ describe('Raft §5.2: elections', () => {
   });
 });
 
-describe('Raft §5.4.1: the log rule', () => {
-  it('P-10: compares by term first, then by index', () => {
+describe('Raft §5.4.1: the election restriction', () => {
+  it('P-10: compares logs by term first, and then by index', () => {
     const cases: readonly [own: readonly number[], asked: readonly [number, number], expected: boolean][] = [
       [[1, 1], [1, 3], true],
       [[1, 1], [1, 2], false],
@@ -192,7 +192,7 @@ describe('Raft §5.4.1: the log rule', () => {
     }
   });
 
-  it('after a torn tail a voter asks for what the tail claimed, and does not campaign, for three long timeouts', () => {
+  it('makes a voter with a torn tail vote only for logs that cover it, and not campaign, for three maximum timeouts', () => {
     const core = new SingleCore({ ...logOf(THREE, [1, 1]), tornTail: at(1, 4) });
     core.pass(700);
     assert.equal(core.raft.role, 'follower');
@@ -204,7 +204,7 @@ describe('Raft §5.4.1: the log rule', () => {
 });
 
 describe('Raft §5.3: replication', () => {
-  it('a leader appends an entry of its term at once, and heartbeats every interval', () => {
+  it('a new leader immediately appends an entry of its term, and sends a heartbeat every interval', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.elect([N2]);
     const first = core.takeKind('appendReq');
@@ -218,7 +218,7 @@ describe('Raft §5.3: replication', () => {
     assert.equal(core.takeKind('heartbeat').filter(({ to }) => to === N2).length, 4);
   });
 
-  it('commits what a quorum has durably, answers who proposed, and tells the followers', () => {
+  it('a leader commits entries that are durable on a quorum, responds to the proposer, and notifies the followers', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.elect([N2]);
     core.acknowledge(N2);
@@ -240,7 +240,7 @@ describe('Raft §5.3: replication', () => {
     );
   });
 
-  it('P-25, E-25: what is committed leaves only when it is durable here as well', () => {
+  it('P-25, E-25: committed entries are emitted only once they are also durable locally', () => {
     const alone = new SingleCore(logOf(['n1'], []));
     alone.hasFastDisk = false;
     const before = alone.committed.length;
@@ -262,7 +262,7 @@ describe('Raft §5.3: replication', () => {
     assert.equal(slow.committed.at(-1)?.index, 3);
   });
 
-  it('Figure 8, P-8: an entry of an older term is committed only under one of the own', () => {
+  it('Figure 8, P-8: an entry of an older term is committed only along with an entry of the current term', () => {
     const core = new SingleCore(logOf(FIVE, [2], 3));
     core.elect([N2, N3]);
     assert.equal(core.raft.term, 4);
@@ -274,14 +274,14 @@ describe('Raft §5.3: replication', () => {
     assert.equal(core.raft.commitIndex, 3, 'the mirror of the figure: it does not stop at the older entry either');
   });
 
-  it('P-26: one voter commits alone, however far its learners are', () => {
+  it("P-26: a sole voter commits on its own, regardless of its learners' progress", () => {
     const core = new SingleCore(logOf(['n1'], []));
     core.ask((requestId) => ({ kind: 'changeMembers', requestId, change: { kind: 'addLearner', member: N2 } }));
     const requestId = core.propose('x');
     assert.equal(core.outcome(requestId)?.kind, 'committed');
   });
 
-  it('a follower checks what precedes, and acknowledges when it is durable', () => {
+  it('a follower checks the preceding entry, and acknowledges new entries once they are durable', () => {
     const core = new SingleCore(logOf(THREE, [1, 1]));
     core.hasFastDisk = false;
     core.append(N2, 2, at(1, 3), [entry(2, 4), entry(2, 5)], 4);
@@ -301,7 +301,7 @@ describe('Raft §5.3: replication', () => {
     );
   });
 
-  it('P-7: a shorter append, come late, takes nothing away', () => {
+  it('P-7: a shorter append that arrives late does not truncate the log', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.append(N2, 2, at(1, 1), [entry(2, 2), entry(2, 3), entry(2, 4)]);
     core.append(N2, 2, at(1, 1), [entry(2, 2)]);
@@ -309,13 +309,13 @@ describe('Raft §5.3: replication', () => {
     assert.deepEqual(core.terms(), [1, 2, 2, 2]);
   });
 
-  it('a conflict takes away what follows it, and nothing before', () => {
+  it('a conflict removes the entries from that point on, and none before it', () => {
     const core = new SingleCore(logOf(THREE, [1, 2, 2, 2]));
     core.append(N2, 3, at(1, 1), [entry(1, 2), entry(3, 3)]);
     assert.deepEqual(core.terms(), [1, 1, 3]);
   });
 
-  it('P-6: a follower commits no further than the message has verified', () => {
+  it('P-6: a follower commits only as far as the message has verified', () => {
     const core = new SingleCore(logOf(THREE, [1, 1, 1, 1]));
     core.append(N2, 2, at(1, 1), [entry(1, 2)], 5);
     assert.equal(core.raft.commitIndex, 2);
@@ -323,7 +323,7 @@ describe('Raft §5.3: replication', () => {
     assert.equal(core.raft.commitIndex, 2, 'and never back');
   });
 
-  it('P-17: what lies below the commit index counts as matching, whatever its term is said to be', () => {
+  it('P-17: entries below the commit index count as matching, regardless of their stated term', () => {
     const core = new SingleCore(logOf(THREE, [1, 1, 1]));
     core.append(N2, 1, at(1, 4), [], 4);
     core.take();
@@ -335,7 +335,7 @@ describe('Raft §5.3: replication', () => {
     assert.deepEqual(core.terms(), [1, 1, 1, 1, 1]);
   });
 
-  it('P-9: a write of an older term is no acknowledgement for what has replaced it', () => {
+  it('P-9: a completed write from an older term does not acknowledge the entries that replaced it', () => {
     const core = new SingleCore(logOf(THREE, []));
     core.hasFastDisk = false;
     core.append(N2, 2, at(1, 1), [entry(2, 2), entry(2, 3)]);
@@ -354,7 +354,7 @@ describe('Raft §5.3: replication', () => {
   });
 });
 
-describe('Raft §5.3, figure 7: bringing followers in line', () => {
+describe('Raft §5.3, figure 7: repairing follower logs', () => {
   const LEADER: readonly number[] = [1, 1, 4, 4, 5, 5, 6, 6, 6];
   const FOLLOWERS: readonly (readonly number[])[] = [
     [1, 1, 4, 4, 5, 5, 6, 6],
@@ -365,7 +365,7 @@ describe('Raft §5.3, figure 7: bringing followers in line', () => {
     [1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
   ];
 
-  /** Lets two cores talk about appends until they agree; how often the follower had to say no. */
+  /** Exchanges appends between two cores until their logs match, and returns the number of rejections. */
   function align(leaderTerms: readonly number[], followerTerms: readonly number[]): number {
     const leader = new SingleCore(logOf(THREE, leaderTerms, 8));
     const follower = new SingleCore(logOf(THREE, followerTerms), { self: N2 });
@@ -385,23 +385,24 @@ describe('Raft §5.3, figure 7: bringing followers in line', () => {
   }
 
   for (const [i, terms] of FOLLOWERS.entries()) {
-    it(`E-23, P-16: follower ${'abcdef'[i]} is level after at most one round trip per distinct term`, () => {
+    it(`E-23, P-16: follower ${'abcdef'[i]} catches up in at most one round trip per distinct term`, () => {
       assert.ok(align(LEADER, terms) <= new Set(terms).size);
     });
   }
 
-  it('raft.md 5.3: skips whole terms on both sides', () => {
+  it('raft.md 5.3: backtracking skips whole terms on both sides', () => {
     assert.equal(align([3, 3, 3, 5, 5, 5, 5, 5], [1, 1, 1, 2, 2]), 1);
     assert.ok(align([1, 1, 1, 5], [1, 2, 2, 2, 2, 2, 2, 3, 3, 3, 3, 4, 4, 4, 4]) <= 3);
   });
 
-  it('P-16: many random pairs of logs need no more rejections than there are terms', () => {
+  it('P-16: random pairs of logs need no more rejections than there are terms', () => {
     let seed = 99;
     const below = (n: number): number => {
       seed = (Math.imul(seed, 1103515245) + 12345) >>> 0;
       return Math.floor((seed / 2 ** 32) * n);
     };
-    // Only logs that can occur: each term has one leader, and the other nodes hold prefixes of its log.
+    // Generate only logs that can really occur, where each term has one leader and the other nodes hold prefixes of its
+    // log.
     const logs: number[][] = Array.from({ length: 4 }, () => []);
     for (let i = 0; i < 300; i++) {
       for (const log of logs) log.length = 0;

@@ -11,7 +11,7 @@ import { configurationOf, member } from './world.ts';
 
 const NAMES: readonly string[] = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7'];
 
-/** By counting, for each value, how many have reached it. */
+/** Computes the quorum value by counting how many voters have reached each value. */
 function bruteForce(configuration: Configuration, values: ReadonlyMap<MemberId, number>): number {
   const halves = [configuration.voters, configuration.votersOutgoing].filter((half) => half.length > 0);
   const candidates = [0, ...values.values()].sort((a, b) => b - a);
@@ -21,7 +21,7 @@ function bruteForce(configuration: Configuration, values: ReadonlyMap<MemberId, 
 }
 
 describe('quorums', () => {
-  it('P-23, P-24: agree with counting, in 50,000 random configurations, joint ones among them', () => {
+  it('P-23, P-24: match a brute-force count in 50,000 random configurations, including joint ones', () => {
     const random = new SeededRandom(11);
     const some = (): string[] => NAMES.filter(() => random.next() < 0.6);
     for (let i = 0; i < 50_000; i++) {
@@ -45,7 +45,7 @@ describe('quorums', () => {
     assert.deepEqual([1, 2, 3, 4, 5, 6, 7].map(majorityOf), [1, 2, 2, 3, 3, 4, 4]);
   });
 
-  it('count a vote as won, lost or still open, in both halves of a joint configuration', () => {
+  it('decide whether a vote is won, lost or pending, using both halves of a joint configuration', () => {
     const three = configurationOf(['n1', 'n2', 'n3']);
     const votes = (yes: MemberId[], no: MemberId[]): Map<MemberId, boolean> =>
       new Map([...yes.map((id) => [id, true] as const), ...no.map((id) => [id, false] as const)]);
@@ -60,7 +60,7 @@ describe('quorums', () => {
     assert.equal(voteOutcome(joint, votes([N1, N2], [N4, N5])), 'lost');
   });
 
-  it('I-16: take no notice of learners', () => {
+  it('I-16: ignore learners', () => {
     const configuration = configurationOf(['n1'], ['n2', 'n3']);
     assert.equal(
       quorumValue(configuration, (id) => (id === N1 ? 3 : 9)),
@@ -69,7 +69,7 @@ describe('quorums', () => {
   });
 });
 
-describe('one step of membership', () => {
+describe('a membership change', () => {
   const context = { leader: N1, learnersMax: 2, isCaughtUp: (id: MemberId): boolean => id !== N5 };
   const plan = (from: Configuration, kind: MemberStep, id: MemberId): unknown => {
     const result = planChange(from, { kind, member: id }, context);
@@ -78,7 +78,7 @@ describe('one step of membership', () => {
   };
   const three = configurationOf(['n1', 'n2', 'n3'], ['n4']);
 
-  it('adds, promotes, demotes and removes, keeping every list sorted', () => {
+  it('adds, promotes, demotes and removes members, keeping every list sorted', () => {
     assert.deepEqual(plan(three, 'addLearner', N5), [
       [N1, N2, N3],
       [N4, N5],
@@ -92,14 +92,14 @@ describe('one step of membership', () => {
     assert.deepEqual(plan(three, 'remove', N4), [[N1, N2, N3], []]);
   });
 
-  it('H-23: changes nothing where nothing is to change', () => {
+  it('H-23: is a no-op if there is nothing to change', () => {
     assert.equal(plan(three, 'addLearner', N4), 'none');
     assert.equal(plan(three, 'promote', N2), 'none');
     assert.equal(plan(three, 'demote', N4), 'none');
     assert.equal(plan(three, 'remove', N5), 'none');
   });
 
-  it('refuses what would be wrong', () => {
+  it('is rejected if it is invalid', () => {
     assert.equal(plan(three, 'addLearner', N2), 'INVALID_CHANGE');
     assert.equal(plan(three, 'promote', N5), 'INVALID_CHANGE');
     assert.equal(plan(three, 'remove', N1), 'INVALID_CHANGE', 'P-70: the leader hands over first');
@@ -110,7 +110,7 @@ describe('one step of membership', () => {
     assert.equal(plan(joined(three, [N1]), 'remove', N3), 'CONFIG_PENDING');
   });
 
-  it('makes a joint configuration of what touches several voters, and a plain one of what touches one', () => {
+  it('uses a joint configuration if it affects several voters, and a simple one otherwise', () => {
     const five = configurationOf(['n1', 'n2', 'n3'], ['n4', 'n6']);
     const exchange = (promote: MemberId[], remove: MemberId[]): ReturnType<typeof planChange> =>
       planChange(five, { kind: 'exchange', promote, remove }, context);
@@ -140,19 +140,19 @@ describe('one step of membership', () => {
     }
   });
 
-  it('leaves a joint configuration for its incoming half', () => {
+  it('replaces a joint configuration with its incoming half', () => {
     const joint = { ...joined(configurationOf(['n1', 'n4'], ['n5']), [N1, N2]), learnersNext: [N2], autoLeave: true };
     assert.deepEqual(leftJoint(joint), configurationOf(['n1', 'n4'], ['n2', 'n5']));
   });
 
-  it('lets a name come back under a new data id beside its old one', () => {
+  it('lets a node rejoin with a new data ID alongside its old member', () => {
     const back = member('n2.7');
     assert.deepEqual(plan(three, 'addLearner', back), [[N1, N2, N3], [back, N4].sort()]);
     const swapped = configurationOf(['n1', 'n2', 'n3'], ['n2.7']);
     assert.deepEqual(plan(swapped, 'promote', back), [[N1, N2, back, N3].sort(), []]);
   });
 
-  it('always leaves majorities that meet those before', () => {
+  it('always produces majorities that overlap with the previous ones', () => {
     const random = new SeededRandom(5);
     let configuration = configurationOf(['n1', 'n2', 'n3']);
     const kinds = ['addLearner', 'promote', 'demote', 'remove'] as const;

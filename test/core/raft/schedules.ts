@@ -1,6 +1,7 @@
 /**
- * Directed schedules: rare combinations of events, produced step by step. A schedule ends without a failure when a step is impossible in this run (a
- * random timeout was too long); the checks of the world run all the time.
+ * Directed schedules that produce rare combinations of events step by step. If a step is impossible in a given run,
+ * because a random timeout was too long, the schedule ends without failing. The world's invariant checks run
+ * throughout.
  */
 import { present } from '../../../src/base/assert.ts';
 import { utf8 } from '../../../src/base/bytes.ts';
@@ -17,7 +18,7 @@ interface Three {
   readonly others: readonly [Node, Node];
 }
 
-/** Three voters, one of them leading, and some time in which all hear each other. */
+/** Creates three voters, elects a leader, and runs them fully connected for a while. */
 function three(seed: number, delayMs: number): Three {
   const world = new World({ ...CALM_WORLD, seed, delayMs: [delayMs, delayMs], diskMs: [0.1, 0.2] });
   world.found(['n1', 'n2', 'n3']);
@@ -38,8 +39,8 @@ function setDelay(world: World, delayMs: number): void {
 }
 
 /**
- * P-71: the one voter that keeps the leader's lease alive is started again, has forgotten the leader, and is asked for its vote
- * by a third who has not heard a leader for long.
+ * P-71: the only voter that sustains the leader's lease restarts and forgets the leader. It then receives a vote
+ * request from the third voter, which has not heard from a leader for a long time.
  */
 function forgottenLeader(seed: number): void {
   const { world, leader, others } = three(seed, 1);
@@ -55,8 +56,9 @@ function forgottenLeader(seed: number): void {
 }
 
 /**
- * P-74: a follower's own pre-vote is refused late, by one that is a candidate meanwhile; that raises its term inside a lease which it
- * has just renewed, and then the candidate's request of that same term comes.
+ * P-74: a follower receives a late rejection of its pre-vote from a node that has since become a candidate. This raises
+ * the follower's term during a lease that it has just renewed. The candidate's vote request for that same term then
+ * arrives.
  */
 function equalTerm(seed: number): void {
   const { world, leader, others } = three(seed, 90);
@@ -77,7 +79,7 @@ function equalTerm(seed: number): void {
   const release = (kind: string, to: MemberId): void => {
     for (const one of held) if (one.kind === kind && one.to === to) world.transmit(one.from, one.to, one.bytes);
   };
-  // What the followers have answered still reaches the leader: it goes on for longer than they are bound to it.
+  // The followers' responses still reach the leader, so it remains leader after their leader stickiness has expired.
   setDelay(world, 1);
   for (const { id } of others) world.cut(leader.id, id);
   const hasBegun = (): boolean => held.some(({ from, kind }) => from === voter.id && kind === 'preVoteReq');
@@ -94,8 +96,9 @@ function equalTerm(seed: number): void {
 }
 
 /**
- * 10.4 step 2: what a follower has written it confirms in vain, and does not hear that it is committed; the leader has compacted its log
- * meanwhile, so it begins anew with a snapshot, for one whose log holds all of that.
+ * 10.4 step 2: a follower's acknowledgements are lost, and it does not learn that its entries are committed. In the
+ * meantime, the leader compacts its log, so it sends a snapshot to a follower whose log already contains all of those
+ * entries.
  */
 function unheardFollower(seed: number): void {
   const { world, leader, others } = three(seed, 1);
@@ -118,7 +121,7 @@ function unheardFollower(seed: number): void {
 
 export const SCHEDULES: Readonly<Record<string, Schedule>> = { forgottenLeader, equalTerm, unheardFollower };
 
-/** Throws what the checks of the world throw. */
+/** Runs a schedule, and throws if any of the world's checks fails. */
 export function playSchedule(name: string, seed: number): void {
   present(SCHEDULES[name], `the schedule ${name}`)(seed);
 }

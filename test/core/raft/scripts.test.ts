@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { runScript } from './scripts.ts';
 
-/** Scripts are read where they lie in the sources; tests run from the root of the project. */
+/** The scripts are read from the source tree. Tests run from the project root. */
 const folder: string = join(process.cwd(), 'test/scenarios/raft');
 const files: string[] = readdirSync(folder)
   .filter((file) => file.endsWith('.txt'))
   .sort();
 
 describe('raft scripts', () => {
-  it('are there', () => assert.ok(files.length > 0));
+  it('exist', () => assert.ok(files.length > 0));
 
   for (const file of files) {
     const text = readFileSync(join(folder, file), 'utf8');
@@ -19,7 +19,7 @@ describe('raft scripts', () => {
     it(title, () => runScript(text));
   }
 
-  it('of the catalog in test/scenarios/README.md none is passed over: a script, a test or the table there names it', () => {
+  it('cover every catalog item in test/scenarios/README.md, unless a test or the table there names it', () => {
     const page = readFileSync(join(process.cwd(), 'test/scenarios/README.md'), 'utf8');
     const [table = '', catalog = ''] = page.split('\n## Catalog\n');
     const wanted = new Set(catalog.match(/(?<=^\| |\/ )[EH]-\d+(?= )/gm));

@@ -1,13 +1,16 @@
 /**
- * Clusters as readable scripts: one step per line, `#` begins a comment. Time passes only by `advance` and `until`.
+ * Runs cluster scenarios written as readable scripts. Each line is one step, and `#` starts a comment. Time passes only
+ * in `advance` and `until`.
  *
- *   nodes 3 seed=7 window=3     found a cluster; also `learners=n4` `batch=2` (entries per append)
- *   let L = leader              name a node; `let A = follower 1` is the first follower by name
- *   advance 2s                  `until ready 2s` stops as soon as some leader is ready
- *   partition n1 | n2 n3        also `cut n1 > n2`, `heal`, `drop appendReq n1 > n2`, `deliver`
- *   crash n1, start n1, pause n1 500ms, compact n1 keep 0, unreachable n1 > n2, disk n1 20ms, room n1 low
- *   propose n1 a b              `read n1`, `transfer n1 n2`, `join n4`, `change n1 add|promote|demote|remove n4`
- *   expect …, …                 see `clause` below
+ * ```
+ * nodes 3 seed=7 window=3   create a cluster; also `learners=n4` and `batch=2` (entries per append)
+ * let L = leader            name a node; `let A = follower 1` is the first follower by name
+ * advance 2s                `until ready 2s` stops as soon as a leader is ready
+ * partition n1 | n2 n3      also `cut n1 > n2`, `heal`, `drop appendReq n1 > n2`, `deliver`
+ * crash n1, start n1, pause n1 500ms, compact n1 keep 0, unreachable n1 > n2, disk n1 20ms, room n1 low
+ * propose n1 a b            `read n1`, `transfer n1 n2`, `join n4`, `change n1 add|promote|demote|remove n4`
+ * expect …, …               see `clause` below
+ * ```
  */
 import assert from 'node:assert/strict';
 import { utf8 } from '../../../src/base/bytes.ts';

@@ -1,6 +1,9 @@
-/** A large set of states of small whole numbers. */
+/** A large set of states, each of which is a list of small integers. */
 
-/** States that were seen, as 64 bits each: of a hundred million states two are taken for one with a chance of a few in ten thousand. */
+/**
+ * Stores visited states as 64-bit hashes. With 100 million states, the probability of a collision is a few in ten
+ * thousand.
+ */
 export class SeenStates {
   readonly #slots: Int32Array;
   readonly #mask: number;
@@ -11,7 +14,7 @@ export class SeenStates {
     this.#mask = size - 1;
   }
 
-  /** False when it was there. */
+  /** Returns false if the state was already present. */
   add(numbers: readonly number[]): boolean {
     const [a, b] = hashOf(numbers);
     const slots = this.#slots;
@@ -26,7 +29,7 @@ export class SeenStates {
   }
 }
 
-/** Two halves of MurmurHash3's mixing (Appleby), with different seeds. Never both 0. */
+/** Computes two hashes with MurmurHash3's mixing function (Appleby) and different seeds. They are never both 0. */
 function hashOf(numbers: readonly number[]): [number, number] {
   let [a, b] = [0x2f0b4a47, 0x1b873593];
   for (const number of numbers) {

@@ -5,7 +5,7 @@ import { seedsFor } from '../../sim/seeds-for.ts';
 import { playSchedule, SCHEDULES } from './schedules.ts';
 import { runSeed } from './simulation.ts';
 
-/** The same in every run; then new ones, for so much time of one core. */
+/** Every run uses these fixed seeds, and then tries new ones for `SEED_SECONDS` of CPU time. */
 const KNOWN_SEEDS: number = budget({ quick: 20, full: 100, long: 10_000 });
 const SEED_SECONDS: number = budget({ quick: 0, full: 8, long: 300 });
 const SCHEDULE_SEEDS: number = budget({ quick: 5, full: 20, long: 1_000 });
@@ -17,7 +17,7 @@ function* seeds(): Generator<number> {
 }
 
 describe('raft simulation', () => {
-  it('keeps its invariants in seeded runs of loss, delay, partition, crash, pause and changing members', (t) => {
+  it('maintains its invariants in seeded runs with loss, delays, partitions, crashes, pauses and membership changes', (t) => {
     let runs = 0;
     let committed = 0;
     let leaders = 0;
@@ -39,7 +39,7 @@ describe('raft simulation', () => {
     assert.ok(changes > runs / 2, `${changes} members were added`);
   });
 
-  it('keeps its invariants when all harm is about what leases rest on', (t) => {
+  it('maintains its invariants under faults that target leases', (t) => {
     const count = budget({ quick: 5, full: 20, long: 2_000 });
     let leaders = 0;
     for (let seed = 1; seed <= count; seed++)
@@ -49,11 +49,11 @@ describe('raft simulation', () => {
   });
 
   for (const name of Object.keys(SCHEDULES))
-    it(`keeps its invariants in the schedule ${name}`, () => {
+    it(`maintains its invariants in the ${name} schedule`, () => {
       for (let seed = 1; seed <= SCHEDULE_SEEDS; seed++) playSchedule(name, seed);
     });
 
-  it('I-32: gives the same run for the same seed', () => {
+  it('I-32: produces the same run from the same seed', () => {
     for (const seed of [3, 7, 8, 12]) {
       const options = { faultMs: 2_000 };
       assert.deepEqual(runSeed(seed, options), runSeed(seed, options));

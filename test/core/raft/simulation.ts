@@ -1,6 +1,7 @@
 /**
- * One run from a seed: first a phase with faults and load, with every check after every turn, then a phase without faults, in which the cluster must
- * recover. The seed also selects the kinds of faults: all kinds at once would hide each other's effects (swarm testing, Groce et al. 2012).
+ * Performs one seeded run. The first phase applies faults and load, and runs all checks after every turn. The second
+ * phase has no faults, and the cluster must recover. The seed also selects which kinds of faults occur, because all
+ * kinds together would mask each other's effects (swarm testing, Groce et al. 2012).
  */
 import { assert } from '../../../src/base/assert.ts';
 import { utf8 } from '../../../src/base/bytes.ts';
@@ -26,7 +27,7 @@ export interface RunResult {
 export interface RunOptions {
   readonly faultMs: number;
   readonly raft?: typeof Raft;
-  /** Only the faults of lease-nemesis.ts, instead of those that the seed selects. */
+  /** Whether to inject only the faults of lease-nemesis.ts, instead of those that the seed selects. */
   readonly isAboutLeases?: boolean;
 }
 
@@ -53,14 +54,14 @@ const FAULTS: readonly Fault[] = [
   'compaction',
   'slowDisk',
 ];
-/** Small limits, so that their edges are met. */
+/** The limits are small, so that runs reach them. */
 const TIGHT_CONFIG: RaftConfig = {
   ...DEFAULT_RAFT_CONFIG,
   appendEntriesMax: 3,
   inflightMessagesMax: 3,
   readRoundsMax: 2,
 };
-/** A leader exists within ten of the longest election timeouts once all is calm (I-27). */
+/** Once the faults stop, a leader must exist within ten maximum election timeouts (I-27). */
 const HEAL_MS = 5_000;
 
 export function runSeed(seed: number, options: RunOptions): RunResult {
@@ -111,7 +112,7 @@ class Run {
     this.#every([5, 40], () => {
       if (world.now < this.#quietUntil) return;
       this.#propose();
-      // Some traps are armed only when traffic stops: then a follower that is cut off still has the newest log.
+      // Some bugs appear only when traffic stops, because an isolated follower then still has an up-to-date log.
       if (world.random.next() < 0.03) this.#quietUntil = world.now + randomBetween(world.random, 200, 1_500);
     });
     this.#every([10, 80], () => this.#read());
@@ -151,7 +152,7 @@ class Run {
     return nodes[randomBelow(this.world.random, nodes.length)];
   }
 
-  /** Mostly the leader as the world sees it. */
+  /** Usually picks the current leader, and sometimes a random node. */
   #target(): Node | undefined {
     return this.world.random.next() < 0.8 ? (this.world.leader() ?? this.#any()) : this.#any();
   }
@@ -183,7 +184,7 @@ class Run {
     if (kind === 3 && leader !== undefined) world.partition([[leader, ...some.slice(0, 1)]]);
   }
 
-  /** The leader and one other do not hear each other, and the rest hears both (the Cloudflare case, P-37). */
+  /** Disconnects the leader from one other node, while the rest can reach both (the Cloudflare incident, P-37). */
   #bridge(leader: MemberId): void {
     const other = this.#any();
     if (other === undefined || other.id === leader) return;
@@ -242,7 +243,7 @@ class Run {
       this.#change(leader, { kind: draw < 0.85 ? 'remove' : 'demote', member: voter });
   }
 
-  /** A new node, or a known name with an empty disk: another member. */
+  /** Adds a new member, which is either a new node or a known node with an empty disk. */
   #addLearner(leader: Node): void {
     this.#dataId += 1;
     const node = this.world.addNode(`n${1 + randomBelow(this.world.random, 5)}.${this.#dataId}`);
@@ -254,7 +255,9 @@ class Run {
     this.world.ask(leader.id, (requestId) => ({ kind: 'changeMembers', requestId, change }));
   }
 
-  /** No more faults: a leader, a committed write, and equal logs wherever the configuration reaches. */
+  /**
+   * Stops all faults, and checks that there is a leader, that a write commits, and that all members have the same log.
+   */
   #heal(): void {
     const { world } = this;
     world.heal();
@@ -272,13 +275,13 @@ class Run {
       ) {
         written = world.ask(leader.id, (requestId) => ({ kind: 'propose', requestId, items: [utf8('calm')] }));
       }
-      // A joint configuration must not remain.
+      // The cluster must not remain in a joint configuration.
       const isSettled = !isJoint(leader.raft.configuration);
       return isSettled && world.outcomeOf(written)?.kind === 'committed' && this.#areEqual(leader);
     };
-    world.advance(1_000); // The longest pause has ended.
+    world.advance(1_000); // Wait for the longest pause to end.
     assert(world.advanceUntil(isDone, HEAL_MS), `I-27: not healed: ${this.#describe()}`);
-    world.advance(3 * world.options.config.electionMs); // Forwarded reads have had their time.
+    world.advance(3 * world.options.config.electionMs); // Give forwarded reads time to complete.
     for (const [requestId, asked] of world.asked) {
       const node = world.nodes.get(asked.node);
       if (node?.life !== asked.life) continue;

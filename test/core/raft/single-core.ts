@@ -1,4 +1,7 @@
-/** One core with a simulated disk whose speed the test controls, and a list of all messages that it sends. For step tests: input, then exact effects. */
+/**
+ * A single core with a simulated disk whose speed the test controls, and a record of all messages that it sends. Step
+ * tests use it to feed in an input and check the exact effects.
+ */
 import assert from 'node:assert/strict';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
@@ -25,7 +28,7 @@ export function entry(term: number, index: number, text = '', kind: EntryKind = 
   return { ...at(term, index), kind, data: kind === 'noop' ? EMPTY_BYTES : utf8(text || `${term}.${index}`) };
 }
 
-/** A log whose first entry creates `voters`, and whose entries 2, 3, … have these terms. */
+/** Returns a log whose first entry sets up `voters`, and whose entries 2, 3, … have the given terms. */
 export function logOf(voters: readonly string[], terms: readonly number[], hardTerm?: number): RecoveredLog {
   const entries = [creationEntry(configurationOf(voters)), ...terms.map((term, i) => entry(term, i + 2))];
   const term = (hardTerm ?? terms.at(-1) ?? 1) as Term;
@@ -44,7 +47,7 @@ export class SingleCore {
   others: RaftEffect[] = [];
   readonly outcomes: Map<RequestId, RaftOutcome> = new Map();
   readonly batches: PersistBatch[] = [];
-  /** Batches become durable at the end of each turn. */
+  /** Whether batches become durable at the end of each turn. */
   hasFastDisk = true;
   #nextRequest = 1;
 
@@ -58,7 +61,7 @@ export class SingleCore {
     this.tick();
   }
 
-  /** One input and the end of its turn. */
+  /** Processes one input and ends the turn. */
   input(input: RaftInput): void {
     const effects: RaftEffect[] = [];
     this.raft.step(input, this.now, effects);
@@ -75,7 +78,7 @@ export class SingleCore {
     if (this.hasFastDisk) this.sync();
   }
 
-  /** Time goes by, with every deadline kept. */
+  /** Advances time, handling every deadline on the way. */
   pass(ms: number): void {
     const until = this.now + ms;
     while (this.now < until) {
@@ -84,7 +87,7 @@ export class SingleCore {
     }
   }
 
-  /** All batches that are under way become durable. */
+  /** Makes all in-flight batches durable. */
   sync(): void {
     for (let batch = this.batches.shift(); batch !== undefined; batch = this.batches.shift()) this.syncOne(batch);
   }
@@ -112,7 +115,7 @@ export class SingleCore {
     return this.outcomes.get(requestId);
   }
 
-  /** What was sent since the last call, and forgets it. */
+  /** Returns and clears the messages sent since the last call. */
   take(): { readonly to: MemberId; readonly message: RaftMessage }[] {
     const { sent } = this;
     this.sent = [];
@@ -127,7 +130,7 @@ export class SingleCore {
     );
   }
 
-  /** Waits for the timer, and wins pre-vote and vote with the help of `voters`. */
+  /** Waits for the election timeout, and wins the pre-vote and the vote with the support of `voters`. */
   elect(voters: readonly MemberId[]): void {
     this.pass(500);
     const nextTerm = (this.raft.term + 1) as Term;
@@ -137,7 +140,7 @@ export class SingleCore {
       this.receive(voter, { kind: 'voteResp', term: this.raft.term, granted: true, reason: '' });
   }
 
-  /** `peer` acknowledges everything there is. */
+  /** Delivers an acknowledgement from `peer`, by default for the whole log. */
   acknowledge(peer: MemberId, match: LogIndex = this.raft.lastIndex, readSeq = 0): void {
     this.receive(peer, { kind: 'appendOk', term: this.raft.term, match, readSeq });
   }
@@ -168,7 +171,7 @@ export class SingleCore {
     });
   }
 
-  /** Terms of the log from index 1. */
+  /** Returns the term of each log entry, starting at index 1. */
   terms(): (number | undefined)[] {
     return Array.from({ length: this.raft.lastIndex }, (_, i) => this.raft.termAt((i + 1) as LogIndex));
   }
@@ -207,12 +210,12 @@ export function joined(base: Configuration, outgoing: readonly MemberId[]): Conf
 
 export interface Beginning {
   readonly voters?: readonly string[];
-  /** Of the entries before its own. */
+  /** The terms of the entries that precede the leader's own. */
   readonly terms?: readonly number[];
   readonly config?: Partial<RaftConfig>;
 }
 
-/** N1 leads, and N2 and N3 hold all that it has written. */
+/** Returns N1 as the leader, with N2 and N3 fully caught up. */
 export function leadingCore({ voters = THREE, terms = [], config = {} }: Beginning = {}): SingleCore {
   const core = new SingleCore(logOf(voters, terms), { config });
   core.elect([N2, N3]);
@@ -223,7 +226,7 @@ export function leadingCore({ voters = THREE, terms = [], config = {} }: Beginni
   return core;
 }
 
-/** N1 has heard its leader N2 in term 2, long enough after its start. */
+/** Returns N1 as a follower of N2 in term 2, well after its startup period. */
 export function followingCore(): SingleCore {
   const core = new SingleCore(logOf(THREE, []));
   core.pass(400);
@@ -232,7 +235,7 @@ export function followingCore(): SingleCore {
   return core;
 }
 
-/** Why it was refused, or what became of it. */
+/** Returns the error code if the request was refused, and otherwise its outcome. */
 export function codeOf(core: SingleCore, requestId: RequestId): string {
   const outcome = core.outcome(requestId);
   return outcome?.kind === 'refused' ? outcome.code : (outcome?.kind ?? 'waits');

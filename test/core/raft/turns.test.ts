@@ -1,4 +1,7 @@
-/** Work that spans several turns: a write that ends late, a node that stops, a learner that falls behind, a message that comes too late. One core each. */
+/**
+ * Tests, on a single core, work that spans several turns, such as a slow write, a node that stops, a lagging learner
+ * and a late message.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, MemberId, RequestId, Term } from '../../../src/model/ids.ts';
@@ -22,7 +25,7 @@ function change(core: SingleCore, kind: MemberStep, id: MemberId): RequestId {
   return core.ask((requestId) => ({ kind: 'changeMembers', requestId, change: { kind, member: id } }));
 }
 
-/** Time in which these answer every heartbeat, and acknowledge nothing. */
+/** Advances time while the given peers respond to every heartbeat but acknowledge no entries. */
 function passHeard(core: SingleCore, ms: number, from: readonly MemberId[]): void {
   for (let passed = 0; passed < ms; passed += 50) {
     core.pass(50);
@@ -32,8 +35,8 @@ function passHeard(core: SingleCore, ms: number, from: readonly MemberId[]): voi
   }
 }
 
-describe('writes that end late', () => {
-  it('P-4, P-25: the own vote of a term that is over does not count in the next', () => {
+describe('slow writes', () => {
+  it("P-4, P-25: a candidate's own vote from an earlier term does not count in the next term", () => {
     const core = new SingleCore(logOf(THREE, []));
     core.hasFastDisk = false;
     const campaign = (term: number): void => {
@@ -50,7 +53,7 @@ describe('writes that end late', () => {
     assert.equal(core.raft.role, 'leader');
   });
 
-  it('of acknowledgements that are merged the newest round is echoed; a refusal is not merged with them', () => {
+  it('merged acknowledgements echo the newest round, and a rejection is not merged with them', () => {
     const core = new SingleCore(logOf(THREE, [], 2), { config: { batchesInFlightMax: 1 } });
     core.hasFastDisk = false;
     const append = (index: number, readSeq: number): void =>
@@ -82,7 +85,7 @@ describe('writes that end late', () => {
     );
   });
 
-  it('whether the newest configuration is on the disk is known', () => {
+  it('the core tracks whether the newest configuration is durable', () => {
     const core = leading();
     core.hasFastDisk = false;
     change(core, 'addLearner', N4);
@@ -91,7 +94,7 @@ describe('writes that end late', () => {
     assert.equal(core.raft.isConfigurationDurable, true);
   });
 
-  it('after each input a turn is due at once, and after the turn none', () => {
+  it('a turn is due immediately after each input, and no longer once it has run', () => {
     const core = followingCore();
     core.raft.step({ kind: 'diskSpace', space: 'enough' }, core.now, []);
     assert.equal(core.raft.nextDeadline(), core.now);
@@ -99,7 +102,7 @@ describe('writes that end late', () => {
     assert.ok(core.raft.nextDeadline() > core.now);
   });
 
-  it('an install for which there was no room leaves the log as it was, and it goes on', () => {
+  it('an install that fails for lack of disk space leaves the log unchanged, and the node continues', () => {
     const configuration = configurationOf(THREE);
     const meta: SnapshotMeta = {
       clusterId: WORLD_CLUSTER,
@@ -118,8 +121,8 @@ describe('writes that end late', () => {
   });
 });
 
-describe('who stops', () => {
-  it('I-22: what was committed and waits for the own disk alone is answered so by a leader that steps down', () => {
+describe('a node that steps down or stops', () => {
+  it("I-22: reports requests as committed if they were waiting only for the leader's own disk", () => {
     const core = leading();
     core.hasFastDisk = false;
     const added = change(core, 'addLearner', N4);
@@ -142,7 +145,7 @@ describe('who stops', () => {
     assert.equal(codeOf(exact, last), 'changed');
   });
 
-  it('11.6: by a write that failed: who waits is answered, and nothing is written any more', () => {
+  it('11.6: completes pending requests and stops writing after a failed write', () => {
     const core = leading();
     const [proposed, asked] = [core.propose('a'), read(core)];
     core.input({ kind: 'persistFailed', reason: 'EIO' });
@@ -158,7 +161,7 @@ describe('who stops', () => {
     assert.equal(codeOf(follower, forwarded), 'STOPPED');
   });
 
-  it('R-2: by the word of a leader of a newer term: that term is not written any more', () => {
+  it('R-2: does not persist the newer term of the leader whose message made it stop', () => {
     const core = followingCore();
     core.hasFastDisk = false;
     core.heartbeat(N2, 3, { commit: 9 });
@@ -170,8 +173,8 @@ describe('who stops', () => {
   });
 });
 
-describe('words that come too late, or from nobody', () => {
-  it('the word to campaign counts from the leader alone, and from one of a newer term', () => {
+describe('late and unexpected messages', () => {
+  it('TimeoutNow is accepted only from the current leader or from a newer term', () => {
     const told = (from: MemberId, term: number): string => {
       const core = followingCore();
       core.receive(from, { kind: 'timeoutNow', term: term as Term, transferSeq: 1 });
@@ -183,7 +186,7 @@ describe('words that come too late, or from nobody', () => {
     assert.equal(told(N3, 1), 'follower 2');
   });
 
-  it('P-73: after a transfer that was given up only rounds that tell so give a lease, and the first of them does', () => {
+  it('P-73: after an aborted transfer, the first round that announces the abort restores the lease, and no earlier one', () => {
     const core = leading();
     const asked = core.ask((requestId) => ({ kind: 'transferLeader', requestId, target: N2 }));
     let last = 0;
@@ -211,14 +214,14 @@ describe('words that come too late, or from nobody', () => {
     assert.equal(codeOf(core, asked), 'TIMED_OUT');
   });
 
-  it('P-13: a vote that is asked for within the bond is dropped, and counted so', () => {
+  it('P-13: a vote request during leader stickiness is dropped and counted', () => {
     const core = followingCore();
     const { messagesDropped } = core.raft.stats;
     assert.equal(core.voteReq(N3, 9, at(9, 9)), undefined);
     assert.equal(core.raft.stats.messagesDropped, messagesDropped + 1);
   });
 
-  it('who does not lead has no commit index to offer, no lease to shorten, and refuses no proposal by refusing a read', () => {
+  it('a non-leader offers no read index, has no lease to shorten, and does not count a rejected read as a proposal', () => {
     const core = followingCore();
     core.receive(N3, { kind: 'readIndexReq', term: 2 as Term, id: 7 });
     assert.deepEqual(
@@ -233,7 +236,7 @@ describe('words that come too late, or from nobody', () => {
     assert.equal(core.raft.stats.proposalsRefused, 0);
   });
 
-  it('12.3: a loop that is on time shortens nobody’s patience, one that is late stretches it', () => {
+  it('12.3: event loop delay extends the election timeout, and a punctual loop never shortens it', () => {
     const afterDelay = (p99Ms: number): string => {
       const core = followingCore();
       core.input({ kind: 'loopDelay', p99Ms });
@@ -249,7 +252,7 @@ describe('words that come too late, or from nobody', () => {
   });
 });
 
-describe('peers that are level, behind, or gone', () => {
+describe('up-to-date, lagging and absent peers', () => {
   const learner = (): SingleCore => {
     const core = leading();
     change(core, 'addLearner', N4);
@@ -260,7 +263,7 @@ describe('peers that are level, behind, or gone', () => {
   };
   const caughtUp = (core: SingleCore): number => core.events.filter(({ kind }) => kind === 'learnerCaughtUp').length;
 
-  it('a peer that lacks nothing gets heartbeats and no appends', () => {
+  it('an up-to-date peer receives heartbeats but no appends', () => {
     const core = leading();
     core.pass(51);
     const readSeq = core.takeKind('heartbeat').at(-1)?.message.readSeq ?? 0;
@@ -269,7 +272,7 @@ describe('peers that are level, behind, or gone', () => {
     assert.deepEqual(core.take(), []);
   });
 
-  it('9.3: that a learner has caught up is told once', () => {
+  it('9.3: a learner is reported as caught up only once', () => {
     const core = learner();
     assert.equal(caughtUp(core), 1);
     for (const text of ['a', 'b', 'c']) {
@@ -279,7 +282,7 @@ describe('peers that are level, behind, or gone', () => {
     assert.equal(caughtUp(core), 1);
   });
 
-  it('9.3: a learner that has caught up and then takes nothing in for an election timeout is not promoted', () => {
+  it('9.3: a learner that caught up but then accepts no entries for an election timeout is not promoted', () => {
     const soon = learner();
     soon.propose('a');
     soon.acknowledge(N2);
@@ -296,7 +299,7 @@ describe('peers that are level, behind, or gone', () => {
     assert.equal(codeOf(late, change(late, 'promote', N4)), 'waits');
   });
 
-  it('9.3: a learner that was level and is not heard any more is not promoted', () => {
+  it('9.3: a learner that caught up but has gone silent is not promoted', () => {
     const core = learner();
     passHeard(core, 200, [N2, N3]);
     assert.equal(codeOf(core, change(core, 'promote', N4)), 'waits', 'within an election timeout');
@@ -305,7 +308,7 @@ describe('peers that are level, behind, or gone', () => {
     assert.equal(codeOf(silent, change(silent, 'promote', N4)), 'NOT_READY');
   });
 
-  it('9.3: who is a learner once more has to catch up once more', () => {
+  it('9.3: a demoted voter must catch up again before it is promoted', () => {
     const core = learner();
     change(core, 'promote', N4);
     for (const id of [N2, N3, N4]) core.acknowledge(id);
@@ -315,7 +318,7 @@ describe('peers that are level, behind, or gone', () => {
     assert.equal(codeOf(core, change(core, 'promote', N4)), 'NOT_READY');
   });
 
-  it('a member that was removed and says nothing is told so for four election timeouts', () => {
+  it('an unresponsive removed member is informed of its removal for four election timeouts', () => {
     const core = leading();
     change(core, 'remove', N3);
     core.acknowledge(N2);
@@ -333,7 +336,7 @@ describe('peers that are level, behind, or gone', () => {
     assert.ok(rounds >= 18 && rounds <= 21, `${rounds} heartbeats`);
   });
 
-  it('P-16: the hint of a refusal is where the next probe begins; a refusal from before the logs met means nothing', () => {
+  it('P-16: the next probe starts at the rejection hint, and a rejection from before the logs matched is ignored', () => {
     const core = new SingleCore(logOf(THREE, [1, 1, 1, 1]));
     core.elect([N2, N3]);
     core.take();
@@ -369,7 +372,7 @@ describe('peers that are level, behind, or gone', () => {
     );
   });
 
-  it('11.4: after a torn tail a node neither campaigns nor wakes for it until its caution is over, unless it is alone', () => {
+  it('11.4: after a torn tail, a node does not campaign or wake up early during its waiting period, unless it is alone', () => {
     const torn = (voters: readonly string[]): SingleCore =>
       new SingleCore({ ...logOf(voters, [1]), tornTail: at(1, 5) });
     const core = torn(THREE);
@@ -386,7 +389,7 @@ describe('peers that are level, behind, or gone', () => {
     assert.equal(alone.raft.role, 'leader');
   });
 
-  it('10.4: no snapshot is sent to who says nothing, and one as soon as it is heard', () => {
+  it('10.4: a snapshot is not sent to a silent peer, but is sent as soon as the peer responds', () => {
     const core = leading({ inflightMessagesMax: 1 });
     for (const text of ['a', 'b', 'c']) {
       core.propose(text);
@@ -403,7 +406,7 @@ describe('peers that are level, behind, or gone', () => {
     assert.equal(core.others.filter(({ kind }) => kind === 'streamSnapshot').length, 1);
   });
 
-  it('P-27: a window whose entries were compacted away ends in a snapshot, and is empty afterwards', () => {
+  it('P-27: an in-flight window whose entries were compacted leads to a snapshot, and is empty afterwards', () => {
     const core = leading({ inflightMessagesMax: 1 });
     for (const text of ['a', 'b', 'c']) {
       core.propose(text);

@@ -1,4 +1,4 @@
-/** Invariants that are checked after every turn: those of raft.md section 16 that concern several nodes. */
+/** Checks the multi-node invariants from raft.md section 16 after every turn. */
 import { assert, present } from '../../../src/base/assert.ts';
 import { crc32c } from '../../../src/base/crc32c.ts';
 import { type LogIndex, type MemberId, nodeIdOf, type Term } from '../../../src/model/ids.ts';
@@ -11,7 +11,7 @@ interface Seen {
   commitIndex: number;
   term: Term;
   wasLeader: boolean;
-  /** By node: what it took its peers to have, when it led these members. */
+  /** The match index of each peer, as recorded while this node was the leader of `configuration`. */
   matched: ReadonlyMap<string, number>;
   configuration: Configuration | undefined;
 }
@@ -21,10 +21,10 @@ export class WorldChecks {
   committedThrough = 0;
   readonly #world: World;
   readonly #leaderOf: Map<Term, MemberId> = new Map();
-  /** `index:term` of every entry that was ever written, with its data and what preceded it. */
+  /** Maps the `index:term` of every entry ever written to its data and the preceding term. */
   readonly #written: Map<string, string> = new Map();
   readonly #committedTerm: Map<number, Term> = new Map();
-  /** The term in which the entry was committed, which may be later than its own. */
+  /** The term in which each entry was committed, which may be later than the entry's own term. */
   readonly #committedIn: Map<number, Term> = new Map();
   readonly #voteOf: Map<string, MemberId> = new Map();
   readonly #seen: Map<MemberId, Seen> = new Map();
@@ -79,7 +79,10 @@ export class WorldChecks {
     this.#checkLeases();
   }
 
-  /** A follower commits no further than what the append has verified: its tail may be another leader's (P-6). */
+  /**
+   * Checks that a follower commits only as far as the append has verified, because its tail may come from another
+   * leader (P-6).
+   */
   taken({ id, raft }: Node, message: RaftMessage, commitBefore: number): void {
     if (message.kind !== 'appendReq' || raft === undefined || raft.role === 'leader') return;
     const verified = message.prev.index + message.entries.length;
@@ -122,7 +125,7 @@ export class WorldChecks {
     }
   }
 
-  /** I-14: no promise leaves before it is durable. */
+  /** I-14: no vote or acknowledgement is sent before it is durable. */
   #checkPromise(node: Node, to: MemberId, message: RaftMessage): void {
     const { hardState, entries, snapshot } = node.disk;
     if (message.kind === 'voteReq') {
@@ -139,7 +142,10 @@ export class WorldChecks {
     }
   }
 
-  /** 9.2 rule 2: a leader changes members only when it has committed in its term, and nothing of the change before is open. */
+  /**
+   * 9.2 rule 2: a leader changes the membership only after it has committed an entry in its term and the previous
+   * change is complete.
+   */
   #checkChange(node: Node, { term, index }: Entry, batch: PersistBatch): void {
     const raft = present(node.raft, 'a node that writes runs');
     if (raft.role !== 'leader' || term !== raft.term) return;
@@ -157,7 +163,7 @@ export class WorldChecks {
     assert(open.length <= 1, `9.2: changes at ${open.join(' and ')} are open at once`);
   }
 
-  /** I-8, from what is durable and from what is said. */
+  /** Checks I-8, using both persisted votes and sent messages. */
   #noteVote(node: MemberId, term: Term, to: MemberId): void {
     const key = `${node} ${term}`;
     const first = this.#voteOf.get(key) ?? to;
@@ -165,7 +171,7 @@ export class WorldChecks {
     this.#voteOf.set(key, to);
   }
 
-  /** I-3: by induction, equal index and term mean equal prefixes. */
+  /** I-3: by induction, an equal index and term imply equal prefixes. */
   #write(entry: Entry, termBefore: Term | 0): void {
     const key = `${entry.index}:${entry.term}`;
     const what = `${termBefore} ${entry.kind} ${entry.data.length} ${crc32c(entry.data)}`;
@@ -193,14 +199,14 @@ export class WorldChecks {
     }
   }
 
-  /** I-11: what a peer has confirmed to the leader of a term stays confirmed (P-15). */
+  /** I-11: a peer's match index never decreases within a leader's term (P-15). */
   #checkMatches(node: Node, seen: Seen): void {
     const raft = present(node.raft, 'a node that turns runs');
     const { lastIndex, lag } = raft.stats;
     const matched = new Map(Object.entries(lag).map(([peer, behind]) => [peer, lastIndex - behind]));
     if (seen.term === raft.term && seen.configuration === raft.configuration)
       for (const [peer, match] of matched) {
-        // A name that came back with another data id stands for two peers, of which one goes.
+        // A node that returned with a different data ID corresponds to two peers, one of which will be removed.
         const isOne = [...this.#world.nodes.keys()].filter((id) => nodeIdOf(id) === peer).length === 1;
         const before = isOne ? (seen.matched.get(peer) ?? 0) : 0;
         assert(match >= before, `I-11: ${node.id} takes back what ${peer} has confirmed`);
@@ -220,7 +226,7 @@ export class WorldChecks {
         continue;
       }
       assert(raft.role === 'leader' || seen.wasLeader, `I-13: ${node.id} commits ${index}, which no leader has`);
-      // I-12: what older terms left is committed with an entry of the leader's own, never by itself (Raft §5.4.2).
+      // I-12: entries from older terms are committed only along with an entry of the leader's own term (Raft §5.4.2).
       if (index === raft.commitIndex && raft.role === 'leader' && seen.wasLeader && seen.term === raft.term)
         assert(
           term === raft.term,
@@ -233,7 +239,7 @@ export class WorldChecks {
     }
   }
 
-  /** I-13. */
+  /** I-13: a committed entry is durable on a quorum. */
   #checkQuorumHas(node: Node, index: number, term: Term): void {
     const { configuration } = present(node.raft, 'a leader runs');
     const holds = (id: MemberId): boolean => {
@@ -245,7 +251,7 @@ export class WorldChecks {
     assert(isHeldByQuorum(configuration, holds), `I-13: entry ${index} is committed, and no quorum has it durably`);
   }
 
-  /** I-33. The lease counts on the holder's own clock, whether it is awake or not. */
+  /** Checks I-33. A lease is measured on the holder's own clock, even while the holder is paused. */
   #checkLeases(): void {
     let holder: MemberId | undefined;
     for (const [id, seen] of this.#seen) {
@@ -258,7 +264,7 @@ export class WorldChecks {
   }
 }
 
-/** Counted here, for the core's own counting is on trial (P-23). */
+/** Counts independently of the core, whose own counting is under test (P-23). */
 function isHeldByQuorum({ voters, votersOutgoing }: Configuration, holds: (member: MemberId) => boolean): boolean {
   return [voters, votersOutgoing].every((half) => half.length === 0 || half.filter(holds).length * 2 > half.length);
 }

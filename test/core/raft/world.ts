@@ -1,6 +1,7 @@
 /**
- * A few Raft cores, their disks and the network between them, simulated in one thread with virtual time. Disks make batches durable one after
- * the other and lose the rest in a crash; clocks run at rates of their own; messages travel as bytes.
+ * Simulates a few Raft cores, their disks and the network between them in one thread with virtual time. Disks persist
+ * batches sequentially and lose the remaining ones in a crash. Each clock runs at its own rate, and messages are sent
+ * in encoded form.
  */
 import { assert, present } from '../../../src/base/assert.ts';
 import { DeadlineHeap } from '../../../src/base/deadline-heap.ts';
@@ -27,7 +28,7 @@ import { WorldChecks } from './world-checks.ts';
 
 export const WORLD_CLUSTER: ClusterId = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;
 
-/** `n1` is member `n1@000…1`; `n1.2` is the second data id of that name. */
+/** Converts a short name to a member ID. `n1` is `n1@000…1`, and `n1.2` is the same node with its second data ID. */
 export function member(name: string): MemberId {
   const [id, dataId] = name.split('.');
   return `${id}@${(dataId ?? '1').padStart(16, '0')}` as MemberId;
@@ -53,9 +54,9 @@ export interface WorldOptions {
   readonly diskMs: readonly [number, number];
   readonly loss: number;
   readonly duplicates: number;
-  /** Largest rate error of a node's clock. */
+  /** The maximum rate error of a node's clock. */
   readonly rateError: number;
-  /** The chance that inputs of one instant are not flushed at once. */
+  /** The probability that simultaneous inputs are not flushed immediately. */
   readonly lateFlush: number;
   readonly config: RaftConfig;
   readonly raft: typeof Raft;
@@ -72,7 +73,7 @@ export const CALM_WORLD: Omit<WorldOptions, 'seed'> = {
   raft: Raft,
 };
 
-/** What is on a node's disk for certain. */
+/** The durable contents of a node's disk. */
 export interface Disk {
   hardState: HardState;
   entries: Entry[];
@@ -88,14 +89,14 @@ export interface Node {
   raft: Raft | undefined;
   disk: Disk;
   queue: DiskWork[];
-  /** Rises with every crash: what an earlier life has scheduled no longer counts. */
+  /** Incremented on every crash, which invalidates the work that the previous run scheduled. */
   life: number;
   pausedUntil: number;
   readonly rate: number;
   readonly offset: number;
   appliedIndex: number;
   wakeAt: number;
-  /** Disk work takes so much longer. */
+  /** The additional latency of disk operations. */
   diskSlowMs: number;
 }
 
@@ -114,11 +115,11 @@ export class World {
   readonly checks: WorldChecks;
   readonly asked: Map<RequestId, Asked> = new Map();
   readonly events: { readonly at: number; readonly node: MemberId; readonly event: RaftEvent }[] = [];
-  /** Directed pairs `from>to` that let nothing through. */
+  /** The blocked directed links, as `from>to`. */
   readonly cuts: Set<string> = new Set();
-  /** Sees every message that is about to leave; false swallows it. */
+  /** Called for every outgoing message. Returning false drops the message. */
   filter: ((from: MemberId, to: MemberId, message: RaftMessage) => boolean) | undefined;
-  /** The last messages sent, for the network to deliver again much later. */
+  /** Recently sent messages, which the network may deliver again much later. */
   readonly recent: { readonly from: MemberId; readonly to: MemberId; readonly bytes: Uint8Array }[] = [];
   now = 0;
   turns = 0;
@@ -131,7 +132,7 @@ export class World {
     this.checks = new WorldChecks(this);
   }
 
-  /** Every one of `voters` starts with the first entry on its disk. */
+  /** Creates a cluster in which every member starts with the first entry on its disk. */
   found(voters: readonly string[], learners: readonly string[] = []): void {
     const creation = creationEntry(configurationOf(voters, learners));
     this.checks.created(creation);
@@ -139,7 +140,7 @@ export class World {
     for (const name of [...voters, ...learners]) this.start(member(name));
   }
 
-  /** A node that is not running yet. */
+  /** Adds a node without starting it. */
   addNode(name: string, entries: readonly Entry[] = []): Node {
     const { rateError } = this.options;
     const term = entries.at(-1)?.term ?? (0 as Term);
@@ -172,7 +173,7 @@ export class World {
     return present(this.node(id).raft, `${id} runs`);
   }
 
-  /** The leader of the highest term among running nodes. */
+  /** Returns the running leader with the highest term. */
   leader(): Node | undefined {
     const leaders = this.running().filter((node) => node.raft?.role === 'leader');
     return leaders.sort((a, b) => (b.raft?.term ?? 0) - (a.raft?.term ?? 0))[0];
@@ -200,7 +201,7 @@ export class World {
     this.#wake(node);
   }
 
-  /** Work of the disk that was under way may have been done, or not; what waited behind it is lost. */
+  /** The disk operation in progress may or may not complete, and all queued operations are lost. */
   crash(id: MemberId): void {
     const node = this.node(id);
     if (node.raft === undefined) return;
@@ -221,7 +222,7 @@ export class World {
     this.cuts.add(`${from}>${to}`);
   }
 
-  /** Messages pass only between nodes of the same group. */
+  /** Allows messages only between nodes in the same group. */
   partition(groups: readonly (readonly MemberId[])[]): void {
     for (const group of groups) {
       for (const inside of group) {
@@ -270,7 +271,7 @@ export class World {
     this.now = until;
   }
 
-  /** Runs until `condition` holds; false when it does not within `ms`. */
+  /** Runs until `condition` holds. Returns false if this does not happen within `ms`. */
   advanceUntil(condition: () => boolean, ms: number): boolean {
     const until = this.now + ms;
     while (!condition()) {
@@ -284,7 +285,10 @@ export class World {
     this.#events.set(() => run(), this.now + ms);
   }
 
-  /** One input, and the end of its turn now or a little later. A paused node takes it in when it wakes. */
+  /**
+   * Processes one input, and ends the turn immediately or slightly later. A paused node processes the input when it
+   * resumes.
+   */
   step(node: Node, input: RaftInput): void {
     this.#whenAwake(node, () => {
       if (node.raft === undefined) return;
@@ -296,7 +300,7 @@ export class World {
     });
   }
 
-  /** A snapshot of all that is applied; `trailing` entries stay. */
+  /** Takes a snapshot of all applied entries, and keeps `trailing` entries in the log. */
   compact(id: MemberId, trailing: number): boolean {
     const node = this.node(id);
     const { raft } = node;
@@ -325,7 +329,7 @@ export class World {
   #wake(node: Node): void {
     if (node.raft === undefined) return;
     const deadline = (node.raft.nextDeadline() - node.offset) / node.rate;
-    // A hair later, so that rounding between two clocks does not wake the node just before its time.
+    // Wake the node slightly later, so that rounding between the two clocks does not wake it just before its deadline.
     const at = Math.max(this.now, deadline + 1e-6);
     if (at === node.wakeAt || at === Number.POSITIVE_INFINITY) return;
     node.wakeAt = at;
@@ -438,14 +442,14 @@ export class World {
   transmit(from: MemberId, to: MemberId, bytes: Uint8Array): void {
     if (this.cuts.has(`${from}>${to}`) || this.random.next() < this.options.loss) return;
     const [least, most] = this.options.delayMs;
-    // Mostly quick, sometimes as slow as can be: the tail is what reorders.
+    // Most messages are fast, but a few approach the maximum delay. This long tail causes reordering.
     const delay = least + (most - least) * this.random.next() ** 3;
     this.at(delay, () => {
       const target = this.nodes.get(to);
       if (target?.raft === undefined || this.cuts.has(`${from}>${to}`)) return;
       const message = decodeRaftMessage(bytes);
       assert(!(message instanceof DecodeError), 'what a core sends can be read');
-      // Those who were asleep may find their sockets and their own callers' requests in either order.
+      // A node that resumes from a pause may process network messages and local requests in either order.
       const jitterMs = target.pausedUntil > this.now ? target.pausedUntil - this.now + this.random.next() : 0;
       this.at(jitterMs, () => this.step(target, { kind: 'message', from, message }));
     });

@@ -1,4 +1,4 @@
-/** Drives one Serf machine by inputs and decodes its gossip. */
+/** Feeds inputs to a single Serf state machine and decodes its gossip. */
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import type { RequestId } from '../../../src/model/ids.ts';
@@ -24,7 +24,7 @@ export class BenchNode {
   readonly events: SerfEvent[] = [];
   readonly replies: Map<number, SerfOutcome> = new Map();
   readonly dialled: Endpoint[] = [];
-  /** Serf messages that left, in order. */
+  /** The Serf messages that were sent, in order. */
   sent: Sent[] = [];
 
   constructor(config: Partial<Omit<SerfConfig, 'swim'>> = {}) {
@@ -45,7 +45,7 @@ export class BenchNode {
     return id;
   }
 
-  /** Lets time pass, waking the machine whenever it wants to be. */
+  /** Advances time, waking the state machine at each of its deadlines. */
   pass(ms: number): void {
     const until = this.now + ms;
     while (this.serf.nextDeadline() <= until) {
@@ -61,7 +61,7 @@ export class BenchNode {
     this.give({ kind: 'datagram', from, bytes });
   }
 
-  /** Member number n is `n<n>` at 10.0.0.n. */
+  /** Announces a member. Member number n is named `n<n>` and has the address 10.0.0.n. */
   arrive(n: number, incarnation = 1, tags: ReadonlyMap<string, string> = new Map()): void {
     const address = addressOfHost(`10.0.0.${n}`);
     const meta = encodeTags(tags);
@@ -95,7 +95,9 @@ export class BenchNode {
     return this.events.map((event) => ('member' in event ? `${event.kind} ${event.member.name}` : event.kind));
   }
 
-  /** What was sent to all, once each, since it was last asked. Takes a second for gossip to come around. */
+  /**
+   * Runs for `ms`, by default the second that gossip needs to go out, and returns the distinct messages that were sent.
+   */
   gossiped(ms = 1_000): SerfMessage[] {
     this.sent = [];
     this.pass(ms);

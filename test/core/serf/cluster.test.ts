@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { VirtualNetwork, type VirtualNode } from './network.ts';
 
-/** What each node thinks of all, one text per node. */
+/** Returns each node's view of all members, as one string per node. */
 function pictures(nodes: readonly VirtualNode[]): string[] {
   return nodes.map((node) =>
     node.serf
@@ -17,9 +17,9 @@ function assertAllSee(nodes: readonly VirtualNode[], name: string, status: strin
   for (const node of nodes) assert.equal(node.statusOf(name), status, `${node.serf.name} of ${name}`);
 }
 
-describe('a network of Serf machines', () => {
+describe('a network of Serf nodes', () => {
   for (const count of [1, 2, 3, 8, 20]) {
-    it(`of ${count} comes together, everyone knowing everyone's tags`, () => {
+    it(`converges at size ${count}, with every node knowing every member's tags`, () => {
       const net = new VirtualNetwork(count);
       const nodes = Array.from({ length: count }, (_, i) => net.add(`n${i}`, { tags: new Map([['i', String(i)]]) }));
       const joins = nodes.slice(1).map((node) => ({ node, id: net.join(node, nodes[0] as VirtualNode) }));
@@ -35,7 +35,7 @@ describe('a network of Serf machines', () => {
     });
   }
 
-  it('sees an orderly leave as left, never as failed, and answers when the word is out', () => {
+  it('reports a graceful leave as left rather than failed, and completes it once the intent has been sent', () => {
     const net = new VirtualNetwork(1);
     const nodes = net.cluster(5);
     const leaver = nodes[2] as VirtualNode;
@@ -56,7 +56,7 @@ describe('a network of Serf machines', () => {
     );
   });
 
-  it('tells each of 40 members of a leave within 250 ms', () => {
+  it('notifies all 40 members of a leave within 250 ms', () => {
     const net = new VirtualNetwork(1);
     const nodes = net.cluster(40);
     const leaver = nodes[2] as VirtualNode;
@@ -66,7 +66,7 @@ describe('a network of Serf machines', () => {
     assertAllSee(nodes, 'n3', 'left');
   });
 
-  it('lets a node that is alone leave at once', () => {
+  it('lets a lone node leave immediately', () => {
     const net = new VirtualNetwork(1);
     const [node] = net.cluster(1) as [VirtualNode];
     const id = net.leave(node);
@@ -77,7 +77,7 @@ describe('a network of Serf machines', () => {
     assert.deepEqual(node.replies.get(join), { kind: 'refused', reason: 'this node is leaving' });
   });
 
-  it('sees a killed node as failed, dials it, and takes it back under its name at the same address', () => {
+  it('marks a killed node as failed, redials it, and readmits it under its name at the same address', () => {
     const net = new VirtualNetwork(4);
     const nodes = net.cluster(4);
     const rest = nodes.slice(0, 3);
@@ -86,13 +86,13 @@ describe('a network of Serf machines', () => {
     assertAllSee(rest, 'n4', 'failed');
     for (const node of rest) assert.equal(node.serf.stats.membersFailed, 1);
     const back = net.add('n4', { port: (nodes[3] as VirtualNode).address.port });
-    // Nobody asked it to join: the others find it again by dialling. Serf's rule makes that take a while.
+    // The node is not asked to join, so the others must find it by redialing. Serf's reconnect rule makes this slow.
     net.run(600_000);
     assertAllSee([...rest, back], 'n4', 'alive');
     assert.equal(new Set(pictures([...rest, back])).size, 1);
   });
 
-  it('takes a failed or left member back at a new address at once', () => {
+  it('immediately readmits a failed or departed member at a new address', () => {
     for (const how of ['kill', 'leave'] as const) {
       const net = new VirtualNetwork(7);
       const nodes = net.cluster(4);
@@ -113,7 +113,7 @@ describe('a network of Serf machines', () => {
     }
   });
 
-  it('takes a member back at a new address before anyone missed it, if its data id is the same', () => {
+  it('readmits a member at a new address before its failure is detected, if its data ID is the same', () => {
     const net = new VirtualNetwork(9);
     const tags = (n: number): ReadonlyMap<string, string> =>
       new Map([
@@ -124,7 +124,7 @@ describe('a network of Serf machines', () => {
     const nodes = [1, 2, 3, 4].map((n) => net.add(`n${n}`, { tags: tags(n) }));
     for (const node of nodes.slice(1)) net.join(node, nodes[0] as VirtualNode);
     net.run(3_000);
-    // A few updates, so that its incarnation is above that of the process that comes back.
+    // Apply a few updates, so that its incarnation is higher than that of the restarted process.
     for (let i = 0; i < 5; i++) {
       net.give(nodes[3] as VirtualNode, { kind: 'setTags', tags: new Map([...tags(4), ['round', `${i}`]]) });
       net.run(500);
@@ -143,7 +143,7 @@ describe('a network of Serf machines', () => {
     assertAllSee([...nodes.slice(0, 3), back], 'n4', 'alive');
   });
 
-  it('takes a node back that was started again without its data, as soon as its former process is known to be silent', () => {
+  it('readmits a node that restarted without its data, as soon as its old process is known to be unresponsive', () => {
     for (const loss of [0, 0.1]) {
       const net = new VirtualNetwork(12);
       net.loss = loss;
@@ -166,7 +166,7 @@ describe('a network of Serf machines', () => {
     }
   });
 
-  it('17.3: stops the second of two live agents of one name by the vote of the others, and not the first', () => {
+  it('17.3: stops the second of two live agents with the same name by a vote of the others, and keeps the first', () => {
     for (const seed of [21, 22, 23]) {
       const net = new VirtualNetwork(seed);
       const nodes = net.cluster(4);
@@ -182,7 +182,7 @@ describe('a network of Serf machines', () => {
     }
   });
 
-  it('keeps the first of two processes of one name, and says so', () => {
+  it('keeps the first of two processes with the same name, and reports the conflict', () => {
     const net = new VirtualNetwork(9);
     const tags = new Map([['fn.stamp', 'one']]);
     const nodes = [1, 2, 3].map((n) => net.add(`n${n}`, { tags }));
@@ -194,13 +194,13 @@ describe('a network of Serf machines', () => {
     for (const node of nodes) {
       assert.equal(node.serf.member('n2')?.address.port, nodes[1]?.address.port);
       assert.ok(node.heard('nameConflict').length <= 1, 'one word, no flood');
-      // The twin takes the real n2 for itself, and gossips to the others only.
+      // The duplicate mistakes the real n2 for itself, so it gossips only to the other nodes.
       const hasSeen = node.events.some((event) => event.kind === 'nameConflict' && event.name === 'n2');
       assert.equal(hasSeen, node !== nodes[1], node.serf.name);
     }
   });
 
-  it('forces a failed node out everywhere, and forgets it when told to prune', () => {
+  it('force-leaves a failed node on all members, and forgets it when asked to prune', () => {
     const net = new VirtualNetwork(5);
     const nodes = net.cluster(5);
     const rest = nodes.slice(0, 4);
@@ -221,7 +221,7 @@ describe('a network of Serf machines', () => {
     assert.equal(first.replies.get(own)?.kind, 'refused');
   });
 
-  it('cannot force out a node that is there: it objects', () => {
+  it('cannot force-leave a live node, which refutes the leave', () => {
     const net = new VirtualNetwork(6);
     const nodes = net.cluster(5);
     net.ask(nodes[0] as VirtualNode, (requestId) => ({ kind: 'forceLeave', requestId, node: 'n4', prune: true }));
@@ -236,11 +236,11 @@ describe('a network of Serf machines', () => {
     );
   });
 
-  it('spreads a change of tags, and tells of the update', () => {
+  it('propagates a tag change and reports the update', () => {
     const net = new VirtualNetwork(8);
     const nodes = net.cluster(8);
     net.give(nodes[5] as VirtualNode, { kind: 'setTags', tags: new Map([['role', 'db']]) });
-    // Gossip alone misses a node in a hundred; the next push/pull does not.
+    // Gossip alone misses one node in a hundred, but the next push/pull reaches it.
     net.run(40_000);
     for (const node of nodes) {
       assert.deepEqual(node.serf.member('n6')?.tags, new Map([['role', 'db']]));
@@ -248,7 +248,7 @@ describe('a network of Serf machines', () => {
     }
   });
 
-  it('heals after a cut: both halves saw the other fail, and both come back without a hand', () => {
+  it('recovers automatically from a partition in which each half saw the other fail', () => {
     const net = new VirtualNetwork(10);
     const nodes = net.cluster(6);
     const half = new Set(nodes.slice(0, 3));
@@ -260,7 +260,7 @@ describe('a network of Serf machines', () => {
     for (const node of nodes) assertAllSee(nodes, node.serf.name, 'alive');
   });
 
-  it('loses nobody while a fifth of all packets is lost', () => {
+  it('declares no member failed under 20% packet loss', () => {
     const net = new VirtualNetwork(11);
     const nodes = net.cluster(10);
     net.loss = 0.2;
@@ -268,7 +268,7 @@ describe('a network of Serf machines', () => {
     for (const node of nodes) assert.deepEqual(node.heard('memberFailed'), []);
   });
 
-  it('refuses nodes that the merge filter does not want, and keeps them out of all tables', () => {
+  it('rejects nodes that fail the merge filter, and keeps them out of all member tables', () => {
     const net = new VirtualNetwork(12);
     const mergeFilter = (tags: ReadonlyMap<string, string>, name: string): string | undefined =>
       tags.get('cluster') === 'b' ? `${name} belongs to b` : undefined;
@@ -283,13 +283,13 @@ describe('a network of Serf machines', () => {
     assertAllSee(ours, 'plain', 'alive');
     assertAllSee(ours, 'foreign', undefined);
     assert.ok(ours[0]?.events.some((event) => event.kind === 'mergeRefused' && event.reason.includes('belongs to b')));
-    // A bridge that lets everyone in does not carry the foreigner over.
+    // A node that accepts everyone does not act as a bridge for the foreign node.
     net.join(foreign, plain);
     net.run(60_000);
     assertAllSee(ours, 'foreign', undefined);
   });
 
-  it('refuses names that are not letters, digits, dashes and dots, where it is told to', () => {
+  it('rejects names with characters other than letters, digits, dashes and dots, if validation is enabled', () => {
     const net = new VirtualNetwork(15);
     const strict = net.add('n1', { config: { validatesNames: true } });
     const lenient = net.add('n2');
@@ -305,7 +305,7 @@ describe('a network of Serf machines', () => {
     }
   });
 
-  it('says since when it knows a member and when it last heard it', () => {
+  it('tracks when a member was first seen and when it was last heard from', () => {
     const net = new VirtualNetwork(13);
     const nodes = net.cluster(3);
     const [first] = nodes as [VirtualNode];
@@ -319,7 +319,7 @@ describe('a network of Serf machines', () => {
     assert.equal(first.serf.lastHeard('nobody'), undefined);
   });
 
-  it('forgets failed and left members after their time', () => {
+  it('reaps failed and departed members after their timeouts', () => {
     const net = new VirtualNetwork(14);
     const config = { reconnectTimeoutMs: 60_000, tombstoneTimeoutMs: 90_000 };
     const nodes = net.cluster(4, { config });
@@ -338,7 +338,7 @@ describe('a network of Serf machines', () => {
     for (const node of rest) assert.deepEqual(node.heard('memberReaped').sort(), ['n3', 'n4']);
   });
 
-  it('runs the same way for the same seed', () => {
+  it('behaves identically for the same seed', () => {
     const run = (seed: number): string => {
       const net = new VirtualNetwork(seed);
       net.loss = 0.1;

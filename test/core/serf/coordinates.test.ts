@@ -1,4 +1,7 @@
-/** Network coordinates against values computed by Serf and by hand, hostile samples, and estimates in virtual time. */
+/**
+ * Tests network coordinates against values computed by Serf and by hand, with hostile samples, and with estimates in
+ * virtual time.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '../../../src/base/random.ts';
@@ -44,7 +47,7 @@ function fresh(): Coordinates {
 }
 
 describe('network coordinates', () => {
-  it('follow the sequence that Serf computed, to the last bit', () => {
+  it('match the sequence that Serf computed, bit for bit', () => {
     const { start, peer_coordinate: peer, updates } = vectors<Formulas>('formulas.json').vivaldi;
     const coordinates = new Coordinates('self', new SeededRandom(1), ours(start));
     assert.ok(updates.length >= 5);
@@ -55,7 +58,7 @@ describe('network coordinates', () => {
     }
   });
 
-  it('of others are kept where no round trip could be taken, and ours does not move', () => {
+  it('are stored for a peer without a round-trip sample, and the local coordinate does not move', () => {
     const coordinates = fresh();
     const told = encodeCoordinatePayload(at(0.01));
     coordinates.onAck('peer', told, undefined);
@@ -67,7 +70,7 @@ describe('network coordinates', () => {
     coordinates.check((name) => name === 'peer');
   });
 
-  it('ride on acks byte for byte as Serf sends them', () => {
+  it('are encoded in acks exactly as Serf encodes them', () => {
     assert.equal(hex(fresh().payload), vectors<Formulas>('formulas.json').initial_ack_payload_hex);
     let seen = 0;
     for (const { payload_hex, coordinate } of vectors<Acks>('acks-coordinates.json').vectors) {
@@ -80,10 +83,14 @@ describe('network coordinates', () => {
     assert.ok(seen >= 2, `${seen} captured acks`);
   });
 
-  it('move a quarter of the way that is missing, half of that between two who are equally unsure', () => {
-    // Worked by hand. Two nodes 0.1 s apart on the first axis with heights 1e-5: the estimate is 0.10002 s. A round trip of 0.3 s
-    // with errors 1.5 and 1.5 weighs 1/2: wrongness 0.19998 / 0.3 = 0.6666, error 1.5 * 0.875 + 0.125 * 0.6666 = 1.395825,
-    // force 0.25 * 0.5 * 0.19998 = 0.0249975 away from the peer; height 2e-5 * 0.0249975 / 0.1 + 1e-5 = 1.49995e-5.
+  it('move by a quarter of the discrepancy, or half as far if both nodes have the same error', () => {
+    // These values were calculated by hand. Two nodes are 0.1 s apart on the first axis, with heights of 1e-5, so the
+    // estimate is 0.10002 s. With a round trip of 0.3 s and errors of 1.5 and 1.5, the weight is 1/2.
+    //
+    // - The relative error is 0.19998 / 0.3 = 0.6666.
+    // - The new error is 1.5 * 0.875 + 0.125 * 0.6666 = 1.395825.
+    // - The force is 0.25 * 0.5 * 0.19998 = 0.0249975, away from the peer.
+    // - The new height is 2e-5 * 0.0249975 / 0.1 + 1e-5 = 1.49995e-5.
     const moved = pulled(at(0), at(0.1), 0.3, new SeededRandom(1));
     assert.ok(Math.abs((moved.vec[0] as number) + 0.0249975) < 1e-12);
     assert.deepEqual(moved.vec.slice(1), [0, 0, 0, 0, 0, 0, 0]);
@@ -91,14 +98,14 @@ describe('network coordinates', () => {
     assert.ok(Math.abs(moved.height - 1.49995e-5) < 1e-15);
   });
 
-  it('add both adjustments to the distance, unless that leaves nothing', () => {
+  it('add both adjustments to the distance, unless the result would not be positive', () => {
     const a = { ...at(3, 4), height: 0.5, adjustment: 0.25 };
     const b = { ...at(), height: 0.25, adjustment: -0.125 };
     assert.equal(distance(a, b), 5.875);
     assert.equal(distance(a, { ...b, adjustment: -7 }), 5.75);
   });
 
-  it('take the median of the last three round trips, so that a single slow one moves nothing', () => {
+  it('use the median of the last three round trips, so that a single slow one has no effect', () => {
     const [calm, shaken] = [fresh(), fresh()];
     for (const one of [calm, shaken]) for (let i = 0; i < 30; i++) one.learn('peer', at(0.01), 0.01);
     calm.learn('peer', at(0.01), 0.01);
@@ -106,7 +113,7 @@ describe('network coordinates', () => {
     assert.deepEqual(shaken.own, calm.own);
   });
 
-  it('reject what cannot be true, and stay as they were', () => {
+  it('reject impossible values and remain unchanged', () => {
     const coordinates = fresh();
     coordinates.learn('peer', at(0.01), 0.02);
     const before = coordinates.own;
@@ -133,7 +140,7 @@ describe('network coordinates', () => {
     assert.equal(coordinates.of('liar'), undefined);
   });
 
-  it('estimate the round trips of a network with two far halves, in virtual time', () => {
+  it('estimate the round-trip times of a simulated network with two distant halves', () => {
     const network = new VirtualNetwork(7);
     const isFar = (port: number): boolean => port % 2 === 0;
     network.delayMs = (from, to) => (isFar(from.address.port) === isFar(to.address.port) ? 2 : 40);
@@ -160,7 +167,7 @@ describe('network coordinates', () => {
     }
   });
 
-  it('learn nothing from an ack that waited for this process', () => {
+  it('ignore an ack that was delayed by a pause of the local process', () => {
     const network = new VirtualNetwork(8);
     network.delayMs = () => 100;
     const [a, b] = network.cluster(2);
@@ -172,7 +179,7 @@ describe('network coordinates', () => {
       network.resume(a);
       network.run(313);
     }
-    // A round trip is 200 to 204 ms, and may be taken for an eighth and 10 ms more.
+    // A round trip takes 200 to 204 ms, and a sample may overestimate it by one eighth plus 10 ms.
     const { buckets, count } = a.serf.swimStats.roundTrips;
     const below = (bound: number): number => buckets.find(({ le }) => le === bound)?.count ?? 0;
     assert.ok(count > 30, `${count} samples`);
@@ -180,7 +187,7 @@ describe('network coordinates', () => {
     assert.equal(a.statusOf('n2'), 'alive');
   });
 
-  it('are forgotten with the member, and known of this node from the start', () => {
+  it('are removed when a member is reaped, and are available for the local node from the start', () => {
     const network = new VirtualNetwork(9);
     const [a, b] = network.cluster(2, { config: { reconnectTimeoutMs: 1_000, reapIntervalMs: 1_000 } });
     assert.ok(a !== undefined && b !== undefined);
@@ -197,7 +204,7 @@ describe('network coordinates', () => {
     assert.equal(a.replies.get(gone)?.kind, 'refused');
   });
 
-  it('can be disabled: acks carry none, and requests say so', () => {
+  it('can be disabled, in which case acks omit them and requests report this', () => {
     const network = new VirtualNetwork(10);
     const a = network.add('a');
     const mute = network.add('mute', { config: { hasCoordinates: false } });

@@ -40,7 +40,7 @@ interface Side extends ExchangeParts {
   ) => void;
 }
 
-/** No node has more tags than gossip carries. */
+/** A stub for tests in which all tags fit into gossip. */
 const TAGS = {
   read: (_node: string, tags: ReadonlyMap<string, string>): TagReading => ({ tags, isComplete: true }),
   onGone: () => undefined,
@@ -98,14 +98,14 @@ function side(membersMax = 100): Side {
   return { ...parts, events, told, refuted: () => refuted, merge };
 }
 
-describe('a push/pull of Serf', () => {
-  it('14.8: takes over the clocks, a zero being no time at all', () => {
+describe('a Serf push/pull', () => {
+  it("14.8: adopts the peer's clocks, treating zero as unset", () => {
     const { memberRecords, userEvents, queries, merge } = side();
     merge({ memberTime: 10, eventTime: 0, queryTime: 7 });
     assert.deepEqual([memberRecords.clock.time, userEvents.clock.time, queries.clock.time], [10, 1, 7]);
   });
 
-  it('14.8: makes who left a left one, and holds the rest for joined at their time', () => {
+  it('14.8: marks the listed members as left, and treats the others as joined at their status times', () => {
     const { memberRecords, merge } = side();
     memberRecords.onJoined(swimMember('a'), 0);
     memberRecords.onJoined(swimMember('b'), 0);
@@ -123,7 +123,7 @@ describe('a push/pull of Serf', () => {
     assert.equal(memberRecords.get('b')?.status, 'alive');
   });
 
-  it('14.8: that says we left, or knows a later word about us, makes us say that we are here', () => {
+  it('14.8: triggers a refutation if it says that the local node left, or has a later status time for it', () => {
     const { memberRecords, merge, refuted } = side();
     merge({ leftMembers: ['me'], statusTimes: new Map([['me', 4]]) });
     assert.equal(refuted(), 1);
@@ -138,7 +138,7 @@ describe('a push/pull of Serf', () => {
     assert.equal(refuted(), 2);
   });
 
-  it('does not list as left who is on the way back: the peer would hold it for leaving from then on', () => {
+  it('does not list a returning member as left, because the peer would then consider it leaving indefinitely', () => {
     const ours = side();
     const theirs = side();
     ours.memberRecords.onJoined(swimMember('a'), 0);
@@ -153,7 +153,7 @@ describe('a push/pull of Serf', () => {
     assert.deepEqual(localState(ours).leftMembers, ['a']);
   });
 
-  it('15.4: brings recent events once, and none from before a join that does not want them', () => {
+  it('15.4: delivers recent events once, and none from before a join that ignores old events', () => {
     const ours = side();
     ours.userEvents.onEvent(3, { name: 'deploy', payload: undefined });
     ours.userEvents.onEvent(4, { name: 'deploy', payload: undefined });
@@ -173,8 +173,8 @@ describe('a push/pull of Serf', () => {
   });
 });
 
-describe('the table of members', () => {
-  it('forgets who has left before who has failed, the longest gone first, and never who is present', () => {
+describe('the member table', () => {
+  it('evicts departed members before failed ones, oldest first, and never live ones', () => {
     const { memberRecords, events } = side(4);
     for (const [i, name] of ['a', 'b', 'c'].entries()) {
       memberRecords.onJoined(swimMember(name, `10.0.0.${i + 2}`), i);
@@ -188,7 +188,7 @@ describe('the table of members', () => {
     assert.throws(() => memberRecords.onJoined(swimMember('g'), 11), /more records than present members/);
   });
 
-  it('shows meta that is no map as no tags, and knows members by their address while they are there', () => {
+  it('treats metadata that is not a map as empty tags, and indexes live members by address', () => {
     const { memberRecords } = side();
     memberRecords.onJoined({ ...swimMember('a'), meta: Uint8Array.of(0xff, 0x01) }, 0);
     assert.equal(memberRecords.get('a')?.tags.size, 0);
@@ -200,8 +200,8 @@ describe('the table of members', () => {
   });
 });
 
-describe('the settings of Serf', () => {
-  it('are complete and sound by default, and every mistake is named at once', () => {
+describe('the Serf settings', () => {
+  it('are complete and valid by default, and all errors are reported together', () => {
     assert.deepEqual(validateSerfConfig(serfConfig({ swim: SELF })), []);
     const wrong = serfConfig({ reapIntervalMs: 0, recentEventTimes: 1.5, membersMax: 5, swim: { ...SELF, name: '' } });
     assert.deepEqual(

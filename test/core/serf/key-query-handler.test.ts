@@ -1,4 +1,4 @@
-/** Encrypted clusters in simulated networks, and their keyrings managed from any member: serf-wire.md 6, 17.2. */
+/** Tests encrypted clusters on simulated networks, and keyring management from any member. See serf-wire.md 6, 17.2. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { encodeBase64 } from '../../../src/base/base64.ts';
@@ -37,7 +37,7 @@ function failuresOf(nodes: readonly VirtualNode[]): string[] {
 }
 
 describe('a keyring', () => {
-  it('keeps memberlist rules: the first seals, use moves to the front, the primary one stays, a strange one cannot be used', () => {
+  it('follows memberlist: the first key encrypts, use promotes a key, the primary cannot be removed, and unknown keys are rejected', () => {
     const ring = new Keyring([K1, K2, K1]);
     assert.deepEqual(ring.keys, [K1, K2]);
     assert.equal(ring.install(K3), undefined);
@@ -53,7 +53,7 @@ describe('a keyring', () => {
     assert.equal(ring.install(new Uint8Array(15)), 'key size must be 16, 24 or 32 bytes');
   });
 
-  it('has a limit, since every key is one more trial for hostile packets', () => {
+  it('has a size limit, because each key adds a decryption attempt for hostile packets', () => {
     const ring = new Keyring(Array.from({ length: KEYS_MAX }, (_, i) => new Uint8Array(16).fill(i)));
     assert.match(ring.install(K2) ?? '', /keyring is full/);
     assert.equal(ring.install(new Uint8Array(16)), undefined, 'one that is there is no problem');
@@ -62,7 +62,7 @@ describe('a keyring', () => {
 });
 
 describe('an encrypted cluster', () => {
-  it('forms, and who has another key, none, or another label stays outside', () => {
+  it('forms, and excludes nodes with a different key, no key or a different label', () => {
     const net = new VirtualNetwork(11);
     const nodes = net.cluster(4, { swim: { keys: [K1], label: 'blue' } });
     assert.ok(allAlive(nodes));
@@ -92,7 +92,7 @@ describe('an encrypted cluster', () => {
     assert.match(refusal, /it encrypts gossip, but this node has no key/);
   });
 
-  it('takes the same course from the same seed', () => {
+  it('behaves identically for the same seed', () => {
     const course = (): string => {
       const net = new VirtualNetwork(14);
       net.loss = 0.05;
@@ -106,7 +106,7 @@ describe('an encrypted cluster', () => {
     assert.equal(course(), first);
   });
 
-  it('never sends more bytes in a packet than it may, however much there is to tell', () => {
+  it('never exceeds the packet size limit, regardless of how much there is to gossip', () => {
     const net = new VirtualNetwork(12);
     const tags = new Map([['filler', 'x'.repeat(400)]]);
     const label = 'l'.repeat(100);
@@ -118,7 +118,7 @@ describe('an encrypted cluster', () => {
     assert.ok(Math.max(...sizes) <= 1_400 && Math.max(...sizes) > 1_000, `${Math.max(...sizes)}`);
   });
 
-  it('is reached from a plain one by three restarts of every node, one switch at a time, and nobody is missed', () => {
+  it('can be migrated from plaintext with three rolling restarts, one setting at a time, without failures', () => {
     for (const seed of [13, 15]) {
       const net = new VirtualNetwork(seed);
       let nodes = net.cluster(4);
@@ -133,7 +133,7 @@ describe('an encrypted cluster', () => {
           net.run(4_000);
           net.kill(old);
           port += 1;
-          // memberlist lets who has left come back at another address.
+          // memberlist allows a member that has left to return at a different address.
           const fresh = net.add(old.serf.name, { swim, port });
           nodes = nodes.with(at, fresh);
           for (const other of nodes) if (other !== fresh) net.join(fresh, other);
@@ -151,7 +151,7 @@ describe('an encrypted cluster', () => {
     }
   });
 
-  it('is reached without a restart by nodes that have a key already, one after the other', () => {
+  it('can be migrated node by node without restarts if the nodes already have a key', () => {
     const net = new VirtualNetwork(16);
     const nodes = net.cluster(3, { swim: { keys: [K1], verifyIncoming: false, verifyOutgoing: false } });
     for (const checks of [
@@ -176,7 +176,7 @@ describe('an encrypted cluster', () => {
 describe('key management', () => {
   const swim = { keys: [K1] };
 
-  it('17.2: changes the key of a whole cluster under way, from any member, and nobody is missed', () => {
+  it('17.2: rotates the key of a running cluster from any member, without failures', () => {
     const net = new VirtualNetwork(21);
     const nodes = net.cluster(5, { swim, config: { hasKeyringFile: true } });
     const [n1, n2, n3] = nodes as [VirtualNode, VirtualNode, VirtualNode];
@@ -202,7 +202,7 @@ describe('key management', () => {
     );
   });
 
-  it('tells who could not do it: a key that is not there, and a disk that refuses', () => {
+  it('reports the members that failed because of a missing key or a disk error', () => {
     const net = new VirtualNetwork(22);
     const [n1, n2, n3] = net.cluster(3, { swim, config: { hasKeyringFile: true } }) as [
       VirtualNode,
@@ -226,7 +226,7 @@ describe('key management', () => {
     assert.match(JSON.stringify(outcomeOf(net, n1, 'list', B1)), /refused.*takes no key/);
   });
 
-  it('ends at once when all have answered, and with the query when somebody does not', () => {
+  it('completes as soon as all members have responded, and otherwise when the query times out', () => {
     const net = new VirtualNetwork(23);
     const nodes = net.cluster(3, { swim });
     const [n1, , n3] = nodes as [VirtualNode, VirtualNode, VirtualNode];
@@ -246,7 +246,7 @@ describe('key management', () => {
     assert.equal((single.replies.get(asked) as KeysOutcome | undefined)?.responses, 1, 'alone it need not wait');
   });
 
-  it('is refused, in the words of Serf, where nothing is encrypted', () => {
+  it("fails with Serf's error messages if encryption is not enabled", () => {
     const net = new VirtualNetwork(25);
     const [n1] = net.cluster(2) as [VirtualNode];
     const list = keys(net, n1, 'list');
@@ -256,7 +256,7 @@ describe('key management', () => {
     assert.equal(keys(net, n1, 'list').failures, 2, 'and nobody can encrypt a plain cluster by it');
   });
 
-  it('cuts a list that is too long for one answer as Serf does, and says so', () => {
+  it('truncates a list that is too long for one response as Serf does, and reports this', () => {
     const config = serfConfig({ swim: { name: 'n1', advertise: { host: '10.0.0.1', port: 7946 } } });
     const query: Query = {
       kind: 'query',
@@ -302,7 +302,7 @@ describe('key management', () => {
     }
   });
 
-  it('lets no queue of changes grow behind a disk that stands still', () => {
+  it('does not queue unlimited changes behind a stalled disk', () => {
     const config = serfConfig({
       swim: { name: 'n1', advertise: { host: '10.0.0.1', port: 7946 } },
       hasKeyringFile: true,

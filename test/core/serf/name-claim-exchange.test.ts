@@ -1,4 +1,7 @@
-/** Two funknodes of one name, from copies of one data directory or from two: one keeps the name, and both know which. */
+/**
+ * Tests two funknode processes with the same name, running from copies of one data directory or from different ones.
+ * One keeps the name, and both agree on which.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -37,8 +40,8 @@ function lossesOf(nodes: readonly VirtualNode[]): number[] {
   return nodes.map((node) => node.heard('nameLost').length);
 }
 
-describe('which of two processes of one name stays', () => {
-  it('is the same on both sides, whatever both say of themselves', () => {
+describe('the ranking of two processes with the same name', () => {
+  it('is the same on both sides, for any two claims', () => {
     fc.assert(
       fc.property(claims, claims, (one, other) => {
         fc.pre(one.run !== other.run);
@@ -47,7 +50,7 @@ describe('which of two processes of one name stays', () => {
     );
   });
 
-  it('is who serves, then who has the longer log, then who has the lower address', () => {
+  it('prefers the process that is serving, then the longer log, then the lower address', () => {
     const base = { node: 'n1', clusterName: 'c1', run: 'a', dataId: 's', stage: 1, lastIndex: 5, term: 3 };
     const at = (port: number): NameClaim => ({ ...base, address: { host: '10.0.0.1', port } });
     assert.ok(outranks({ ...at(2), stage: 2 }, { ...at(1), lastIndex: 9 }));
@@ -55,7 +58,7 @@ describe('which of two processes of one name stays', () => {
     assert.ok(outranks({ ...at(1), run: 'b' }, at(2)));
   });
 
-  it('is said in a message that comes back as it was, and never throws', () => {
+  it('is exchanged in a message that survives a round trip and whose decoder never throws', () => {
     fc.assert(
       fc.property(claims, fc.constantFrom('nameClaim' as const, 'nameClaimAnswer' as const), (claim, kind) => {
         const message = { kind, claim, to: 'x' };
@@ -69,8 +72,8 @@ describe('which of two processes of one name stays', () => {
   });
 });
 
-describe('two live processes of one name', () => {
-  it('end as one, within a second, the one that serves, by a word of either or of a third', () => {
+describe('two live processes with the same name', () => {
+  it('resolve to the serving one within a second, whether either of them or a third node notices the conflict', () => {
     for (let seed = 1; seed <= 40; seed++) {
       const net = new VirtualNetwork(seed);
       const third = net.add('n9', { tags: tags('third') });
@@ -90,7 +93,7 @@ describe('two live processes of one name', () => {
     }
   });
 
-  it('end as one when they start together and meet in any order, also when their stage changes meanwhile', () => {
+  it('resolve to one if they start together and meet in any order, even if their stage changes in the meantime', () => {
     for (let seed = 1; seed <= 100; seed++) {
       const net = new VirtualNetwork(seed);
       const stands = [0, 0];
@@ -112,7 +115,7 @@ describe('two live processes of one name', () => {
     }
   });
 
-  it('are in doubt only until the other has answered, or has not', () => {
+  it('remain in doubt only until the other responds or the attempt fails', () => {
     const net = new VirtualNetwork(3);
     const third = net.add('n9', { tags: tags('third') });
     const former = net.add('n1', { port: 9_000, tags: tags(), ownClaim: claim(2) });
@@ -128,7 +131,7 @@ describe('two live processes of one name', () => {
     assert.deepEqual([again.heard('nameLost'), third.heard('nameConflict')], [[], []]);
   });
 
-  it('are in doubt for as long as the other is too busy to answer', () => {
+  it('remain in doubt for as long as the other is too busy to respond', () => {
     const net = new VirtualNetwork(5);
     const third = net.add('n9', { tags: tags('third') });
     const first = net.add('n1', { port: 9_000, tags: tags(), ownClaim: claim(2) });
@@ -144,7 +147,7 @@ describe('two live processes of one name', () => {
     assert.deepEqual(lossesOf([first, second]), [0, 1]);
   });
 
-  it('keep their name each when the address of one that was killed belongs to a node of another cluster now', () => {
+  it("both keep their name if a killed process's address now belongs to a node of another cluster", () => {
     for (const stage of [0, 2]) {
       const net = new VirtualNetwork(6);
       const third = net.add('n9', { tags: tags('third') });
@@ -165,7 +168,7 @@ describe('two live processes of one name', () => {
     }
   });
 
-  it('gives a name back whose bearer is dead and came back without data, and warns of nothing', () => {
+  it('are not reported if the first is dead and the second is the same node returning without its data', () => {
     const net = new VirtualNetwork(4);
     const third = net.add('n9', { tags: tags('third') });
     const former = net.add('n1', { port: 9_000, tags: tags(), ownClaim: claim(2) });

@@ -1,4 +1,4 @@
-/** Which of two nodes with the same name keeps it. */
+/** Tests which of two nodes with the same name keeps it. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { serfConfig } from '../../../src/core/serf/config.ts';
@@ -31,15 +31,15 @@ function claimed(meta: Uint8Array): Parameters<NameConflicts['onEvent']>[0] {
   return { kind: 'nameConflict', held, theirs: THEIRS, meta } as unknown as Parameters<NameConflicts['onEvent']>[0];
 }
 
-describe('two processes of one name', () => {
-  it('do not mind each other when they are of two clusters', () => {
+describe('two processes with the same name', () => {
+  it('ignore each other if they belong to different clusters', () => {
     const rig = conflicts();
     rig.conflicts.onEvent(claimed(FOREIGN), 1_000);
     rig.conflicts.onEvent({ kind: 'nameTaken', theirs: THEIRS }, 1_100);
     assert.deepEqual([rig.told, rig.opened], [[], 0]);
   });
 
-  it('are put to the vote when one is a plain agent, also at an address where a stranger was', () => {
+  it('are put to a vote if one is a plain Serf agent, even at an address that a foreign node used before', () => {
     const rig = conflicts();
     rig.conflicts.onEvent(claimed(FOREIGN), 1_000);
     rig.conflicts.onEvent(claimed(OURS), 2_000);
@@ -51,7 +51,7 @@ describe('two processes of one name', () => {
     assert.equal(rig.opened, 1);
   });
 
-  it('are no conflict when the one that was said to bear our name is silent', () => {
+  it('do not conflict if the other process does not respond', () => {
     const rig = conflicts();
     rig.conflicts.onEvent(claimed(OURS), 2_000);
     rig.conflicts.onEvent({ kind: 'nameFree', theirs: THEIRS }, 3_000);

@@ -1,4 +1,7 @@
-/** A simulated network of Serf machines: one clock, one seed, datagrams and streams with delay, loss and interruptions. */
+/**
+ * A simulated network of Serf nodes with a single clock and seed. Its datagrams and streams are subject to delay, loss
+ * and interruption.
+ */
 import { type Random, SeededRandom } from '../../../src/base/random.ts';
 import { type Endpoint, formatEndpoint } from '../../../src/model/endpoint.ts';
 import type { RequestId, StreamId } from '../../../src/model/ids.ts';
@@ -31,11 +34,11 @@ export class VirtualNode {
   readonly events: SerfEvent[] = [];
   readonly replies: Map<number, SerfOutcome> = new Map();
   isUp = true;
-  /** What would be in its keyring file; undefined before it was written. */
+  /** The contents of the node's keyring file, or undefined if it has not been written yet. */
   keyringFile: readonly string[] | undefined;
-  /** Set: writing the keyring file fails with this. */
+  /** If set, writing the keyring file fails with this error. */
   diskError: string | undefined;
-  /** Paused: it reads nothing, and everything that is sent to it waits in its sockets. */
+  /** While the node is paused, it reads nothing, and everything sent to it is queued in its sockets. */
   isPaused = false;
   readonly waiting: SerfInput[] = [];
   acceptedStreams = 1;
@@ -49,7 +52,7 @@ export class VirtualNode {
     return this.serf.member(name)?.status;
   }
 
-  /** Events of one kind, by member name. */
+  /** Returns the member name of each event of the given kind. */
   heard(kind: SerfEvent['kind']): string[] {
     return this.events
       .filter((event) => event.kind === kind)
@@ -60,24 +63,24 @@ export class VirtualNode {
 export class VirtualNetwork {
   now = 0;
   readonly nodes: VirtualNode[] = [];
-  /** Share of datagrams that vanish. */
+  /** The fraction of datagrams that are dropped. */
   loss = 0;
-  /** Whether packets and streams pass between two nodes. */
+  /** Returns whether packets and streams between two nodes are blocked. */
   isCut: (from: VirtualNode, to: VirtualNode) => boolean = () => false;
-  /** Whether streams alone do not pass. */
+  /** Returns whether only the streams between two nodes are blocked. */
   isStreamCut: (from: VirtualNode, to: VirtualNode) => boolean = () => false;
-  /** What becomes of the bytes that a node sends by stream. */
+  /** Transforms the bytes that a node sends over a stream. */
   forge: (from: VirtualNode, bytes: Uint8Array) => Uint8Array = (_from, bytes) => bytes;
-  /** All that was sent by stream. */
+  /** All data that was sent over streams. */
   readonly streamed: Uint8Array[] = [];
-  /** One way of a datagram beside the usual spread. */
+  /** Returns the one-way delay of a datagram, in addition to the usual random delay. */
   delayMs: (from: VirtualNode, to: VirtualNode) => number = () => 0;
   readonly #random: Random;
   #later: { readonly at: number; readonly order: number; readonly act: () => void }[] = [];
   #order = 0;
   #requests = 1;
   readonly #streams: Map<string, StreamEnd> = new Map();
-  /** A line per datagram and event, to compare runs. */
+  /** One line per datagram and event, for comparing runs. */
   readonly trace: string[] = [];
 
   constructor(seed: number) {
@@ -96,7 +99,7 @@ export class VirtualNetwork {
     return node;
   }
 
-  /** Adds nodes n1, n2 and so on, of which all join the first, and lets gossip settle. */
+  /** Adds nodes n1, n2 and so on, joins them all to the first, and lets gossip converge. */
   cluster(count: number, options: NodeOptions = {}): VirtualNode[] {
     const nodes = Array.from({ length: count }, (_, i) => this.add(`n${i + 1}`, options));
     for (const node of nodes.slice(1)) this.join(node, nodes[0] as VirtualNode);
@@ -119,7 +122,7 @@ export class VirtualNetwork {
     return id;
   }
 
-  /** The process ends without leaving first. */
+  /** Stops the process without a graceful leave. */
   kill(node: VirtualNode): void {
     node.isUp = false;
     for (const [key, end] of this.#streams) {
@@ -218,7 +221,7 @@ export class VirtualNetwork {
     }
   }
 
-  /** The disk takes its time. */
+  /** Simulates an asynchronous disk write. */
   #saveKeyring(node: VirtualNode, { save, keys }: SerfEffect & { readonly kind: 'saveKeyring' }): void {
     this.#soon(() => {
       if (node.diskError === undefined) node.keyringFile = keys;
@@ -274,7 +277,7 @@ export class VirtualNetwork {
     return this.nodes.find((node) => node.isUp && formatEndpoint(node.address) === formatEndpoint(address));
   }
 
-  /** Streams pass a fixed delay, so that their bytes stay in order. */
+  /** Callers pass a fixed delay for streams, so that their bytes stay in order. */
   #soon(act: () => void, delayMs = DELAY_MS.least + this.#random.next() * (DELAY_MS.most - DELAY_MS.least)): void {
     this.#order += 1;
     const entry = { at: this.now + delayMs, order: this.#order, act };

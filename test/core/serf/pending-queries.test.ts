@@ -1,4 +1,6 @@
-/** User events and queries that a node sends itself: serf-wire.md 15.1, 16.1, 16.4, in simulated networks. */
+/**
+ * Tests the user events and queries that a node originates, on simulated networks. See serf-wire.md 15.1, 16.1, 16.4.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
@@ -14,7 +16,7 @@ function ask(net: VirtualNetwork, node: VirtualNode, query: number, over: Partia
   return net.ask(node, (requestId) => ({ kind: 'query', requestId, query, parameters }));
 }
 
-/** Every node answers what it has been asked with its name. */
+/** Makes every node respond to its pending queries with its own name. */
 function answerAll(net: VirtualNetwork, nodes: readonly VirtualNode[]): void {
   for (const node of nodes) {
     for (const { token } of told(node, 'queryAsked'))
@@ -26,8 +28,8 @@ function names(list: readonly { readonly from: string }[]): string[] {
   return list.map(({ from }) => from).sort();
 }
 
-describe('a query of ours', () => {
-  it('16.1: reaches every member, this one too, and ends at its deadline with what has come', () => {
+describe('an outgoing query', () => {
+  it('16.1: reaches every member, including the sender, and completes at its deadline with the responses so far', () => {
     const net = new VirtualNetwork(1);
     const nodes = net.cluster(5, { tags: new Map([['dc', 'ams']]) });
     const [n1] = nodes as [VirtualNode];
@@ -53,7 +55,7 @@ describe('a query of ours', () => {
     assert.deepEqual(told(n1, 'queryEnded'), [{ kind: 'queryEnded', query: 7 }]);
   });
 
-  it('13.6: is answered by whom its filters name, and by nobody else', () => {
+  it('13.6: is answered only by members that match its filters', () => {
     const net = new VirtualNetwork(2);
     const nodes = ['web', 'web', 'db'].map((role, i) => net.add(`n${i + 1}`, { tags: new Map([['role', role]]) }));
     const [n1, n2, n3] = nodes as [VirtualNode, VirtualNode, VirtualNode];
@@ -67,7 +69,7 @@ describe('a query of ours', () => {
     assert.match(JSON.stringify(n1.replies.get(bad)), /refused.*not a valid regular expression/);
   });
 
-  it('16.3: an answer is taken once, before the deadline, and within its size', () => {
+  it('16.3: accepts one response per member, before the deadline and within the size limit', () => {
     const net = new VirtualNetwork(3);
     const [n1, n2] = net.cluster(2) as [VirtualNode, VirtualNode];
     ask(net, n1, 1, { timeoutMs: 1_000 });
@@ -89,7 +91,7 @@ describe('a query of ours', () => {
     assert.match(JSON.stringify(n2.replies.get(id)), /deadline passed/);
   });
 
-  it('16.3: with a relay factor arrives though the straight way back is cut', () => {
+  it('16.3: gets its response through a relay if the direct return path is cut', () => {
     const net = new VirtualNetwork(4);
     const [n1, n2] = net.cluster(6) as [VirtualNode, VirtualNode];
     net.isCut = (from, to) => from === n2 && to === n1;
@@ -98,7 +100,7 @@ describe('a query of ours', () => {
     assert.ok(names(told(n1, 'queryAck')).includes('n2'));
   });
 
-  it('can be closed, and refuses what is wrong with it before anything is sent', () => {
+  it('can be closed, and is validated before anything is sent', () => {
     const net = new VirtualNetwork(5);
     const [n1] = net.cluster(2) as [VirtualNode];
     const refusal = (over: Partial<QueryParameters>): string => JSON.stringify(n1.replies.get(ask(net, n1, 9, over)));
@@ -115,8 +117,8 @@ describe('a query of ours', () => {
   });
 });
 
-describe('a user event of ours', () => {
-  it('15.1: is told to every member once, this one too', () => {
+describe('an outgoing user event', () => {
+  it('15.1: is delivered once to every member, including the sender', () => {
     const net = new VirtualNetwork(6);
     net.loss = 0.1;
     const nodes = net.cluster(8);
@@ -138,7 +140,7 @@ describe('a user event of ours', () => {
     }
   });
 
-  it('15.1: larger than the limit is refused, and leaves the clock alone', () => {
+  it('15.1: is rejected without advancing the clock if it exceeds the size limit', () => {
     const net = new VirtualNetwork(7);
     const [n1] = net.cluster(2) as [VirtualNode];
     const { eventClock } = n1.serf.stats;

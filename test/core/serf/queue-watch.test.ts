@@ -1,4 +1,4 @@
-/** Queues of broadcasts that grow faster than gossip carries them. serf-wire.md 14.6. */
+/** Tests broadcast queues that grow faster than gossip drains them. See serf-wire.md 14.6. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { Broadcasts } from '../../../src/core/serf/broadcasts.ts';
@@ -28,7 +28,7 @@ function watch(settings: Partial<Omit<SerfConfig, 'swim'>>, memberCount: number)
   return { broadcasts, watched, warnings, fill };
 }
 
-it('a queue is warned of from 128 entries on, every half minute', () => {
+it('a queue with 128 or more entries causes a warning every 30 seconds', () => {
   const { watched, warnings, fill } = watch({}, 3);
   fill(127);
   watched.tick(30_000);
@@ -41,14 +41,14 @@ it('a queue is warned of from 128 entries on, every half minute', () => {
   assert.deepEqual(warnings, [{ queue: 'event', depth: 128, dropped: 0 }]);
 });
 
-it('without a minimum the maximum holds at once', () => {
+it('without a minimum, the maximum is enforced immediately', () => {
   const { broadcasts, fill } = watch({ queueEntriesMax: 100 }, 3);
   fill(150);
   assert.equal(broadcasts.depth('event'), 100);
   assert.equal(broadcasts.pruned, 50);
 });
 
-it('with a minimum a queue is cut to two entries per member, or to the minimum', () => {
+it('with a minimum, a queue is pruned to two entries per member or to the minimum', () => {
   for (const { members, left } of [
     { members: 10, left: 64 },
     { members: 50, left: 100 },
@@ -59,7 +59,7 @@ it('with a minimum a queue is cut to two entries per member, or to the minimum',
     watched.tick(30_000);
     assert.equal(broadcasts.depth('event'), left);
     assert.deepEqual(warnings, [{ queue: 'event', depth: 300, dropped: 300 - left }]);
-    // The newest are kept: they were sent the least.
+    // The newest entries are kept, because they have been sent the fewest times.
     assert.ok(broadcasts.take(2, 1_000, members).some((bytes) => bytes[1] === (299 & 255) && bytes[2] === 1));
   }
 });

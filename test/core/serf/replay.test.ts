@@ -1,4 +1,4 @@
-/** Old messages of members, repeated by an outsider (testing.md 8): their Lamport times show that they are old. */
+/** Tests old member messages that an outsider replays (testing.md 8). Their Lamport times identify them as stale. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom, shuffle } from '../../../src/base/random.ts';
@@ -8,7 +8,7 @@ import { VirtualNetwork, type VirtualNode } from './network.ts';
 const STRANGER = { host: '10.9.9.9', port: 40_000 };
 const EMPTY = new Uint8Array(0);
 
-/** Events of these kinds, as words. */
+/** Returns the events of the given kinds as strings. */
 function heard(node: VirtualNode, ...kinds: readonly SerfEvent['kind'][]): string[] {
   return node.events
     .filter(({ kind }) => kinds.includes(kind))
@@ -16,9 +16,9 @@ function heard(node: VirtualNode, ...kinds: readonly SerfEvent['kind'][]): strin
     .sort();
 }
 
-describe('a whole history of Serf, replayed in any order', () => {
+describe('a complete Serf history that is replayed in any order', () => {
   for (const seed of [1, 2, 3, 4]) {
-    it(`delivers no event and asks no query twice, and moves no member: seed ${seed}`, () => {
+    it(`delivers no event or query twice, and changes no member: seed ${seed}`, () => {
       const network = new VirtualNetwork(seed);
       const datagrams: { readonly to: VirtualNode; readonly bytes: Uint8Array }[] = [];
       const give = network.give.bind(network);
@@ -41,7 +41,7 @@ describe('a whole history of Serf, replayed in any order', () => {
       }
       const parameters = { name: 'load', payload: EMPTY, wantsAck: true };
       network.ask(n2, (requestId) => ({ kind: 'query', requestId, query: 7, parameters }));
-      // In so small a cluster a node may miss an event, and get it by push/pull.
+      // In a cluster this small, a node may miss an event and receive it later by push/pull.
       network.run(45_000);
       network.leave(n3);
       network.run(8_000);

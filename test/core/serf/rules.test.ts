@@ -17,7 +17,7 @@ import { decodeQueryPayload, encodeQueryPayload } from '../../../src/wire/serf/p
 import { fromHex, vectors } from '../../vectors.ts';
 import { BenchNode } from './bench-node.ts';
 
-/** With n2 present, who asks and answers. */
+/** Creates a node that knows n2, which acts as its peer in queries. */
 function withPeer(config: ConstructorParameters<typeof BenchNode>[0] = {}): BenchNode {
   const node = new BenchNode(config);
   node.arrive(2);
@@ -42,7 +42,7 @@ function query(over: Partial<Query> = {}): Query {
   };
 }
 
-/** What was answered at once, without the gossip. */
+/** Returns the immediate responses to a query, excluding gossip. */
 function answersTo(node: BenchNode, asked: Query): QueryResponse[] {
   node.sent = [];
   node.hear(asked);
@@ -50,7 +50,7 @@ function answersTo(node: BenchNode, asked: Query): QueryResponse[] {
 }
 
 describe('Lamport clocks', () => {
-  it('14.1: begin at 1 and are later than whatever they have witnessed', () => {
+  it('14.1: start at 1 and stay ahead of every time that they have witnessed', () => {
     const clock = new LamportClock();
     assert.equal(clock.time, 1);
     clock.witness(0);
@@ -62,7 +62,7 @@ describe('Lamport clocks', () => {
     assert.equal(clock.time, 11);
   });
 
-  it('are witnessed from intents, events and queries, each its own, and refuse times without room above', () => {
+  it('are kept separately for intents, events and queries, and reject times that leave no headroom', () => {
     const node = withPeer();
     node.joinIntent('n2', 40);
     node.hear({ kind: 'userEvent', lamportTime: 50, name: 'e', payload: undefined, coalesce: false });
@@ -76,7 +76,7 @@ describe('Lamport clocks', () => {
 });
 
 describe('Serf member states', () => {
-  it('14.2: a silent member fails, one that said so leaves, and both come back', () => {
+  it('14.2: a silent member fails, one that announced its departure leaves, and both can return', () => {
     const node = withPeer();
     node.die(2);
     assert.equal(node.statusOf('n2'), 'failed');
@@ -97,7 +97,7 @@ describe('Serf member states', () => {
     ]);
   });
 
-  it('14.3: a join intent is news once, ignored when older, and takes back a leave', () => {
+  it('14.3: a join intent is rebroadcast once, is ignored if it is stale, and cancels a leave', () => {
     const node = withPeer();
     node.joinIntent('n2', 4);
     assert.deepEqual(node.gossiped(), [{ kind: 'joinIntent', node: 'n2', lamportTime: 4 }]);
@@ -111,7 +111,7 @@ describe('Serf member states', () => {
     assert.equal(node.statusOf('n2'), 'alive');
   });
 
-  it('14.4: a leave intent makes a failed member a left one, and is news once', () => {
+  it('14.4: a leave intent marks a failed member as left, and is rebroadcast once', () => {
     const node = withPeer();
     node.arrive(3);
     node.die(3);
@@ -125,7 +125,7 @@ describe('Serf member states', () => {
     assert.equal(node.gossiped().length, 1, 'a later one is spread again, once');
   });
 
-  it('sends a newer leave intent to a member that stays leaving, so that it can refute it', () => {
+  it('a member that remains in the leaving state is sent a newer leave intent, so that it can refute it', () => {
     const node = withPeer();
     node.leaveIntent('n2', 6);
     const newer = (ms: number): unknown[] =>
@@ -135,7 +135,7 @@ describe('Serf member states', () => {
     assert.deepEqual(newer(2_500), []);
   });
 
-  it('14.4: word of our own leave is refuted with a later join intent and not passed on', () => {
+  it('14.4: a leave intent about the local node is refuted with a later join intent and is not rebroadcast', () => {
     const node = withPeer();
     node.leaveIntent('me', 9);
     assert.equal(node.statusOf('me'), 'alive');
@@ -144,7 +144,7 @@ describe('Serf member states', () => {
     assert.deepEqual(node.gossiped(), []);
   });
 
-  it('14.4: prune forgets who is gone at once, and who is there when it goes', () => {
+  it('14.4: prune removes an absent member immediately, and a live member once it leaves', () => {
     const node = withPeer();
     node.arrive(3);
     node.die(3);
@@ -160,7 +160,7 @@ describe('Serf member states', () => {
     );
   });
 
-  it('14.5: intents wait for their member, the latest wins, and five minutes are enough', () => {
+  it('14.5: intents for unknown members are buffered for five minutes, and the latest one wins', () => {
     const node = new BenchNode();
     node.leaveIntent('n3', 5);
     node.joinIntent('n3', 4);
@@ -184,17 +184,17 @@ describe('Serf member states', () => {
     buffer.check();
   });
 
-  it('14.6: the failed are dialled, likelier the more of them there are', () => {
+  it('14.6: failed members are redialed with a probability that grows with their number', () => {
     const node = withPeer();
     node.die(2);
     node.pass(31_000);
-    // One failed and one present: certain.
+    // With one failed and one live member, the probability is 1.
     assert.deepEqual(node.dialled, [{ host: '10.0.0.2', port: 7946 }]);
   });
 });
 
 describe('leaving', () => {
-  it('14.7: says the intent before it tells gossip, and waits for neither for ever', () => {
+  it('14.7: broadcasts the intent before leaving gossip, with a timeout for each step', () => {
     const node = withPeer();
     const id = node.ask((requestId) => ({ kind: 'leave', requestId }));
     assert.equal(node.statusOf('me'), 'leaving');
@@ -207,7 +207,7 @@ describe('leaving', () => {
     assert.equal(node.statusOf('me'), 'left', 'who has left does not object');
   });
 
-  it('14.7: answers a forced leave when the intent is out', () => {
+  it('14.7: completes a forced leave once the intent has been sent', () => {
     const node = withPeer();
     node.arrive(3);
     node.die(3);
@@ -219,7 +219,7 @@ describe('leaving', () => {
   });
 });
 
-describe('user events of others', () => {
+describe('incoming user events', () => {
   const event = (lamportTime: number, name = 'deploy', payload?: Uint8Array): Parameters<BenchNode['hear']>[0] => ({
     kind: 'userEvent',
     lamportTime,
@@ -228,7 +228,7 @@ describe('user events of others', () => {
     coalesce: true,
   });
 
-  it('15.2: are passed on exactly once, with payload and all, and two may share a time', () => {
+  it('15.2: are rebroadcast exactly once with their payload, and two may share a Lamport time', () => {
     const node = withPeer();
     node.hear(event(3, 'deploy', utf8('v1')));
     assert.deepEqual(node.gossiped(), [{ ...event(3, 'deploy'), payload: utf8('v1') }]);
@@ -239,7 +239,7 @@ describe('user events of others', () => {
     assert.equal(node.gossiped().length, 2);
   });
 
-  it('15.2: are dropped when the ring has gone round since', () => {
+  it('15.2: are dropped if they are older than the ring buffer', () => {
     const node = withPeer();
     node.hear(event(1_000));
     node.gossiped();
@@ -248,7 +248,7 @@ describe('user events of others', () => {
     assert.equal(node.gossiped().length, 1);
   });
 
-  it('are bounded in size and in number per time', () => {
+  it('are limited in size and in number per Lamport time', () => {
     const node = withPeer({ recentPerTime: 3 });
     node.hear(event(5, 'big', new Uint8Array(9_300)));
     for (let i = 0; i < 9; i++) node.hear(event(6, `e${i}`));
@@ -270,8 +270,8 @@ describe('user events of others', () => {
   });
 });
 
-describe('queries of others', () => {
-  it('16.2: are acknowledged when that is wanted, and passed on once', () => {
+describe('incoming queries', () => {
+  it('16.2: are acknowledged if requested, and rebroadcast once', () => {
     const node = withPeer();
     const [ack, ...more] = answersTo(node, query());
     assert.deepEqual(ack, { kind: 'queryResponse', lamportTime: 5, id: 77, from: 'me', flags: 1, payload: undefined });
@@ -283,7 +283,7 @@ describe('queries of others', () => {
     assert.equal(node.gossiped().length, 1);
   });
 
-  it('16.2: are passed on although the filters do not match, but not when they forbid it', () => {
+  it('16.2: are rebroadcast even if their filters do not match, unless they forbid it', () => {
     const node = withPeer();
     const filters = [encodeFilter({ kind: 'tag', tag: 'role', expression: '^db' })];
     assert.deepEqual(answersTo(node, query({ filters })), []);
@@ -302,7 +302,7 @@ describe('queries of others', () => {
     assert.equal(answersTo(node, query({ id: 4, filters: [new Uint8Array(0)] })).length, 0, 'nor does an empty one');
   });
 
-  it('do not make us speak to a stranger', () => {
+  it("get no response if the return address is not a member's", () => {
     const node = withPeer();
     assert.deepEqual(answersTo(node, query({ address: Uint8Array.of(192, 0, 2, 1) })), []);
     assert.deepEqual(answersTo(node, query({ id: 2, port: 53 })), []);
@@ -310,7 +310,7 @@ describe('queries of others', () => {
     assert.equal(answersTo(node, query({ id: 3, address: mapped })).length, 1, 'the mapped form is the same address');
   });
 
-  it('16.3: are answered by way of others too when they ask for it', () => {
+  it('16.3: are also answered through relays if they request it', () => {
     const node = withPeer();
     node.arrive(3);
     node.arrive(4);
@@ -320,7 +320,7 @@ describe('queries of others', () => {
     assert.deepEqual(relays.map(({ to }) => to.host).sort(), ['10.0.0.3', '10.0.0.4']);
   });
 
-  it('16.3: relays reach members only, and carry responses only', () => {
+  it('16.3: are relayed only to members, and only their responses are relayed', () => {
     const node = withPeer();
     const response = encodeSerfMessage({
       kind: 'queryResponse',
@@ -350,7 +350,7 @@ describe('queries of others', () => {
     assert.deepEqual(node.sent, []);
   });
 
-  it('17: Serf’s own questions are answered as a node without encryption answers them', () => {
+  it('17: get the responses of an unencrypted node if they are Serf’s internal queries', () => {
     const node = withPeer();
     const list = answersTo(
       node,
@@ -373,8 +373,8 @@ describe('queries of others', () => {
   });
 });
 
-describe('a Serf machine under fire', () => {
-  it('keeps its invariants through 20,000 mutated packets of real agents', () => {
+describe('a fuzzed Serf node', () => {
+  it('maintains its invariants through 20,000 mutated packets from real agents', () => {
     const text = JSON.stringify([
       vectors('udp-plain.json'),
       vectors('udp-compressed.json'),

@@ -1,4 +1,4 @@
-/** Tags that are too large for gossip, between simulated nodes. */
+/** Tests tags that are too large for gossip, between simulated nodes. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { randomBelow, SeededRandom } from '../../../src/base/random.ts';
@@ -15,7 +15,7 @@ import { type NodeOptions, VirtualNetwork, type VirtualNode } from './network.ts
 
 const SEEDS: number = budget({ quick: 1, full: 3, long: 60 });
 
-/** Some 5 kB. */
+/** Returns about 5 kB of tags. */
 function large(mark: string, extra: readonly (readonly [string, string])[] = []): Map<string, string> {
   const many = Array.from({ length: 100 }, (_, i) => [`service-${i}`, `${mark} ${'v'.repeat(32)}`] as const);
   return new Map([[TAG_DATA_ID, mark.padEnd(16, '0')] as const, ['ep.raft', '10.0.0.1:1'] as const, ...many, ...extra]);
@@ -46,7 +46,7 @@ function sorted(tags: ReadonlyMap<string, string>): [string, string][] {
   return [...tags].sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-/** Everyone shows the whole of what `of` has. */
+/** Returns whether every node sees the complete tags of `of`. */
 function allSee(nodes: readonly VirtualNode[], of: VirtualNode, tags: ReadonlyMap<string, string>): boolean {
   return nodes.every((by) => {
     const { tags: shown = new Map<string, string>(), tagsComplete = false } = by.serf.member(of.serf.name) ?? {};
@@ -63,8 +63,8 @@ function until(net: VirtualNetwork, holds: () => boolean, withinMs: number): num
   return net.now - from;
 }
 
-describe('tags that gossip is too small for', () => {
-  it('are seen whole by every funknode, and asked for by nobody else', () => {
+describe('tags that are too large for gossip', () => {
+  it('are fully visible to every funknode, and are not requested by other agents', () => {
     const net = new VirtualNetwork(1);
     const nodes = cluster(net, [{ tags: large('a') }, { tags: large('b') }, { tags: small('c') }, {}]);
     const [a, b, c, plain] = nodes as [VirtualNode, VirtualNode, VirtualNode, VirtualNode];
@@ -81,7 +81,7 @@ describe('tags that gossip is too small for', () => {
     assert.equal(a.serf.stats.tags.refused, 0);
   });
 
-  it('are seen whole when they change, and what stays is never missed meanwhile', (t) => {
+  it('are fully visible after a change, and unchanged tags never disappear in the meantime', (t) => {
     const net = new VirtualNetwork(2);
     const nodes = cluster(net, [
       { tags: large('a') },
@@ -108,7 +108,7 @@ describe('tags that gossip is too small for', () => {
     }
   });
 
-  it('become small again, and large again', () => {
+  it('can shrink and grow again', () => {
     const net = new VirtualNetwork(3);
     const nodes = cluster(net, [{ tags: large('a') }, { tags: small('b') }]);
     const [a, b] = nodes as [VirtualNode, VirtualNode];
@@ -119,7 +119,7 @@ describe('tags that gossip is too small for', () => {
     until(net, () => allSee(nodes, a, large('a')), 5_000);
   });
 
-  it('are fetched from others when their owner is out of reach for streams', () => {
+  it('are fetched from other nodes if their owner is unreachable by stream', () => {
     const net = new VirtualNetwork(4);
     const nodes = cluster(net, [{ tags: large('a') }, { tags: small('b') }, { tags: small('c') }]);
     const [a, , c] = nodes as [VirtualNode, VirtualNode, VirtualNode];
@@ -131,9 +131,9 @@ describe('tags that gossip is too small for', () => {
     assert.ok(c.serf.stats.tags.failed >= 1, 'the owner was asked first');
   });
 
-  it('are never asked of a plain agent, even when nobody else can be asked', () => {
+  it('are never requested from a plain Serf agent, even if there is no other source', () => {
     const net = new VirtualNetwork(15);
-    // Without push/pulls and TCP pings every stream is a question.
+    // Without push/pulls and TCP pings, every stream is a tag request.
     const swim = { pushPullIntervalMs: 0, tcpPing: false };
     const nodes = cluster(net, [
       { tags: small('a'), swim },
@@ -157,7 +157,7 @@ describe('tags that gossip is too small for', () => {
     );
   });
 
-  it('are sealed and labelled like all gossip', () => {
+  it('are encrypted and labeled like all other gossip', () => {
     const net = new VirtualNetwork(5);
     const swim = { compression: false, keys: [Uint8Array.from({ length: 32 }, (_, i) => i)], label: 'here' };
     const nodes = cluster(net, [
@@ -170,7 +170,7 @@ describe('tags that gossip is too small for', () => {
     assert.ok(!sent.includes('service-50'), 'nothing of it in the clear');
   });
 
-  it('stay hidden as far as they are too large for the reader, who says so once', () => {
+  it("are partly hidden if they exceed the reader's limit, which the reader reports once", () => {
     const net = new VirtualNetwork(6);
     const config: Partial<Omit<SerfConfig, 'swim'>> = { tagsBytesMax: 2_000 };
     const [a, b] = cluster(net, [{ tags: large('a') }, { tags: small('b'), config }]) as [VirtualNode, VirtualNode];
@@ -187,7 +187,7 @@ describe('tags that gossip is too small for', () => {
     assert.match(told[0]?.reason ?? '', /size is \d+ bytes, but this node accepts at most 2000/);
   });
 
-  it('of all others together keep their limit, and are fetched when there is room', () => {
+  it('are subject to a total limit across members, and are fetched once there is space', () => {
     const net = new VirtualNetwork(7);
     const config: Partial<Omit<SerfConfig, 'swim'>> = { tagsHeldBytesMax: 6_000 };
     const nodes = cluster(net, [{ tags: small('r'), config }, { tags: large('a') }, { tags: large('b') }]);
@@ -201,7 +201,7 @@ describe('tags that gossip is too small for', () => {
     until(net, () => seen(reader, other).tagsComplete, 60_000);
   });
 
-  it('are believed only when they are what gossip names', () => {
+  it('are accepted only if they match the digest in gossip', () => {
     const net = new VirtualNetwork(8);
     const swim = { compression: false };
     const [a, b] = cluster(net, [{ tags: small('a'), swim }, { tags: small('b') }]) as [VirtualNode, VirtualNode];
@@ -224,7 +224,7 @@ describe('tags that gossip is too small for', () => {
     assert.match(told[0]?.reason ?? '', /do not match their digest: its hash does not match/);
   });
 
-  it('do not grow by answers without end', () => {
+  it('are not read from an oversized response', () => {
     const net = new VirtualNetwork(9);
     const swim = { compression: false };
     const [a, b] = cluster(net, [{ tags: small('a'), swim }, { tags: small('b') }]) as [VirtualNode, VirtualNode];
@@ -239,7 +239,7 @@ describe('tags that gossip is too small for', () => {
     assert.ok((b.serf.swimStats.dropped['tooLarge'] ?? 0) >= 2);
   });
 
-  it('outlive the failure of their owner, and are new when it comes back with others', () => {
+  it("survive their owner's failure, and are replaced when it returns with different tags", () => {
     const net = new VirtualNetwork(10);
     const nodes = cluster(net, [{ tags: small('a') }, { tags: large('b') }, { tags: small('c') }]);
     const [a, b] = nodes as [VirtualNode, VirtualNode];
@@ -255,7 +255,7 @@ describe('tags that gossip is too small for', () => {
     assert.ok(!joined.tags.has('service-99'), 'what its former process said counts no more');
   });
 
-  it('reach fifty nodes without a storm on their owner', (t) => {
+  it('reach 50 nodes without overloading their owner', (t) => {
     const net = new VirtualNetwork(11);
     const count = 50;
     const nodes = cluster(net, [
@@ -274,7 +274,7 @@ describe('tags that gossip is too small for', () => {
     assert.equal(dropped, 0);
   });
 
-  it('are what filters of queries look at', () => {
+  it('are visible to query filters', () => {
     const net = new VirtualNetwork(12);
     const [, b] = cluster(net, [{ tags: small('a') }, { tags: large('b', [['zz-last', 'yes']]) }]) as [
       VirtualNode,
@@ -293,7 +293,7 @@ describe('tags that gossip is too small for', () => {
     assert.equal(b.heard('queryAsked').length, 1);
   });
 
-  it('come right after loss, cut streams, forged answers, deaths and changes, whatever the seed', (t) => {
+  it('converge after loss, cut streams, forged responses, failures and changes, for any seed', (t) => {
     let slowest = 0;
     let refused = 0;
     for (let seed = 100; seed < 100 + SEEDS; seed++) {
@@ -333,7 +333,7 @@ describe('tags that gossip is too small for', () => {
       net.loss = 0;
       net.isStreamCut = () => false;
       net.forge = (_from, bytes) => bytes;
-      // A join may have been cut, too.
+      // A join may also have been interrupted.
       for (const node of nodes.slice(1)) net.join(node, nodes[0] as VirtualNode);
       slowest = Math.max(
         slowest,
@@ -347,7 +347,7 @@ describe('tags that gossip is too small for', () => {
     );
   });
 
-  it('are not given to who asks by datagram, whose sender may be forged', () => {
+  it('are not sent in response to a datagram, whose sender could be spoofed', () => {
     const net = new VirtualNetwork(14);
     const [a, b] = cluster(net, [{ tags: large('a') }, { tags: small('b') }]) as [VirtualNode, VirtualNode];
     const sent = net.trace.length;
@@ -359,7 +359,7 @@ describe('tags that gossip is too small for', () => {
     );
   });
 
-  it('of the same seed make the same trace', () => {
+  it('produce the same trace from the same seed', () => {
     const trace = (): readonly string[] => {
       const net = new VirtualNetwork(13);
       cluster(net, [{ tags: large('a') }, { tags: large('b') }, { tags: small('c') }]);

@@ -1,4 +1,4 @@
-/** What bounds the fetching of tags: how many at a time, how often, how long between two attempts, and how much is answered. */
+/** Tests the limits on fetching tags: concurrency, request rate, retry delay and response rate. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '../../../src/base/random.ts';
@@ -26,7 +26,7 @@ interface Asked {
   readonly at: number;
 }
 
-/** A tag store whose requests the test answers; time advances from deadline to deadline. */
+/** A tag store whose requests are answered by the test. Time advances from one deadline to the next. */
 class Bench {
   now = 0;
   readonly asked: Asked[] = [];
@@ -73,8 +73,8 @@ function answerOf(bytes: Uint8Array | undefined): TagSetAnswer {
   return answer;
 }
 
-describe('sets of tags are fetched', () => {
-  it('eight at a time, and a hundred a second', () => {
+describe('fetching tag sets', () => {
+  it('is limited to eight concurrent requests and 100 per second', () => {
     const bench = new Bench();
     for (let i = 0; i < 500; i++) bench.desk.read(`n${i}`, NAMED, true);
     bench.run(2_000);
@@ -96,7 +96,7 @@ describe('sets of tags are fetched', () => {
     assert.equal(many.changed.length, begun.length);
   });
 
-  it('again and again, ever more rarely, from the owner and from others in turn', () => {
+  it('retries with back-off, alternating between the owner and other nodes', () => {
     const bench = new Bench();
     bench.desk.read('n1', NAMED, true);
     for (let i = 0; i < 400; i++) {
@@ -112,7 +112,7 @@ describe('sets of tags are fetched', () => {
     assert.ok(told >= 5 && told <= 14, `${told} warnings in 400 s`);
   });
 
-  it('no more when nobody names them, or another set is named', () => {
+  it('stops when no member references the set, or a different set is referenced', () => {
     const bench = new Bench();
     bench.desk.read('n1', NAMED, true);
     bench.run(1_000);
@@ -120,7 +120,7 @@ describe('sets of tags are fetched', () => {
     bench.fail();
     bench.run(60_000);
     assert.equal(bench.asked.length, 1);
-    // An answer that comes late is not taken for the set that is named now.
+    // A late response is not mistaken for the set that is currently referenced.
     bench.desk.read('n2', NAMED, true);
     bench.run(1_000);
     bench.desk.read('n2', new Map([[TAG_SET, digestOf(encodeTags(new Map([['a', 'x']]))).text]]), false);
@@ -131,7 +131,7 @@ describe('sets of tags are fetched', () => {
     bench.desk.check();
   });
 
-  it('from nobody when the one that names them is no funknode', () => {
+  it('is skipped if the member that references the set is not a funknode', () => {
     const bench = new Bench();
     bench.sources = undefined;
     assert.equal(bench.desk.read('agent', NAMED, true).isComplete, false);
@@ -140,11 +140,11 @@ describe('sets of tags are fetched', () => {
   });
 });
 
-describe('sets of tags are given', () => {
+describe('serving tag sets', () => {
   const ask = (node: string, digest = DIGEST): Uint8Array =>
     encodeTagSetMessage({ kind: 'tagSetRequest', node, digest });
 
-  it('when they are our own or held, by the digest that is asked for', () => {
+  it("returns the node's own or a cached set that matches the requested digest", () => {
     const { desk } = new Bench();
     desk.setOwn(SET);
     assert.deepEqual(answerOf(desk.answer(ask('self'), 0)).set, BYTES);
@@ -154,7 +154,7 @@ describe('sets of tags are given', () => {
       assert.equal(desk.answer(bytes, 0), undefined);
   });
 
-  it('two hundred a second; who asks beyond them may ask elsewhere', () => {
+  it('is limited to 200 responses per second, after which requesters can try another node', () => {
     const { desk } = new Bench();
     desk.setOwn(SET);
     const given = (now: number): number =>

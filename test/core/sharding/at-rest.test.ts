@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { Rig } from './rig.ts';
 
-it('a leader whose owners renew does not go through its shards again, and still plans when one falls silent', () => {
+it('a leader does not rescan its shards while owners renew, but still plans when one goes silent', () => {
   const rig = new Rig();
   rig
     .propose(
@@ -23,7 +23,7 @@ it('a leader whose owners renew does not go through its shards again, and still 
     return ownerOf;
   };
   Object.defineProperty(map, 'ownerOf', { get });
-  // Past the rig, whose checks read the map.
+  // Bypass the rig, because its checks read the map.
   for (let round = 0; round < 30; round++) {
     rig.now += 100;
     rig.machine.step({ kind: 'received', message: rig.renewal('b') }, rig.now, []);

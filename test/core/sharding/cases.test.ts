@@ -1,4 +1,4 @@
-/** The cases of docs/ownership.md section 7 that the sharding core decides, in the order of their ids. */
+/** Tests the cases in docs/ownership.md section 7 that the sharding core decides, in ID order. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LeaseRenew } from '../../../src/core/sharding/messages.ts';
@@ -30,7 +30,7 @@ function last(rig: Rig): LeaseRenew {
 }
 
 describe('sharding: cases', () => {
-  it('C-1: a follower dies: its shards move when its lease has run out, everybody else’s stay', () => {
+  it('C-1: when a follower dies, its shards move once its lease has expired, and all other shards stay', () => {
     const rig = leader();
     const diedAt = rig.now;
     while (rig.unapplied === undefined && rig.now < diedAt + 2_000) rig.pass(50).hear('c');
@@ -40,7 +40,7 @@ describe('sharding: cases', () => {
     assert.equal(rig.appended()[0]?.kind, 'shardCommit', 'nobody has to be asked');
   });
 
-  it('C-2: the leader dies: 150 ms after the election its shards move, without a wait', () => {
+  it('C-2: when the leader dies, its shards move 150 ms after the election, without a lease wait', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     const electedAt = rig.now;
@@ -53,7 +53,7 @@ describe('sharding: cases', () => {
     assert.ok(rig.now - electedAt <= 200);
   });
 
-  it('C-3: leader and follower die together: the leader’s shards move first, the follower’s after the wait', () => {
+  it('C-3: when the leader and a follower die together, the leader’s shards move first and the follower’s after the wait', () => {
     const rig = new Rig();
     rig.propose([...ABC, ['d', 1]], [0, 0, 1, 2, 3, 3]).commit();
     const electedAt = rig.now;
@@ -69,7 +69,7 @@ describe('sharding: cases', () => {
     assert.ok(!ownersOf(rig.unapplied).includes('d'));
   });
 
-  it('C-4: the leader dies just after its election: its successor cannot know, and waits', () => {
+  it('C-4: when the leader dies just after its election, its successor cannot rule out a grant and waits', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     const electedAt = rig.now;
@@ -78,7 +78,7 @@ describe('sharding: cases', () => {
     assert.ok(rig.now - electedAt > W);
   });
 
-  it('C-5: the leader changes while a map is pending: losers stay stopped on those shards alone, and its successor commits', () => {
+  it('C-5: when the leader changes while a map is pending, only the moving shards stay stopped, and the successor commits', () => {
     const rig = new Rig().follow('l');
     rig.grantFor(last(rig)).propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     rig.apply(proposal(ABC, [0, 1, 1, 2, 2, 0]));
@@ -92,7 +92,7 @@ describe('sharding: cases', () => {
     assert.deepEqual(rig.served(), [0, 5]);
   });
 
-  it('C-6: a late node is below the floor and gets no grant until it has caught up', () => {
+  it('C-6: a lagging node is below the floor and gets no grant until it has caught up', () => {
     const rig = leader();
     rig.receive({ kind: 'release', node: node('b'), boot: boot(1) });
     rig.applyAppended();
@@ -103,7 +103,7 @@ describe('sharding: cases', () => {
     assert.equal(rig.answers()[0]?.kind, 'grant');
   });
 
-  it('C-7: a loser renews and never acknowledges: the others’ shards move, its own when its lease has run out, and it wins some again', () => {
+  it('C-7: a node that renews but never acknowledges delays no others, loses its shards on expiry, and later regains some', () => {
     const rig = new Rig({ config: { shardCount: 8 } });
     rig.propose(ABC.slice(0, 2), [0, 0, 0, 0, 1, 1, 1, 1]).commit();
     rig.lead().hear('b').hear('c');
@@ -111,7 +111,7 @@ describe('sharding: cases', () => {
       rig.step({ kind: 'released', version: rig.lastIndex }).pass(90).hear('b');
       if (rig.unapplied === undefined) rig.hear('c');
     };
-    /** Until a map is active that gives `b` so many shards. */
+    /** Runs until the active map gives `b` the given number of shards. */
     const untilHas = (count: number): string => {
       for (const end = rig.now + 3_000; rig.now < end; renewAll()) {
         while (rig.unapplied !== undefined) rig.applyAppended();
@@ -124,11 +124,11 @@ describe('sharding: cases', () => {
     const leftOutAt = rig.now;
     untilHas(0);
     assert.ok(rig.now - leftOutAt >= W - 600 && rig.now - leftOutAt <= W + 200);
-    // A winner of the next plan.
+    // The node gains shards again in the next plan.
     untilHas(2);
   });
 
-  it('C-8: a winner that dies before the commit loses what it won when it is gone', () => {
+  it('C-8: a node that dies before the commit loses its new shards once it is gone', () => {
     const rig = leader().hear('d');
     const plan = ownersOf(rig.applyAppended());
     assert.ok(plan.includes('d'));
@@ -139,7 +139,7 @@ describe('sharding: cases', () => {
     assert.ok(!ownersOf(rig.unapplied).includes('d'));
   });
 
-  it('C-9: a grant that lay in the buffers of a paused process counts from its old request', () => {
+  it('C-9: a grant that was buffered while the process was paused counts from the original request', () => {
     const rig = new Rig().follow('l');
     const asked = last(rig);
     rig.now += 2_000;
@@ -147,7 +147,7 @@ describe('sharding: cases', () => {
     assert.equal(rig.holdsLease(), false);
   });
 
-  it('C-10: a guest that was suspended serves nothing on a grant from before', () => {
+  it('C-10: a VM that was suspended serves nothing under a grant from before the suspension', () => {
     const rig = new Rig().follow('l');
     rig.grantFor(last(rig));
     assert.equal(rig.holdsLease(), true);
@@ -157,7 +157,7 @@ describe('sharding: cases', () => {
     assert.equal(rig.holdsLease(), true, 'one round trip later it does');
   });
 
-  it('C-11: a wall clock that steps forward costs one round trip, one that steps back nothing', () => {
+  it('C-11: a forward step of the wall clock costs one round trip, and a backward step costs nothing', () => {
     const rig = new Rig().follow('l');
     rig.grantFor(last(rig)).step({ kind: 'clockJumped', byMs: -3_600_000 });
     assert.equal(rig.holdsLease(), true);
@@ -181,7 +181,7 @@ describe('sharding: cases', () => {
     assert.notEqual(after?.owners[1]?.workerId, before?.owners[1]?.workerId);
   });
 
-  it('C-13: a non-voter that restarts waits until its older boot is gone, and then owns its shards again', () => {
+  it('C-13: a non-voter that restarts waits until its previous boot is gone, and then owns its shards again', () => {
     const rig = leader();
     const diedAt = rig.now;
     const reborn = { boot: boot(2), seq: 0 };
@@ -194,7 +194,7 @@ describe('sharding: cases', () => {
     assert.equal(ownersOf(rig.unapplied), 'aabbcc', 'no shard changes its node');
   });
 
-  it('C-13: under a new leader, a second boot that is heard first gets a lease, and nothing to serve with it', () => {
+  it('C-13: a second boot that reaches a new leader first gets a lease but no shards', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     const electedAt = rig.now;
@@ -213,14 +213,14 @@ describe('sharding: cases', () => {
     assert.equal(ownersOf(rig.unapplied), 'aabbcc');
   });
 
-  it('C-14: a map that is replayed serves nothing before the first grant', () => {
+  it('C-14: a replayed map is not served before the first grant', () => {
     const rig = new Rig({ boot: 2 });
     rig.propose([['a', 2]], [0, 0, 0, 0, 0, 0]).commit();
     assert.equal(rig.served().length, 6);
     assert.equal(rig.holdsLease(), false);
   });
 
-  it('C-15: a lone voter that restarts owns everything again within two rounds of its readiness', () => {
+  it('C-15: a sole voter that restarts owns all shards again within two rounds of becoming ready', () => {
     const rig = new Rig({ boot: 2 });
     rig.propose([['a', 1]], [0, 0, 0, 0, 0, 0]).commit();
     assert.deepEqual(rig.served(), []);
@@ -230,7 +230,7 @@ describe('sharding: cases', () => {
     assert.equal(rig.served().length, 6);
   });
 
-  it('C-17: a transfer: the old leader serves again with its first grant as a follower', () => {
+  it('C-17: after a leadership transfer, the old leader resumes serving with its first grant as a follower', () => {
     const rig = leader();
     rig.step({ kind: 'leaderLease', until: Number.NEGATIVE_INFINITY });
     assert.equal(rig.holdsLease(), false);
@@ -242,7 +242,7 @@ describe('sharding: cases', () => {
     assert.deepEqual(rig.served(), [0, 1]);
   });
 
-  it('C-20: a snapshot that takes shards away stops them in that step; their release is acknowledged after the drain', () => {
+  it('C-20: a snapshot that removes shards stops them in the same step, and the release is acknowledged after the drain', () => {
     const rig = new Rig().follow('l');
     rig.grantFor(last(rig)).propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     const other = new Rig();
@@ -263,7 +263,7 @@ describe('sharding: cases', () => {
     assert.equal(last(rig).releasedVersion, 5);
   });
 
-  it('C-20: the image carries the active map, the pending one and the worker ids', () => {
+  it('C-20: the image contains the active map, the pending map and the worker IDs', () => {
     const rig = leader().hear('d');
     rig.applyAppended();
     const copy = new Rig({ node: 'z' });
@@ -273,7 +273,7 @@ describe('sharding: cases', () => {
     assert.deepEqual(copy.machine.image(), rig.machine.image());
   });
 
-  it('C-21: a forced cluster waits for the lease of every owner but its own earlier boot, which its lock proves dead', () => {
+  it("C-21: a forced cluster waits for every owner's lease except that of its own previous boot, which the lock proves dead", () => {
     const rig = new Rig({ boot: 2 });
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     const electedAt = rig.now;
@@ -288,27 +288,27 @@ describe('sharding: cases', () => {
     assert.ok(rig.now - electedAt > W && rig.now - electedAt <= W + 11);
   });
 
-  it('a second map that names the same owners moves nothing and keeps every epoch', () => {
+  it('a second map with the same owners moves nothing and keeps every epoch', () => {
     const rig = leader().propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     assert.deepEqual([...(rig.machine.activeMap()?.epochs ?? [])], [2, 2, 2, 2, 2, 2]);
   });
 });
 
 describe('sharding: settings', () => {
-  it('the defaults are valid, and cover a worst first election with one redraw', () => {
+  it('the defaults are valid, and cover a worst-case first election with one retry', () => {
     assert.deepEqual(validateShardingConfig(shardingConfig()), []);
     assert.deepEqual(warnShardingConfig(shardingConfig(), 250), []);
     assert.ok(Math.abs(W - 936.7) < 0.1);
   });
 
-  it('section 6: a lease that an election outlives is warned of by name, with the one that would do', () => {
+  it('section 6: a lease that is shorter than an election causes a warning that suggests a sufficient value', () => {
     const [warning] = warnShardingConfig(shardingConfig(), 1_000);
     assert.match(warning ?? '', /lease 900ms .* 1s.*--lease to 32\d\dms/);
     assert.deepEqual(warnShardingConfig(shardingConfig({ leaseMs: 3_230 }), 1_000), []);
     assert.equal(warnShardingConfig(shardingConfig({ leaseMs: 892 }), 250).length, 1);
   });
 
-  it('every problem is told at once', () => {
+  it('all problems are reported together', () => {
     const bad = shardingConfig({ shardCount: 0, leaseMs: 5, clockDrift: Number.NaN, formationQuietMs: 900 });
     const problems = validateShardingConfig(bad);
     for (const name of ['shardCount', 'leaseMs', 'clockDrift', 'renewIntervalMs', 'formationQuietMs']) {

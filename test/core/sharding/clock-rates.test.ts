@@ -10,23 +10,23 @@ const EVERY_MS = 100;
 
 interface Life {
   readonly forMs: number;
-  /** Of the leader's clock beside ours. */
+  /** The rate of the leader's clock relative to the local clock. */
   readonly rate: number;
   readonly term?: number;
-  /** There and back together, at most. */
+  /** The maximum round-trip time. */
   readonly roundTripMs?: number;
-  /** Own milliseconds in which the leader's clock stands still and nothing is heard of it. */
+  /** The local time, in milliseconds, during which the leader's clock is stopped and the leader is silent. */
   readonly stillMs?: number;
 }
 
-/** Own and leader's time go on from life to life. */
+/** A local clock and a leader clock that keep running across successive phases. */
 class TwoClocks {
   readonly rates: ClockRates = new ClockRates();
   readonly #chance: Chance = new Chance(1, 'clocks');
   #own = 5_000_000;
   #leader = 77;
 
-  /** After how much of it the verdict changed; undefined when it did not. */
+  /** Runs one phase, and returns the time after which the verdict changed, or undefined if it did not change. */
   live({ forMs, rate, term = 1, roundTripMs = 1, stillMs = 0 }: Life): number | undefined {
     this.#own += stillMs;
     const start = this.#own;
@@ -41,9 +41,9 @@ class TwoClocks {
   }
 }
 
-describe('sharding: the rates of two clocks', () => {
+describe('sharding: clock rates', () => {
   for (const rate of [1.083, 0.92]) {
-    it(`are found apart within 70 s when the leader's runs at ${rate}, and alike again when it does`, () => {
+    it(`are reported as diverging within 70 s if the leader's clock runs at ${rate}, and as matching once it recovers`, () => {
       const clocks = new TwoClocks();
       const found = clocks.live({ forMs: 300_000, rate }) ?? Number.NaN;
       assert.ok(found > 60_000 && found < 70_000, `${found}`);
@@ -55,18 +55,18 @@ describe('sharding: the rates of two clocks', () => {
     });
   }
 
-  it('may differ by what the cluster allows each of them, whatever the network does', () => {
+  it('may differ by the drift that the cluster allows for each clock, regardless of network delay', () => {
     for (const rate of [1.02 / 0.98, 0.98 / 1.02, 1])
       for (const roundTripMs of [1, 20, 800])
         assert.equal(new TwoClocks().live({ forMs: 900_000, rate, roundTripMs }), undefined, `${rate} ${roundTripMs}`);
   });
 
-  it('are seen through a slow network, if it is slow for long enough', () => {
+  it('are reported as diverging even over a slow network, given enough time', () => {
     const found = new TwoClocks().live({ forMs: 900_000, rate: 1.2, roundTripMs: 800 }) ?? Number.NaN;
     assert.ok(found < 130_000, `${found}`);
   });
 
-  it('say nothing of a machine that stood still, nor of another leader', () => {
+  it('are not affected by a suspended machine or a leader change', () => {
     const clocks = new TwoClocks();
     for (let i = 0; i < 10; i++) assert.equal(clocks.live({ forMs: 30_000, rate: 1, stillMs: 30_000 }), undefined);
     for (let term = 2; term < 12; term++) assert.equal(clocks.live({ forMs: 30_000, rate: 1.5, term }), undefined);
@@ -74,8 +74,8 @@ describe('sharding: the rates of two clocks', () => {
   });
 });
 
-describe('sharding: a holder whose leader counts time by another clock', () => {
-  it('lets its lease run out, says so, and serves again when the clocks are alike', () => {
+describe("sharding: a holder whose leader's clock runs at a different rate", () => {
+  it('lets its lease expire, reports this, and serves again once the rates match', () => {
     const rig = new Rig().follow('l');
     let leaderNow = 0;
     const told: unknown[] = [];

@@ -1,4 +1,7 @@
-/** A rolling update, node by node: shards leave only nodes that stop, and go to those of the new deployment. */
+/**
+ * Tests node-by-node rolling updates, in which shards leave only the nodes that stop, and move to nodes of the new
+ * deployment.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -13,16 +16,16 @@ const TEN = ['n0', 'n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7', 'n8', 'n9'];
 
 interface Running {
   readonly boot: Boot;
-  /** It gives its shards away, and still has some, for a cap limits the moves. */
+  /** Whether the node is draining but still owns shards, because the move cap limits each map. */
   isLeaving?: boolean;
 }
 
-/** Nodes that start and stop, a second apart. Each time a map is planned. */
+/** A cluster whose nodes start and stop one second apart. A new map is planned after each change. */
 class Cluster {
   plan: Plan | undefined;
-  /** By shard: how often it has changed its owner. */
+  /** The number of times that each shard has changed its owner. */
   moves: number[] = [];
-  /** The most shards that a node had. */
+  /** The highest number of shards that any node has owned. */
   peak = 0;
   nowMs = 1_000_000_000_000;
   readonly #shards: number;
@@ -51,7 +54,7 @@ class Cluster {
     return this.replan();
   }
 
-  /** Until it has no shard left; returns in how many maps. */
+  /** Drains a node until it has no shards left, and returns the number of maps that this took. */
   drain(name: string): number {
     const drained = this.#running.get(name);
     assert.ok(drained !== undefined);
@@ -96,7 +99,9 @@ class Cluster {
     return Object.fromEntries(owners.map((owner, at) => [owner.node, loads[at] as number]));
   }
 
-  /** How many moves there were, how many shards moved once, and the highest load, since the last call. */
+  /**
+   * Returns the number of moves, the number of shards that moved exactly once, and the peak load since the last call.
+   */
   counts(): { readonly moves: number; readonly once: number; readonly peak: number } {
     const { moves, peak } = this;
     this.moves = [];
@@ -105,7 +110,7 @@ class Cluster {
   }
 }
 
-/** Ten nodes of one deployment that have run for long. */
+/** Creates ten long-running nodes of the same deployment. */
 function ten(settings: Partial<ShardSettings> = {}, shards = 10_000): Cluster {
   const cluster = new Cluster(shards, settings).start('v1', TEN);
   cluster.nowMs += 2 * UPDATE_STEP_MS;
@@ -114,7 +119,7 @@ function ten(settings: Partial<ShardSettings> = {}, shards = 10_000): Cluster {
 }
 
 describe('a rolling update of ten nodes', () => {
-  it('that starts each new node before it stops an old one moves each shard once, and a rollback does, too', () => {
+  it('moves each shard once if each new node starts before an old one stops, and so does a rollback', () => {
     const cluster = ten();
     for (const name of TEN) cluster.start('v2', [`${name}-new`]).stop(name);
     assert.deepEqual(cluster.counts(), { moves: 10_000, once: 10_000, peak: 1_000 });
@@ -122,7 +127,7 @@ describe('a rolling update of ten nodes', () => {
     assert.deepEqual(cluster.counts(), { moves: 10_000, once: 10_000, peak: 1_000 });
   });
 
-  it('that starts several or all new nodes first moves each shard once', () => {
+  it('moves each shard once if several or all new nodes start first', () => {
     for (const step of [3, 10]) {
       const cluster = ten();
       for (let at = 0; at < TEN.length; at += step) {
@@ -135,8 +140,9 @@ describe('a rolling update of ten nodes', () => {
     }
   });
 
-  // The shards of the first node have nowhere to go but to old ones, and the last new node needs its share: 2,000 moves that no plan avoids.
-  it('in place moves nine tenths of the shards once, and no node has more than while one is down', () => {
+  // The first node's shards can only move to old nodes, and the last new node needs its share, so 2,000 extra moves are
+  // unavoidable.
+  it('moves 90% of the shards once if done in place, and loads no node more than a single outage would', () => {
     const cluster = ten();
     for (const name of TEN) cluster.stop(name).start('v2', [name]);
     assert.deepEqual(cluster.counts(), { moves: 12_000, once: 9_000, peak: 1_112 });
@@ -147,7 +153,7 @@ describe('a rolling update of ten nodes', () => {
     assert.ok(once >= 8_000, `${once} shards moved once`);
   });
 
-  it('drained one after the other, a few shards at a time, needs no more moves', () => {
+  it('needs no additional moves if the nodes are drained in turn, a few shards at a time', () => {
     const cluster = ten({ moveCap: 400 });
     for (const name of TEN) {
       assert.equal(cluster.drain(name), 3);
@@ -157,7 +163,7 @@ describe('a rolling update of ten nodes', () => {
     assert.equal(cluster.counts().moves, 12_000);
   });
 
-  it('with shards of different costs, one of them pinned, moves few more than once', () => {
+  it('moves few shards more than once if their costs differ and one is pinned', () => {
     const pins = [{ from: 7, to: 7, node: node('n3') }];
     const cluster = ten({ pins, shardCosts: [{ from: 0, to: 99, cost: 5 }] }, 1_000);
     for (const name of TEN) cluster.start('v2', [`${name}-new`]).stop(name);
@@ -165,7 +171,7 @@ describe('a rolling update of ten nodes', () => {
     assert.ok(moves <= 1_020 && once >= 980, `${moves} moves, ${once} shards moved once`);
   });
 
-  it('that rests gives the first new node its share, and goes on from there', () => {
+  it('gives the first new node its share if the update stalls, and continues from there', () => {
     const cluster = ten();
     cluster.stop('n0').start('v2', ['n0']);
     assert.equal(cluster.loads()['n0'], 0);
@@ -176,7 +182,7 @@ describe('a rolling update of ten nodes', () => {
   });
 });
 
-it('in an update no node that runs on loses a shard to one that starts', () => {
+it('during an update, a node that keeps running never loses a shard to a node that starts', () => {
   const step = fc.record({
     starts: fc.array(fc.tuple(fc.nat(9), fc.constantFrom('v1', 'v2', 'v3'), fc.constantFrom(0.5, 1, 3)), {
       maxLength: 3,
@@ -206,7 +212,7 @@ it('in an update no node that runs on loses a shard to one that starts', () => {
   );
 });
 
-it('the newest deployment has the largest number, else it appeared last; a rollback is one, too', () => {
+it('the newest deployment is the one with the highest number, or else the latest to appear, including a rollback', () => {
   const older = (...nodes: readonly [name: string, startedMs: number][]): string | undefined => {
     const candidates = nodes.map((_, at) => ({ node: node(String(at)), boot: 1 as Boot }));
     const traits = nodes.map(([name, startedMs], at): [NodeId, NodeTraits] => {
@@ -226,7 +232,7 @@ it('the newest deployment has the largest number, else it appeared last; a rollb
   assert.equal(older(['v9', -UPDATE_STEP_MS], ['v10', 1e13]), undefined, 'a clock that is years ahead');
 });
 
-it('the leader gives a new node no shards before it knows its deployment, and its share when the update has rested for five minutes', () => {
+it('a new node gets no shards until the leader knows its deployment, and gets its share after a five-minute stall', () => {
   const wallOffsetMs = 1_700_000_000_000;
   const rig = new Rig({ wallOffsetMs });
   const deployed = (name: string, agoMs: number): NodeTraits => ({
@@ -237,7 +243,7 @@ it('the leader gives a new node no shards before it knows its deployment, and it
   const old = deployed('v1', 10 * UPDATE_STEP_MS);
   const added = deployed('v2', UPDATE_STEP_MS - 2_000);
   const restsAt = rig.now + 2_000;
-  /** What gossip says of `c`, which returns under its old name. */
+  /** Sets the gossip traits of `c`, which returns under its old name. */
   const tell = (its: NodeTraits): Rig =>
     rig.step({ kind: 'traits', nodes: new Map(Object.entries({ a: old, b: old, c: its }) as [NodeId, NodeTraits][]) });
   const nextMap = (untilMs: number): ShardCommand | undefined => {

@@ -1,12 +1,15 @@
-/** Edge cases of leases, plans and grants: late answers, former leaders, urgent plans, and counters. One Sharding each, or a plan. */
+/**
+ * Tests edge cases of leases, plans and grants: late responses, former leaders, urgent plans and counters. Each test
+ * uses a single Sharding instance or a single plan.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DEFAULT_SHARD_SETTINGS } from '../../../src/model/shard-settings.ts';
 import { countLoads, type Plan, type PlanRequest, planShards } from '../../../src/core/sharding/planner.ts';
 import { boot, leaderOfTwo, node, ownersOf, Rig } from './rig.ts';
 
-describe('sharding: edges of the holder', () => {
-  it('renewals have rising numbers, and tell the newest answer, not the one that came last', () => {
+describe('sharding: holder edge cases', () => {
+  it('renewals have increasing sequence numbers, and report the newest response rather than the last to arrive', () => {
     const rig = new Rig().follow('l');
     const [first] = rig.renewals();
     rig.pass(100);
@@ -16,7 +19,7 @@ describe('sharding: edges of the holder', () => {
     assert.equal(rig.renewals()[0]?.answeredSeq, second.seq);
   });
 
-  it('O-16: a refusal is an answer as well: the leader lives', () => {
+  it('O-16: a refusal also counts as a response, because it shows that the leader is alive', () => {
     const rig = new Rig().follow('l');
     const [renewal] = rig.renewals();
     assert.ok(renewal !== undefined);
@@ -31,8 +34,8 @@ describe('sharding: edges of the holder', () => {
   });
 });
 
-describe('sharding: edges of the leader', () => {
-  it('grants, refusals, renewals and who is gone are counted, each once', () => {
+describe('sharding: leader edge cases', () => {
+  it('grants, refusals, renewals and departed holders are each counted once', () => {
     const rig = leaderOfTwo();
     const { grantsGiven, grantsRefused } = rig.machine.stats;
     rig.hear('b');
@@ -49,7 +52,7 @@ describe('sharding: edges of the leader', () => {
     assert.equal(new Rig().follow('l').machine.stats.renewalsSent, 1);
   });
 
-  it('a map that moves shards counts them, and says who it is to those who look', () => {
+  it('the statistics describe the current map and count the shards that it moves', () => {
     const rig = leaderOfTwo();
     assert.equal(rig.machine.stats.shardCount, 6);
     assert.equal(rig.machine.stats.mapVersion, 1);
@@ -65,7 +68,7 @@ describe('sharding: edges of the leader', () => {
     assert.deepEqual([rig.machine.stats.commits, rig.machine.stats.shardsMoved], [1, 2]);
   });
 
-  it('O-22: a drain waits for no token that a newcomer has used', () => {
+  it('O-22: a drain does not wait for a rate limit token that a new node has used', () => {
     const rig = leaderOfTwo({ mapsPerSecond: 1 });
     rig.hear('c').pass(25);
     rig.applyAppended();
@@ -80,7 +83,7 @@ describe('sharding: edges of the leader', () => {
   });
 });
 
-describe('sharding: edges of plans', () => {
+describe('sharding: planner edge cases', () => {
   const plan = (ownerOf: string, takers: string, request: Partial<PlanRequest> = {}, standby?: string): Plan => {
     const names = [...new Set([...ownerOf, ...(standby ?? '')])].sort();
     const column = (letters: string): Uint16Array => Uint16Array.from(letters, (letter) => names.indexOf(letter));
@@ -99,7 +102,7 @@ describe('sharding: edges of plans', () => {
   };
   const told = ({ owners, ownerOf }: Plan): string => Array.from(ownerOf, (owner) => owners[owner]?.node).join('');
 
-  it('the odd shard goes to who stood by for shards of the dead', () => {
+  it("the remainder shard goes to the standby of the dead node's shards", () => {
     assert.equal(told(plan('aabbccc', 'ab', {}, 'bbaabbb')), 'aabbbba');
     const toB = countLoads(plan('aabbccc', 'ab', {}, 'bbaabbb').ownerOf, 2);
     const toA = countLoads(plan('aabbccc', 'ab', {}, 'bbaaaaa').ownerOf, 2);
@@ -112,7 +115,7 @@ describe('sharding: edges of plans', () => {
     );
   });
 
-  it('with a cap on moves whoever is excluded gives up so many shards per map, others stay', () => {
+  it('with a move cap, an excluded node gives up that many shards per map, and other shards stay', () => {
     const settings = { ...DEFAULT_SHARD_SETTINGS, moveCap: 1, excluded: [node('c')] };
     const once = plan('aabbcc', 'abc', { settings });
     assert.equal(told(once), 'aabbac');

@@ -1,4 +1,4 @@
-/** Shards follow the health of the applications, unless most of them fail together. */
+/** Tests that shards follow application health, unless most applications fail at the same time. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Boot, NodeId } from '../../../src/model/ids.ts';
@@ -9,7 +9,7 @@ import { node, Rig } from './rig.ts';
 
 const pair = (name: string): { node: NodeId; boot: Boot } => ({ node: node(name), boot: 1 as Boot });
 
-/** Who may have shards after each step, of the owners `abc` and the newcomer `d`. */
+/** Tracks which of the owners `abc` and the new node `d` are eligible for shards after each step. */
 class Cluster {
   readonly health = new ApplicationHealth();
   now = 0;
@@ -31,8 +31,8 @@ class Cluster {
   }
 }
 
-describe('applications that fail', () => {
-  it('give their shards away, and get none before they work', () => {
+describe('failing applications', () => {
+  it('lose their shards, and get none until they are healthy', () => {
     const cluster = new Cluster();
     assert.equal(cluster.may({}), 'abcd');
     assert.equal(cluster.may({ a: 'doubt', d: 'starting' }), 'abc');
@@ -41,7 +41,7 @@ describe('applications that fail', () => {
     assert.equal(cluster.health.spared, undefined);
   });
 
-  it('keep their shards while most fail, and for the time in which the last ones recover', () => {
+  it('keep their shards while most are failing, and for a grace period while the last ones recover', () => {
     const cluster = new Cluster();
     assert.equal(cluster.may({ a: 'down', b: 'doubt', c: 'doubt' }), 'abcd');
     assert.deepEqual(cluster.health.spared, { failing: 3, of: 4 });
@@ -53,14 +53,14 @@ describe('applications that fail', () => {
     assert.equal(cluster.health.spared, undefined);
   });
 
-  it('keep all shards where nobody is left to take them', () => {
+  it('keep all shards if no other node can take them', () => {
     const cluster = new Cluster();
     assert.equal(cluster.may({ a: 'starting', b: 'starting', c: 'starting', d: 'starting' }, ''), 'abcd');
   });
 });
 
 describe('sharding: the leader', () => {
-  it('moves the shards of a failing application by an ordinary map', () => {
+  it('moves the shards of a failing application with an ordinary map', () => {
     const rig = new Rig();
     rig
       .propose(

@@ -1,11 +1,11 @@
-/** SH-8: a node that crashes repeatedly does not move its shards each time. */
+/** SH-8: tests that a node that crashes repeatedly does not move its shards each time. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Flapping } from '../../../src/core/sharding/flapping.ts';
 import { boot, node, Rig, type RigOptions } from './rig.ts';
 
-describe('the damping of nodes that flap', () => {
-  it('forgives a first death, then holds for twice as long each time, up to eight times', () => {
+describe('flap damping', () => {
+  it('ignores the first failure, and then doubles the hold each time, up to eight times the initial hold', () => {
     const flapping = new Flapping(5_000);
     const holds = Array.from({ length: 7 }, (_, i) => flapping.onDeath(node('c'), i * 1_000)?.forMs);
     assert.deepEqual(holds, [undefined, 5_000, 10_000, 20_000, 40_000, 40_000, 40_000]);
@@ -13,21 +13,21 @@ describe('the damping of nodes that flap', () => {
     assert.equal(flapping.heldUntil(node('b')), Number.NEGATIVE_INFINITY);
   });
 
-  it('forgets a node that has lived for five minutes', () => {
+  it('forgets the failures of a node that has been up for five minutes', () => {
     const flapping = new Flapping(5_000);
     flapping.onDeath(node('c'), 0);
     assert.equal(flapping.onDeath(node('c'), 300_001), undefined);
     assert.deepEqual(flapping.onDeath(node('c'), 600_000), { node: 'c', deaths: 2, forMs: 5_000 });
   });
 
-  it('holds nobody when it is told not to', () => {
+  it('holds no node if it is disabled', () => {
     const flapping = new Flapping(0);
     for (let at = 0; at < 5; at++) assert.equal(flapping.onDeath(node('c'), at), undefined);
     assert.ok(flapping.heldUntil(node('c')) <= 4);
   });
 });
 
-/** A leader `a` with `b` and `c`, whose log applies at once whatever it appends. */
+/** A leader `a` with followers `b` and `c`. Its log applies every appended entry immediately. */
 class Three {
   readonly rig: Rig;
   #boots: Map<string, number> = new Map([
@@ -46,7 +46,7 @@ class Three {
     this.rig.lead({ leaseUntil: Number.POSITIVE_INFINITY });
   }
 
-  /** So many milliseconds in which these renew as they should. */
+  /** Runs for `ms` while the named nodes renew normally. */
   live(ms: number, ...names: readonly string[]): this {
     const { rig } = this;
     for (const end = rig.now + ms; rig.now < end; ) {
@@ -60,7 +60,7 @@ class Three {
     return this;
   }
 
-  /** `c` dies, is missed, and comes back as another process. */
+  /** Kills `c`, waits until its failure is detected, and restarts it as a new process. */
   flap(): this {
     this.live(2_000, 'b');
     assert.equal(this.owns('c'), false);
@@ -77,8 +77,8 @@ class Three {
   }
 }
 
-describe('a leader whose follower flaps', () => {
-  it('gives it its shards back at once the first time, and later the second', () => {
+describe('a leader with a flapping follower', () => {
+  it('returns its shards immediately after the first failure, and with a delay after the second', () => {
     const three = new Three().live(500, 'b', 'c').flap();
     assert.equal(three.owns('c'), true);
     assert.deepEqual(three.held(), []);
@@ -94,7 +94,7 @@ describe('a leader whose follower flaps', () => {
     assert.equal(three.owns('c'), true);
   });
 
-  it('does not mind one that leaves in order', () => {
+  it('does not count graceful stops as failures', () => {
     const three = new Three().live(500, 'b', 'c');
     for (let time = 0; time < 3; time++) {
       const { rig } = three;
@@ -106,10 +106,10 @@ describe('a leader whose follower flaps', () => {
     assert.deepEqual(three.held(), []);
   });
 
-  it('gives it all there is when there is nobody else', () => {
+  it('gives it all shards if there is no other node', () => {
     const three = new Three().live(500, 'b', 'c').flap().flap();
     assert.equal(three.owns('c'), false);
-    // The leader gives its own away, and b dies.
+    // The leader drains its own shards, and b dies.
     three.rig.step({ kind: 'drain' });
     three.live(3_000, 'c');
     assert.deepEqual([...new Set(three.rig.owners())], ['c']);

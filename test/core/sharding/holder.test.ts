@@ -10,7 +10,7 @@ const TWO = [
   ['b', 1],
 ] as const;
 
-/** A follower of `l` with its first renewal sent and nothing granted. */
+/** Returns a follower of `l` that has sent its first renewal and has no grant yet. */
 function follower(): { readonly rig: Rig; readonly renewal: LeaseRenew } {
   const rig = new Rig().follow('l');
   return { rig, renewal: onlyRenewal(rig) };
@@ -22,19 +22,19 @@ function onlyRenewal(rig: Rig): LeaseRenew {
   return renewal;
 }
 
-/** Owns shards 0, 1, 2 of an active map of two owners. */
+/** Returns a node that owns shards 0, 1 and 2 in an active map with two owners. */
 function owner(): Rig {
   const { rig, renewal } = follower();
   return rig.grantFor(renewal).propose(TWO, [0, 0, 0, 1, 1, 1]).commit();
 }
 
-/** What started in the last step: shards and their epoch. */
+/** Returns the shards that started in the last step, with their epochs. */
 function starts(rig: Rig): unknown[] {
   return rig.of('start').map(({ shards, epoch }) => [shards, epoch]);
 }
 
 describe('sharding: the holder', () => {
-  it('O-8: renews along with its answers to the leader: every second heartbeat of 51 ms, and by itself when they end', () => {
+  it('O-8: renews along with every second 51 ms heartbeat response, and on its own timer when heartbeats stop', () => {
     const { rig, renewal } = follower();
     rig.grantFor(renewal);
     const sentAt: number[] = [];
@@ -44,7 +44,7 @@ describe('sharding: the holder', () => {
     };
     beat(20);
     for (let i = 0; i < 10; i++) beat(51);
-    // The first finds its place among the heartbeats; the others are two heartbeats apart.
+    // The first renewal aligns itself with the heartbeats, and the later ones are two heartbeats apart.
     assert.deepEqual(
       sentAt.map((at, i) => at - (sentAt[i - 1] ?? at)),
       [0, 102, 102, 102, 102],
@@ -56,7 +56,7 @@ describe('sharding: the holder', () => {
     assert.ok(rig.now - last <= 300);
   });
 
-  it('O-8: heartbeats that come late do not hold a renewal back for longer than a twentieth of the interval', () => {
+  it('O-8: delays a renewal by at most 5% of the interval when heartbeats are late', () => {
     const { rig, renewal } = follower();
     rig.grantFor(renewal).step({ kind: 'leaderHeard' }).pass(51).step({ kind: 'leaderHeard' });
     rig.pass(53.9);
@@ -67,7 +67,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.renewals().length, 0, 'one has just gone');
   });
 
-  it('O-1: serves what the active map names it for, and nothing without a lease', () => {
+  it('O-1: serves the shards that the active map assigns to it, and none without a lease', () => {
     const rig = new Rig().follow('l');
     const renewal = onlyRenewal(rig);
     rig.propose(TWO, [0, 0, 0, 1, 1, 1]).commit();
@@ -79,14 +79,14 @@ describe('sharding: the holder', () => {
     assert.equal(rig.machine.ownedCount, 3);
   });
 
-  it('O-1: an owner of the same name and another boot is somebody else', () => {
+  it('O-1: treats an owner with the same name but a different boot as another process', () => {
     const { rig, renewal } = follower();
     rig.grantFor(renewal);
     rig.propose([['a', 99]], [0, 0, 0, 0, 0, 0]).commit();
     assert.deepEqual(rig.served(), []);
   });
 
-  it('O-2: a grant counts from the sending of its request, and ends 5 ms early', () => {
+  it('O-2: counts a grant from when its request was sent, and ends it 5 ms early', () => {
     const { rig, renewal } = follower();
     const sentAt = rig.now;
     rig.pass(70).grantFor(renewal);
@@ -94,7 +94,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.events('leaseGained').length, 1);
   });
 
-  it('O-2: the lease ends by itself, in a tick, and says so', () => {
+  it('O-2: expires the lease automatically in a tick, and reports this', () => {
     const { rig, renewal } = follower();
     rig.grantFor(renewal).pass(894);
     assert.equal(rig.holdsLease(), true);
@@ -104,7 +104,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.machine.stats.leaseLosses, 1);
   });
 
-  it('O-2: a grant of an unknown seq, of another boot or of an older request adds nothing', () => {
+  it('O-2: ignores a grant for an unknown seq, another boot or an older request', () => {
     const { rig, renewal } = follower();
     rig.grantFor({ ...renewal, seq: 77 });
     rig.grantFor({ ...renewal, boot: boot(99) });
@@ -118,14 +118,14 @@ describe('sharding: the holder', () => {
     assert.equal(rig.machine.leaseUntil, leaseUntil);
   });
 
-  it('O-2: at most 32 requests stay open; the oldest is forgotten', () => {
+  it('O-2: keeps at most 32 outstanding requests, and forgets the oldest', () => {
     const { rig, renewal } = follower();
     rig.pass(3_500);
     rig.grantFor(renewal);
     assert.equal(rig.machine.leaseUntil, Number.NEGATIVE_INFINITY);
   });
 
-  it('O-3: readiness drops the grant and every open request in one step; until then the grant carries', () => {
+  it('O-3: serves under its grant until it is ready as leader, then drops the grant and all outstanding requests', () => {
     const { rig, renewal } = follower();
     rig.grantFor(renewal).pass(100);
     const open = onlyRenewal(rig);
@@ -137,7 +137,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.machine.leaseUntil, rig.now + 50, 'a late answer of the predecessor finds nothing open');
   });
 
-  it('O-4: the leader lease ends in the step that leaves the role', () => {
+  it('O-4: loses the leader lease in the same step in which it steps down', () => {
     const rig = new Rig().lead();
     assert.equal(rig.holdsLease(), true);
     rig.follow('l');
@@ -145,7 +145,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.machine.leaseUntil, Number.NEGATIVE_INFINITY);
   });
 
-  it('O-4: and when TimeoutNow leaves; a transfer that is given up brings it back with the next leader lease', () => {
+  it('O-4: loses the leader lease when it sends TimeoutNow, and regains it with the next one after an aborted transfer', () => {
     const rig = new Rig().lead();
     rig.step({ kind: 'leaderLease', until: Number.NEGATIVE_INFINITY });
     assert.equal(rig.holdsLease(), false);
@@ -153,7 +153,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.machine.leaseUntil, rig.now + 100);
   });
 
-  it('O-5: a proposal stops new work at once and asks for the release; the acknowledgement leaves when it is done', () => {
+  it('O-5: stops new work and requests a release as soon as a map is proposed, and acknowledges once it completes', () => {
     const rig = owner().propose(TWO, [0, 1, 1, 1, 1, 1]);
     assert.deepEqual(rig.served(), [0]);
     assert.deepEqual(
@@ -167,7 +167,7 @@ describe('sharding: the holder', () => {
     assert.equal(onlyRenewal(rig).releasedVersion, 3, 'repeated, so a lost one heals');
   });
 
-  it('O-5: what is released after the deadline is not acknowledged', () => {
+  it('O-5: does not acknowledge a release that completes after the deadline', () => {
     const rig = owner().propose(TWO, [0, 1, 1, 1, 1, 1]).pass(401);
     rig.step({ kind: 'released', version: index(3) });
     assert.equal(rig.renewals().length, 0);
@@ -175,14 +175,14 @@ describe('sharding: the holder', () => {
     assert.ok(rig.renewals().every((renewal) => renewal.releasedVersion < 3));
   });
 
-  it('O-5: a release of a version that nobody asked for counts for nothing', () => {
+  it('O-5: ignores a release for a version that was not requested', () => {
     const rig = owner().propose(TWO, [0, 1, 1, 1, 1, 1]);
     rig.step({ kind: 'released', version: index(2) }).step({ kind: 'released', version: index(4) });
     rig.pass(100);
     assert.ok(rig.renewals().every((renewal) => renewal.releasedVersion < 3));
   });
 
-  it('O-6: a newer proposal voids the older, and what it leaves alone is served again at once', () => {
+  it('O-6: lets a newer proposal void the older one, and immediately resumes the shards that it does not move', () => {
     const rig = owner().propose(TWO, [0, 1, 1, 1, 1, 1]).propose(TWO, [0, 0, 1, 1, 1, 1]);
     assert.deepEqual(rig.served(), [0, 1]);
     assert.deepEqual(starts(rig), [[[1], 2]], 'under its old epoch');
@@ -193,14 +193,14 @@ describe('sharding: the holder', () => {
     assert.equal(onlyRenewal(rig).releasedVersion, 4);
   });
 
-  it('O-6: what was released for the older map is not asked for again, and acknowledged at once', () => {
+  it('O-6: does not request another release of shards released for the older map, and acknowledges immediately', () => {
     const rig = owner().propose(TWO, [0, 1, 1, 1, 1, 1]);
     rig.step({ kind: 'released', version: index(3) }).propose(TWO, [0, 0, 1, 1, 1, 1]);
     assert.equal(rig.of('release').length, 0);
     assert.equal(onlyRenewal(rig).releasedVersion, 4);
   });
 
-  it('O-5: a release says under which epoch each shard was served, and who is to have it', () => {
+  it("O-5: includes each shard's epoch and next owner in a release", () => {
     const rig = owner().propose(TWO, [0, 1, 1, 1, 1, 1]);
     const [release] = rig.of('release');
     assert.deepEqual(release?.shards, [1, 2]);
@@ -214,7 +214,7 @@ describe('sharding: the holder', () => {
     );
   });
 
-  it('O-6: a release that need not go on is said to be over, and why', () => {
+  it('O-6: reports that a release is no longer needed, and why', () => {
     const reasons = (rig: Rig): unknown[] => rig.of('releaseOver').map(({ version, reason }) => [version, reason]);
     assert.deepEqual(reasons(owner().propose(TWO, [1, 0, 0, 1, 1, 1]).propose(TWO, [0, 0, 0, 1, 1, 1])), [
       [3, 'resumed'],
@@ -230,7 +230,7 @@ describe('sharding: the holder', () => {
     assert.deepEqual(reasons(done), [], 'what has ended by itself is over');
   });
 
-  it('O-6: what resumes is said to resume, under the epoch it had; what is won is of whom it was before', () => {
+  it('O-6: marks resumed shards as resumed with their old epoch, and reports the previous owner of new shards', () => {
     const rig = owner().propose(TWO, [1, 0, 0, 1, 1, 1]).propose(TWO, [0, 0, 0, 0, 1, 1]);
     const [resumed] = rig.of('start');
     assert.deepEqual([resumed?.isResumed, resumed?.shards, resumed?.epoch], [true, [0], 2]);
@@ -239,21 +239,22 @@ describe('sharding: the holder', () => {
     assert.deepEqual(won?.from, [{ node: 'b', boot: 1, epoch: 2 }]);
   });
 
-  it('O-1: an application that loads first is served by when it is ready, under the epoch it was told', () => {
+  it('O-1: serves a shard that needs loading only once the application has acquired it in the right epoch', () => {
     const rig = new Rig({ config: { startsLoading: true } }).follow('l');
     rig.grantFor(onlyRenewal(rig)).propose(TWO, [0, 0, 0, 1, 1, 1]).commit();
     assert.deepEqual([rig.served(), rig.machine.ownedCount], [[], 3]);
     rig.step({ kind: 'acquired', shards: [shard(0), shard(3)], epoch: index(2) });
     rig.step({ kind: 'acquired', shards: [shard(1)], epoch: index(1) });
     assert.deepEqual(rig.served(), [0], 'not another’s, and not under another epoch');
-    // A shard that is taken away while it loads is released like any other, and a late `acquired` does not make the node serve it.
+    // A shard that is taken away while it loads is released like any other, and a late `acquired` does not make the
+    // node serve it.
     rig.propose(TWO, [0, 0, 1, 1, 1, 1]).step({ kind: 'acquired', shards: [shard(1), shard(2)], epoch: index(2) });
     assert.deepEqual(rig.served(), [0, 1]);
     rig.step({ kind: 'released', version: index(3) }).commit();
     assert.deepEqual([rig.served(), rig.machine.ownedCount], [[0, 1], 2]);
   });
 
-  it('O-6: and what resumes is loaded again before it is served', () => {
+  it('O-6: loads a resumed shard again before serving it', () => {
     const rig = new Rig({ config: { startsLoading: true } }).follow('l');
     rig.grantFor(onlyRenewal(rig)).propose(TWO, [0, 0, 0, 1, 1, 1]).commit();
     rig.step({ kind: 'acquired', shards: [shard(0), shard(1), shard(2)], epoch: index(2) });
@@ -263,21 +264,21 @@ describe('sharding: the holder', () => {
     assert.deepEqual(rig.served(), [0, 1, 2]);
   });
 
-  it('O-7: a winner starts when it has applied the commit, never on the proposal', () => {
+  it('O-7: starts a new shard after applying the commit, never on the proposal', () => {
     const rig = new Rig().follow('l').propose([['a', 1]], [0, 0, 0, 0, 0, 0]);
     assert.deepEqual(rig.served(), []);
     rig.commit();
     assert.deepEqual(starts(rig), [[[0, 1, 2, 3, 4, 5], 2]]);
   });
 
-  it('O-7: an unmoved shard keeps its epoch, a moved one takes that of the commit', () => {
+  it('O-7: keeps the epoch of an unmoved shard, and gives a moved shard the epoch of the commit', () => {
     const rig = owner().propose(TWO, [0, 0, 0, 0, 1, 1]).commit();
     assert.equal(rig.machine.serving(shard(0)), 2);
     assert.equal(rig.machine.serving(shard(3)), 4);
     assert.deepEqual(Array.from(rig.machine.activeMap()?.epochs ?? []), [2, 2, 2, 4, 2, 2]);
   });
 
-  it('O-7: a snapshot in which a shard was lost and won back starts it anew, by its epoch', () => {
+  it('O-7: restarts a shard whose epoch in a snapshot shows that it was lost and regained', () => {
     const rig = owner();
     const other = new Rig().propose(TWO, [0, 0, 0, 1, 1, 1]).commit();
     other.propose(TWO, [1, 0, 0, 1, 1, 1]).commit().propose(TWO, [0, 0, 0, 1, 1, 1]).commit();
@@ -287,7 +288,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.machine.serving(shard(1)), 2);
   });
 
-  it('O-8: renews every 100 ms or a little sooner, and at once when a leader becomes known', () => {
+  it('O-8: renews every 100 ms or slightly sooner, and immediately when a leader becomes known', () => {
     const { rig } = follower();
     rig.pass(1_000);
     assert.ok(rig.renewals().length >= 10 && rig.renewals().length <= 11);
@@ -298,7 +299,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.renewals().length, 1);
   });
 
-  it('O-8: renews at once when the noop of a new leader is applied, and when it was refused for being behind', () => {
+  it("O-8: renews immediately after applying a new leader's no-op, and after being refused for lagging", () => {
     const { rig, renewal } = follower();
     rig.step({ kind: 'appliedTo', index: index(1) });
     assert.equal(onlyRenewal(rig).appliedIndex, 1);
@@ -312,7 +313,7 @@ describe('sharding: the holder', () => {
     assert.equal(onlyRenewal(rig).appliedIndex, 3);
   });
 
-  it('O-8: a jump that takes the lease is answered by a renewal; a smaller one shortens what is held', () => {
+  it('O-8: renews after a clock jump that consumes the lease, and shortens the lease after a smaller jump', () => {
     const { rig, renewal } = follower();
     rig.grantFor(renewal);
     const { leaseUntil } = rig.machine;
@@ -325,7 +326,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.events('leaseLost').length, 1);
   });
 
-  it('section 1: a jump shortens what open requests can still bring, and the leader lease', () => {
+  it('section 1: shortens the grants for outstanding requests and the leader lease after a clock jump', () => {
     const { rig, renewal } = follower();
     const sentAt = rig.now;
     rig.step({ kind: 'clockJumped', byMs: 300 }).grantFor(renewal);
@@ -335,7 +336,7 @@ describe('sharding: the holder', () => {
     assert.equal(leader.machine.leaseUntil, 940);
   });
 
-  it('section 1: a jump backward changes nothing', () => {
+  it('section 1: ignores a backward clock jump', () => {
     const { rig, renewal } = follower();
     rig.grantFor(renewal);
     const { leaseUntil } = rig.machine;
@@ -343,7 +344,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.machine.leaseUntil, leaseUntil);
   });
 
-  it('O-13: the first answer of a term is echoed at once, so that the leader knows which boot lives', () => {
+  it('O-13: echoes the first response of a term immediately, so that the leader knows which boot is alive', () => {
     const { rig, renewal } = follower();
     rig.grantFor(renewal);
     const echo = onlyRenewal(rig);
@@ -353,7 +354,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.renewals().length, 0);
   });
 
-  it('O-23: a drain is told by the next renewal, and is over when no map names this process', () => {
+  it('O-23: announces a drain in the next renewal, and completes it when no map includes this process', () => {
     const rig = owner().step({ kind: 'drain' });
     const renewal = onlyRenewal(rig);
     assert.equal(renewal.wantsShards, false);
@@ -368,7 +369,7 @@ describe('sharding: the holder', () => {
     assert.equal(rig.events('drained').length, 0, 'said once');
   });
 
-  it('O-23: an orderly stop serves nothing from then on, and its release is the last word', () => {
+  it('O-23: serves nothing once a graceful stop starts, and sends its release as the last message', () => {
     const rig = owner().step({ kind: 'stopping' });
     assert.deepEqual(rig.served(), []);
     assert.equal(rig.machine.leaseUntil, Number.NEGATIVE_INFINITY);
@@ -382,7 +383,7 @@ describe('sharding: the holder', () => {
     assert.deepEqual(rig.effects, []);
   });
 
-  it('a command whose author led another term changes nothing, nor does another number of shards', () => {
+  it('ignores a command from the leader of another term, or with a different shard count', () => {
     const rig = owner();
     const stray = proposal(TWO, [1, 1, 1, 1, 1, 1]);
     rig.step({ kind: 'applied', index: index(9), term: 5 as Term, command: stray });
@@ -391,14 +392,14 @@ describe('sharding: the holder', () => {
     assert.equal(rig.machine.pendingVersion, undefined);
   });
 
-  it('a commit of what is not pending changes nothing', () => {
+  it('ignores a commit for a map that is not pending', () => {
     const rig = owner().propose(TWO, [0, 1, 1, 1, 1, 1]).propose(TWO, [0, 0, 1, 1, 1, 1]).commit(3);
     assert.equal(rig.machine.activeMap()?.version, 1);
     rig.commit(4);
     assert.equal(rig.machine.activeMap()?.version, 4);
   });
 
-  it('a node that never leads and never hears of a leader waits without waking', () => {
+  it('sets no timer if it has never been or known a leader', () => {
     const rig = new Rig();
     assert.ok(rig.machine instanceof Sharding);
     assert.equal(rig.machine.nextDeadline(), Number.POSITIVE_INFINITY);

@@ -11,19 +11,19 @@ const ABC = [
   ['c', 1],
 ] as const;
 
-/** Follows `a`, `b` and `c` with two shards each, and leads. */
+/** Applies a map in which `a`, `b` and `c` have two shards each, and then becomes the leader. */
 function leader(options: ConstructorParameters<typeof Rig>[0] = {}): Rig {
   const rig = new Rig(options);
   rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
   return rig.lead();
 }
 
-/** What was answered in the last step, by kind or reason. */
+/** Returns the responses from the last step, as their kind or refusal reason. */
 function answers(rig: Rig): string[] {
   return rig.answers().map((answer) => (answer.kind === 'refusal' ? answer.reason : answer.kind));
 }
 
-/** The renewal with which a holder shows that it has seen the answer to `answered`. */
+/** Returns the renewal with which a holder confirms that it has received the response to `answered`. */
 function echo(rig: Rig, answered: LeaseRenew, fields: Partial<LeaseRenew> = {}): LeaseRenew {
   const { node: from, boot: itsBoot, dirLocked } = answered;
   const seen = { answeredTerm: rig.term, answeredSeq: answered.seq };
@@ -31,7 +31,7 @@ function echo(rig: Rig, answered: LeaseRenew, fields: Partial<LeaseRenew> = {}):
 }
 
 describe('sharding: the leader’s grants', () => {
-  it('O-9: grants while ready and while its own lease runs, not after', () => {
+  it('O-9: the leader grants leases only while it is ready and its own lease is valid', () => {
     const rig = leader();
     rig.step({ kind: 'leaderLease', until: rig.now + 100 }).hear('b');
     assert.deepEqual(answers(rig), ['grant']);
@@ -39,7 +39,7 @@ describe('sharding: the leader’s grants', () => {
     assert.deepEqual(answers(rig), []);
   });
 
-  it('O-9: a renewal that comes before readiness is kept, the newest of each holder, and answered at readiness', () => {
+  it("O-9: each holder's newest renewal is kept until the leader is ready, and is then answered", () => {
     const rig = new Rig();
     rig.lead({ isReady: false }).hear('b').hear('b').hear('c');
     assert.deepEqual(rig.answers(), []);
@@ -53,7 +53,7 @@ describe('sharding: the leader’s grants', () => {
     );
   });
 
-  it('O-9: a renewal that comes while the lease is out is answered when it is back', () => {
+  it('O-9: a renewal that arrives while the leader lease has lapsed is answered when it returns', () => {
     const rig = leader();
     rig.step({ kind: 'leaderLease', until: Number.NEGATIVE_INFINITY }).hear('b');
     assert.deepEqual(answers(rig), []);
@@ -61,7 +61,7 @@ describe('sharding: the leader’s grants', () => {
     assert.deepEqual(answers(rig), ['grant']);
   });
 
-  it('of a cluster that has given way: no lease for anybody, itself included, and no map, until that is taken back', () => {
+  it('the leader of a cluster that has yielded holds no lease, grants none, and plans no map until it resumes', () => {
     const rig = leader().step({ kind: 'suspended', active: true });
     assert.equal(rig.holdsLease(), false);
     rig.hear('b').hear('d').pass(2_000);
@@ -77,12 +77,12 @@ describe('sharding: the leader’s grants', () => {
     assert.deepEqual([rig.holdsLease(), answers(rig)], [true, ['grant']]);
   });
 
-  it('O-9: who does not lead grants nothing', () => {
+  it('O-9: a node that is not the leader grants nothing', () => {
     const rig = leader().follow('b').hear('c');
     assert.deepEqual(rig.answers(), []);
   });
 
-  it('O-10: an old copy of a renewal is not answered and does not prolong the wait', () => {
+  it('O-10: a duplicate of an old renewal is not answered and does not extend the wait', () => {
     const rig = leader({ config: { mapsPerSecond: 100 } }).hear('c');
     const old = rig.renewal('b');
     const electedAt = rig.now;
@@ -94,14 +94,14 @@ describe('sharding: the leader’s grants', () => {
     assert.ok(rig.events('holderGone').some((event) => event.node === 'b'));
   });
 
-  it('O-11: refuses who has not applied the active map', () => {
+  it('O-11: a node that has not applied the active map is refused', () => {
     const rig = leader().hear('b', { appliedIndex: index(0) });
     assert.deepEqual(answers(rig), ['behind']);
     rig.hear('b', { appliedIndex: index(1) });
     assert.deepEqual(answers(rig), ['grant'], 'the version is the index of the proposal');
   });
 
-  it('O-11: the floor rises in the step that appends a commit, not when the commit is applied', () => {
+  it('O-11: the floor rises when a commit is appended, not when it is applied', () => {
     const rig = leader();
     rig.hear('b').hear('c').hear('d');
     rig.pass(30);
@@ -115,7 +115,7 @@ describe('sharding: the leader’s grants', () => {
     assert.deepEqual(answers(rig), ['grant']);
   });
 
-  it('O-12: a loser whose acknowledgement is overdue is refused until a map without it is active', () => {
+  it('O-12: a node whose acknowledgement is overdue is refused until a map without it is active', () => {
     const rig = leader();
     rig.hear('b').hear('c').hear('d').pass(30);
     rig.applyAppended();
@@ -138,7 +138,7 @@ describe('sharding: the leader’s grants', () => {
     assert.deepEqual(answers(rig), ['grant']);
   });
 
-  it('O-13: the first boot of a name is its holder; a second process is refused until the first is gone', () => {
+  it('O-13: the first boot of a node holds the lease, and a second process is refused until the first is gone', () => {
     const rig = leader().hear('b');
     rig.hear('b', { boot: boot(2) });
     assert.deepEqual(answers(rig), ['idInUse']);
@@ -146,7 +146,7 @@ describe('sharding: the leader’s grants', () => {
     assert.deepEqual(answers(rig), ['grant']);
   });
 
-  it('O-13: the lock of a voter proves its older boot dead, once the new one has shown that it lives', () => {
+  it("O-13: a voter's lock proves its older boot dead, once the new boot has shown that it is alive", () => {
     const rig = leader().step({ kind: 'votersChanged', nodes: [node('a'), node('b')] });
     rig.hear('b', { dirLocked: true });
     const claim = rig.renewal('b', { boot: boot(2), dirLocked: true });
@@ -159,7 +159,7 @@ describe('sharding: the leader’s grants', () => {
     assert.deepEqual(answers(rig), [], 'what is left of the older boot in the network is nobody');
   });
 
-  it('O-13: a delayed renewal of the older boot does not replace the one that lives', () => {
+  it('O-13: a delayed renewal from the older boot does not replace the live one', () => {
     const rig = leader().step({ kind: 'votersChanged', nodes: [node('a'), node('b')] });
     rig.hear('b', { boot: boot(2), dirLocked: true });
     for (let i = 0; i < 3; i++) rig.hear('b', { boot: boot(1), dirLocked: true });
@@ -168,7 +168,7 @@ describe('sharding: the leader’s grants', () => {
     assert.deepEqual(answers(rig), ['grant']);
   });
 
-  it('O-13: an echo from before the older boot was last heard proves nothing', () => {
+  it('O-13: an echo that predates the last message from the older boot proves nothing', () => {
     const rig = leader().step({ kind: 'votersChanged', nodes: [node('a'), node('b')] });
     rig.hear('b', { dirLocked: true });
     const claim = rig.renewal('b', { boot: boot(2), dirLocked: true });
@@ -184,12 +184,12 @@ describe('sharding: the leader’s grants', () => {
     assert.deepEqual(answers(rig), ['idInUse']);
   });
 
-  it('O-13: another process with the leader’s own id is refused', () => {
+  it('O-13: another process with the leader’s own ID is refused', () => {
     const rig = leader().hear('a', { boot: boot(2) });
     assert.deepEqual(answers(rig), ['idInUse']);
   });
 
-  it('O-14: gone when the wait after its last grant is over, and not before', () => {
+  it('O-14: a holder is gone once the wait after its last grant has elapsed, and not before', () => {
     const rig = leader().hear('c');
     rig.pass(60).hear('b');
     const grantedAt = rig.now;
@@ -202,7 +202,7 @@ describe('sharding: the leader’s grants', () => {
     assert.ok(move?.kind === 'shardPropose' && move.owners.every((owner) => owner.node !== 'b'));
   });
 
-  it('O-14: whoever has no record counts as granted at the election', () => {
+  it('O-14: a holder without a record is treated as if it was granted a lease at the election', () => {
     const rig = leader();
     for (let i = 0; i < 18; i++) rig.pass(50).hear('c');
     assert.equal(rig.machine.stats.holdersGone, 0);
@@ -210,7 +210,7 @@ describe('sharding: the leader’s grants', () => {
     assert.equal(rig.machine.stats.holdersGone, 1);
   });
 
-  it('O-14: gone at once when it has said that it will never serve again', () => {
+  it('O-14: a holder is gone immediately once it has released its lease', () => {
     const rig = leader().hear('b').hear('c');
     rig.receive({ kind: 'release', node: node('b'), boot: boot(1) });
     assert.deepEqual(rig.gone(), ['b1']);
@@ -218,7 +218,7 @@ describe('sharding: the leader’s grants', () => {
     assert.deepEqual(rig.answers(), [], 'a late copy of its renewal is nobody');
   });
 
-  it('O-14: this node’s own earlier boot is gone at once, by its lock', () => {
+  it('O-14: the leader’s own previous boot is gone immediately because of the lock', () => {
     const rig = leader({ boot: 7 }).hear('b').hear('c');
     assert.deepEqual(rig.gone(), ['a1']);
     const unlocked = leader({ boot: 7, dirLocked: false }).hear('b').hear('c');
@@ -226,7 +226,7 @@ describe('sharding: the leader’s grants', () => {
     assert.equal(unlocked.machine.stats.holdersGone, 0);
   });
 
-  it('O-15: a predecessor that rested on its leader lease is gone without a wait', () => {
+  it('O-15: a previous leader that relied on its leader lease is gone without a wait', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     const electedAt = rig.now;
@@ -237,7 +237,7 @@ describe('sharding: the leader’s grants', () => {
     assert.ok(move?.kind === 'shardPropose' && move.owners.every((owner) => owner.node !== 'b'));
   });
 
-  it('O-15: but not once this leader has granted it something', () => {
+  it('O-15: a previous leader is not gone early once this leader has granted it a lease', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     rig
@@ -248,7 +248,7 @@ describe('sharding: the leader’s grants', () => {
     assert.equal(rig.machine.stats.holdersGone, 0);
   });
 
-  it('O-15: and a predecessor that was only a leader once is waited for', () => {
+  it('O-15: a previous leader that is not known to have relied on its leader lease gets the full wait', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     rig.lead({ predecessor: node('b') }).hear('c');
@@ -258,7 +258,7 @@ describe('sharding: the leader’s grants', () => {
     assert.equal(rig.machine.stats.holdersGone, 1);
   });
 
-  it('O-16: the last answer is readable, so that a non-voter knows when to try another voter', () => {
+  it('O-16: the time of the last response is exposed, so that a non-voter knows when to try another voter', () => {
     const rig = new Rig().follow('v1');
     assert.equal(rig.machine.answeredAt, Number.NEGATIVE_INFINITY);
     const [renewal] = rig.renewals();
@@ -266,7 +266,7 @@ describe('sharding: the leader’s grants', () => {
     assert.equal(rig.machine.answeredAt, rig.now);
   });
 
-  it('O-19: silent after 300 ms without a renewal; liveness may say so sooner, and a renewal says otherwise', () => {
+  it('O-19: a holder is silent after 300 ms without a renewal, or sooner if liveness fails, until it renews', () => {
     const rig = leader().hear('b').hear('c');
     rig.receive(rig.renewal('b', { wantsShards: true }));
     rig.step({ kind: 'livenessChanged', node: node('b'), alive: false });

@@ -7,7 +7,10 @@ import type { Member } from './model/member.ts';
 import { PLANTED, plant } from './model/mistakes.ts';
 
 const SEEDS = budget({ quick: 20, full: 200, long: 20_000 });
-/** Mistakes that a storm finds quickly, and the seeds that this may take. The others have step tests of their own. */
+/**
+ * The planted bugs that random faults expose quickly, with the maximum number of seeds for each. The others have their
+ * own step tests.
+ */
 const BUDGETS: Readonly<Record<string, number>> = {
   'O-1: old owners keep serving while a map is pending': 10,
   'O-2: a grant counts from its receipt': 60,
@@ -21,14 +24,14 @@ const BUDGETS: Readonly<Record<string, number>> = {
   'section 1: an owner is known by its id alone': 30,
   'section 1: nobody looks for a suspended guest': 60,
 };
-/** Found too, and too rarely for every run. */
+/** Planted bugs that the model also finds, but too rarely to check in every run. */
 const RARE_BUDGETS: Readonly<Record<string, number>> = {
   'O-11: no floor': 600,
   'section 1: no margin for clocks that run apart': 600,
 };
 
 describe('sharding: the model', () => {
-  it(`keeps SO-1 to SO-10 through ${SEEDS} storms, and heals after each`, (t) => {
+  it(`maintains SO-1 to SO-10 through ${SEEDS} runs with random faults, and recovers after each`, (t) => {
     let elections = 0;
     let commits = 0;
     for (let seed = 1; seed <= SEEDS; seed++) {
@@ -53,7 +56,7 @@ describe('sharding: the model', () => {
     ['C-1', 'a follower', 1_030],
     ['C-1', 'a non-voter', 1_030],
   ] as const) {
-    it(`${id}: ${victim} is killed: all shards are served within ${limitMs} ms, and those of others all the while`, (t) => {
+    it(`${id}: serves all shards within ${limitMs} ms after ${victim} is killed, and never interrupts the other shards`, (t) => {
       const times: number[] = [];
       for (let seed = 1; seed <= 30; seed++) times.push(killOne(seed, victim));
       times.sort((a, b) => a - b);
@@ -65,7 +68,7 @@ describe('sharding: the model', () => {
   for (const [mistake, seedsMax] of Object.entries(
     budget({ quick: {}, full: BUDGETS, long: { ...BUDGETS, ...RARE_BUDGETS } }),
   )) {
-    it(`finds the planted mistake ${mistake}`, () => {
+    it(`finds the planted bug ${mistake}`, () => {
       assert.ok(PLANTED.includes(mistake), 'the mistake is planted');
       const found = firstSeed(mistake, seedsMax);
       assert.ok(found !== undefined, `not found in ${seedsMax} seeds`);
@@ -73,7 +76,9 @@ describe('sharding: the model', () => {
   }
 });
 
-/** How long it took until all shards were served again. Throws when one that did not have to move was not served for an instant. */
+/**
+ * Returns the time until all shards were served again. Throws if a shard that did not have to move was ever unserved.
+ */
 function killOne(seed: number, victim: 'the leader' | 'a follower' | 'a non-voter'): number {
   const cluster = new Cluster({ seed });
   cluster.quiet();
@@ -103,7 +108,7 @@ function firstSeed(mistake: string, budget: number): number | undefined {
     try {
       runSeed({ seed, ...plant(mistake) });
     } catch {
-      return seed; // An invariant has spoken, which is what is asked for here.
+      return seed; // An invariant was violated, which is the expected result here.
     }
   }
   return undefined;

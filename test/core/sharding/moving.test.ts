@@ -11,22 +11,24 @@ const AB = [
 ] as const;
 const ABC = [...AB, ['c', 1]] as const;
 
-/** Leads; the map gives `a` and `b` three shards each. */
+/** Returns a leader whose map gives `a` and `b` three shards each. */
 function leaderOfTwo(options: ConstructorParameters<typeof Rig>[0] = {}): Rig {
   const rig = new Rig(options);
   rig.propose(AB, [0, 0, 0, 1, 1, 1]).commit();
   return rig.lead().hear('b');
 }
 
-/** The same with `c` waiting for a share: a proposal that `a` and `b` lose one shard each by is applied. */
+/**
+ * Like `leaderOfTwo`, but `c` has joined, and a proposal that takes one shard each from `a` and `b` has been applied.
+ */
 function withNewcomer(): Rig {
   const rig = leaderOfTwo().hear('c');
   rig.applyAppended();
   return rig;
 }
 
-describe('sharding: forming', () => {
-  it('a lone voter has its map 150 ms after it is ready, in one round', () => {
+describe('sharding: cluster formation', () => {
+  it('a sole voter gets its map in one round, 150 ms after it is ready', () => {
     const rig = new Rig().lead();
     rig.pass(149);
     assert.equal(rig.unapplied, undefined);
@@ -36,7 +38,7 @@ describe('sharding: forming', () => {
     assert.deepEqual(rig.served(), [0, 1, 2, 3, 4, 5]);
   });
 
-  it('a first map waits until the cluster has gathered, and then gives everyone a share', () => {
+  it('the first map waits until nodes stop arriving, and then gives each a share', () => {
     const rig = new Rig().lead();
     rig.pass(100).hear('c').pass(100).hear('b').pass(100).hear('c').pass(49);
     assert.equal(rig.unapplied, undefined);
@@ -44,7 +46,7 @@ describe('sharding: forming', () => {
     assert.equal(ownersOf(rig.applyAppended()), 'aabbcc');
   });
 
-  it('and does not wait for ever: 500 ms after the first of them', () => {
+  it('the first map waits at most 500 ms after the first node arrives', () => {
     const rig = new Rig({ config: { shardCount: 60 } }).lead();
     const names = ['b', 'c', 'd', 'e', 'f', 'g'];
     for (const name of names) {
@@ -54,7 +56,7 @@ describe('sharding: forming', () => {
     assert.ok(rig.unapplied?.kind === 'shardPropose');
   });
 
-  it('a leader with --no-shards waits for somebody to give shards to', () => {
+  it('a leader with --no-shards waits for a node that can take shards', () => {
     const rig = new Rig({ config: { wantsShards: false } }).lead();
     rig.pass(2_000).hear('b').pass(149);
     assert.equal(rig.unapplied, undefined);
@@ -62,7 +64,7 @@ describe('sharding: forming', () => {
     assert.equal(ownersOf(rig.applyAppended()), 'bbbbbb');
   });
 
-  it('worker ids begin at 2 and rise in the order of node ids', () => {
+  it('worker IDs start at 2 and increase in node ID order', () => {
     const rig = new Rig().lead().hear('c').hear('b');
     rig.pass(151);
     const command = rig.applyAppended();
@@ -75,7 +77,7 @@ describe('sharding: forming', () => {
 });
 
 describe('sharding: moving shards', () => {
-  it('O-17: commits when every loser has acknowledged this version with its boot, the leader itself included', () => {
+  it("O-17: a map is committed once every losing boot, including the leader's, has acknowledged its version", () => {
     const rig = withNewcomer();
     const version = rig.lastIndex;
     assert.equal(rig.machine.pendingVersion, version);
@@ -86,7 +88,7 @@ describe('sharding: moving shards', () => {
     assert.deepEqual(rig.appended(), [{ kind: 'shardCommit', term: rig.term, version }]);
   });
 
-  it('O-17: an acknowledgement of another boot counts for nothing', () => {
+  it('O-17: an acknowledgement from another boot is ignored', () => {
     const rig = withNewcomer();
     const version = rig.lastIndex;
     rig.step({ kind: 'released', version });
@@ -94,7 +96,7 @@ describe('sharding: moving shards', () => {
     assert.equal(rig.unapplied, undefined);
   });
 
-  it('O-17: nor does it under a new leader that hears the other boot first', () => {
+  it('O-17: an acknowledgement from another boot is ignored even if that boot reaches a new leader first', () => {
     const rig = withNewcomer();
     const version = rig.lastIndex;
     rig.follow('z').lead().hear('c');
@@ -103,14 +105,14 @@ describe('sharding: moving shards', () => {
     assert.equal(rig.unapplied, undefined);
   });
 
-  it('O-17: a loser that is gone need not acknowledge', () => {
+  it('O-17: a losing owner that is gone does not need to acknowledge', () => {
     const rig = withNewcomer();
     rig.step({ kind: 'released', version: rig.lastIndex });
     rig.receive({ kind: 'release', node: node('b'), boot: boot(1) });
     assert.equal(rig.appended()[0]?.kind, 'shardCommit');
   });
 
-  it('O-17: ConfirmShardMap is the same acknowledgement, and says which version is wanted', () => {
+  it('O-17: ConfirmShardMap counts as the same acknowledgement, and returns the expected version', () => {
     const rig = withNewcomer();
     const version = rig.lastIndex;
     rig.step({ kind: 'released', version });
@@ -122,7 +124,7 @@ describe('sharding: moving shards', () => {
     assert.equal(rig.appended()[0]?.kind, 'shardCommit');
   });
 
-  it('O-18: a silent owner keeps its shards until it is gone, and the proposal goes out that very moment', () => {
+  it('O-18: a silent owner keeps its shards until it is gone, at which point a map is proposed immediately', () => {
     const rig = leaderOfTwo();
     const grantedAt = rig.now;
     rig.pass(grantedAt + W - rig.now - 0.1);
@@ -133,7 +135,7 @@ describe('sharding: moving shards', () => {
     assert.equal(rig.appended()[0]?.kind, 'shardCommit', 'nobody is left to be waited for');
   });
 
-  it('O-18: what others lose is planned around a silent owner', () => {
+  it('O-18: other moves are planned around a silent owner', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     rig.lead({ isReady: false }).pass(400);
@@ -147,7 +149,7 @@ describe('sharding: moving shards', () => {
     assert.ok(plan.includes('d'));
   });
 
-  it('O-19: a new leader gives its predecessor 150 ms, or until liveness calls it dead', () => {
+  it('O-19: a new leader waits 150 ms for its predecessor, or until liveness declares it dead', () => {
     const start = (): Rig => {
       const rig = new Rig();
       rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
@@ -163,7 +165,7 @@ describe('sharding: moving shards', () => {
     assert.ok(ownersOf(told.unapplied).length > 0 && !ownersOf(told.unapplied).includes('c'));
   });
 
-  it('O-20: after 500 ms the overdue loser keeps its shards and the others’ move at once', () => {
+  it('O-20: after 500 ms, an overdue owner keeps its shards and the other shards move immediately', () => {
     const rig = new Rig({ config: { shardCount: 8 } });
     rig.propose(AB, [0, 0, 0, 0, 1, 1, 1, 1]).commit();
     rig.lead().hear('b').hear('c');
@@ -182,7 +184,7 @@ describe('sharding: moving shards', () => {
     assert.equal(rig.appended()[0]?.kind, 'shardCommit');
   });
 
-  it('O-20: a leader whose own application is late keeps its shards, and tries again later', () => {
+  it('O-20: a leader whose own application is late keeps its shards, and retries later', () => {
     const rig = leaderOfTwo();
     rig.hear('c').applyAppended();
     const first = rig.lastIndex;
@@ -193,7 +195,7 @@ describe('sharding: moving shards', () => {
     assert.deepEqual(rig.served().length, 3, 'O-6: served again at once');
   });
 
-  it('O-21: an inherited proposal that still fits is resumed, its time to acknowledge counted from readiness', () => {
+  it('O-21: an inherited proposal that is still valid is resumed, with the acknowledgement timeout starting at readiness', () => {
     const rig = new Rig();
     rig.propose(AB, [0, 0, 0, 1, 1, 1]).commit();
     const plan = proposal(ABC, [2, 0, 0, 2, 1, 1]);
@@ -211,7 +213,7 @@ describe('sharding: moving shards', () => {
     assert.deepEqual(rig.unapplied, { kind: 'shardCommit', term: rig.term, version });
   });
 
-  it('O-21: an inherited proposal that no longer fits is superseded', () => {
+  it('O-21: an inherited proposal that is no longer valid is superseded', () => {
     const rig = new Rig();
     rig.propose(AB, [0, 0, 0, 1, 1, 1]).commit();
     rig.apply(proposal(ABC, [2, 0, 0, 2, 1, 1]));
@@ -220,7 +222,7 @@ describe('sharding: moving shards', () => {
     assert.equal(ownersOf(rig.unapplied), 'aaabbb', 'c is not there');
   });
 
-  it('O-21: acknowledgements are per leadership: a new one begins with none', () => {
+  it('O-21: acknowledgements do not carry over to a new leadership', () => {
     const rig = withNewcomer();
     const version = rig.lastIndex;
     rig.hear('b', { releasedVersion: version }).step({ kind: 'released', version });
@@ -232,7 +234,7 @@ describe('sharding: moving shards', () => {
     assert.deepEqual(rig.appended(), [commit]);
   });
 
-  it('O-22: nothing is appended before the log is applied', () => {
+  it('O-22: nothing is appended until the log has been applied', () => {
     const rig = leaderOfTwo().step({ kind: 'logSettled', settled: false });
     rig.hear('c').pass(1_000);
     assert.equal(rig.machine.stats.proposals, 0);
@@ -240,7 +242,7 @@ describe('sharding: moving shards', () => {
     assert.equal(rig.machine.stats.proposals, 1);
   });
 
-  it('O-22: one map entry is on its way at most; an append that is refused is asked for again after 50 ms', () => {
+  it('O-22: at most one map entry is in flight, and a refused append is retried after 50 ms', () => {
     const rig = leaderOfTwo().hear('c');
     assert.equal(rig.appended().length, 1);
     rig.hear('d').pass(49);
@@ -251,7 +253,7 @@ describe('sharding: moving shards', () => {
     assert.equal(rig.appended().length, 0, 'this one is in the log');
   });
 
-  it('O-22: newcomers cost at most 5 maps in a burst and 5 a second', () => {
+  it('O-22: new nodes cause at most 5 maps in a burst and 5 maps per second', () => {
     const rig = new Rig({ config: { shardCount: 400 } });
     rig.propose([['a', 1]], new Array(400).fill(0)).commit();
     rig.lead();
@@ -269,7 +271,7 @@ describe('sharding: moving shards', () => {
     assert.ok(rig.machine.stats.proposals >= 12 && rig.machine.stats.proposals <= 15, `${rig.machine.stats.proposals}`);
   });
 
-  it('O-22: plans are 20 ms apart, deaths included', () => {
+  it('O-22: plans are at least 20 ms apart, even after failures', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     rig.lead().hear('b').hear('c');
@@ -282,7 +284,7 @@ describe('sharding: moving shards', () => {
     assert.equal(ownersOf(rig.unapplied), 'aaaaaa');
   });
 
-  it('O-23: a node that drains loses everything by acknowledging, and is a member all the while', () => {
+  it('O-23: a draining node gives up all its shards by acknowledging, and keeps its lease throughout', () => {
     const rig = leaderOfTwo().hear('b', { wantsShards: false });
     assert.equal(ownersOf(rig.applyAppended()), 'aaaaaa');
     const version = rig.lastIndex;
@@ -291,7 +293,7 @@ describe('sharding: moving shards', () => {
     assert.equal(rig.unapplied?.kind, 'shardCommit');
   });
 
-  it('O-23: a leader that drains gives its own shards away first', () => {
+  it('O-23: a draining leader hands over its own shards first', () => {
     const rig = leaderOfTwo().step({ kind: 'drain' });
     assert.equal(ownersOf(rig.applyAppended()), 'bbbbbb');
     rig.step({ kind: 'released', version: rig.lastIndex });
@@ -299,7 +301,7 @@ describe('sharding: moving shards', () => {
     assert.equal(rig.events('drained').length, 1);
   });
 
-  it('O-23: a leader that is alone is as drained as it can be', () => {
+  it('O-23: a leader with no other nodes counts as drained', () => {
     const rig = new Rig().lead();
     rig.pass(151);
     rig.applyAppended();
@@ -308,7 +310,7 @@ describe('sharding: moving shards', () => {
     assert.ok(rig.told.some((event) => event.kind === 'drained'));
   });
 
-  it('SO-7: deposed leaders write nothing: a command of another term is dropped', () => {
+  it("SO-7: a command from a deposed leader's term is dropped", () => {
     const rig = leaderOfTwo();
     const late = proposal(AB, [1, 1, 1, 1, 1, 1], 1 as Term);
     rig.step({ kind: 'applied', index: index(50), term: rig.term, command: late });

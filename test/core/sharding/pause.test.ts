@@ -1,4 +1,4 @@
-/** While voluntary moves are paused, only shards of owners that are gone or leave get another owner. */
+/** Tests that, while voluntary moves are paused, shards move only if their owner is gone or leaving. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Boot } from '../../../src/model/ids.ts';
@@ -9,7 +9,7 @@ import { node, Rig } from './rig.ts';
 const ABC = ['a', 'b', 'c'].map((name): [string, number] => [name, 1]);
 
 describe('a pause', () => {
-  it('keeps a newcomer without shards until it ends', () => {
+  it('withholds shards from a new node until it ends', () => {
     const rig = new Rig();
     rig.propose(ABC.slice(0, 2), [0, 0, 0, 1, 1, 1]).commit();
     rig.step({ kind: 'paused', active: true });
@@ -21,7 +21,7 @@ describe('a pause', () => {
     assert.deepEqual([...proposal.ownerOf].sort(), [0, 0, 1, 1, 2, 2]);
   });
 
-  it('lets a drained owner give its shards away', () => {
+  it('lets a draining owner hand over its shards', () => {
     const rig = new Rig();
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     rig.lead().hear('b').hear('c');
@@ -34,7 +34,7 @@ describe('a pause', () => {
     );
   });
 
-  it('takes none from those who have them when others must move, with a cap on moves too', () => {
+  it('takes no shards from remaining owners when other shards must move, even with a move cap', () => {
     const pair = (name: string): { node: ReturnType<typeof node>; boot: Boot } => ({
       node: node(name),
       boot: 1 as Boot,

@@ -1,4 +1,4 @@
-/** docs/ownership.md section 10: the report on a plan that operators get before it is carried out. */
+/** Tests the report that operators receive about a plan before it is executed. See docs/ownership.md section 10. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeId } from '../../../src/model/ids.ts';
@@ -10,7 +10,9 @@ import { explainPlan } from '../../../src/core/sharding/plan-report.ts';
 import type { NodeTraits } from '../../../src/core/sharding/targets.ts';
 import { boot, index, node } from './rig.ts';
 
-/** `aabbcc`: who owns each shard; more words: their standbys. */
+/**
+ * Builds a map from a string such as `aabbcc`, which gives the owner of each shard. Further strings give the standbys.
+ */
 function mapOf(ownerOf: string, ...standbys: readonly string[]): ShardMap {
   const names = [...new Set([...ownerOf, ...standbys.join('')])].sort();
   const column = (letters: string): Uint16Array => Uint16Array.from(letters, (letter) => names.indexOf(letter));
@@ -55,7 +57,7 @@ function report(active: ShardMap | undefined, given: Given): ShardPlanReport {
   return made;
 }
 
-/** `c>d 2 death (8 9)`, and ` 1 to standbys` where some are. */
+/** Formats each move as `c>d 2 death (8 9)`, adding `1 to standbys` if any shards go to standbys. */
 function moves({ moves: all }: ShardPlanReport): string[] {
   return all.map(({ from, to, reason, count, toStandby, examples }) => {
     const promoted = toStandby > 0 ? `, ${toStandby} to standbys` : '';
@@ -63,8 +65,8 @@ function moves({ moves: all }: ShardPlanReport): string[] {
   });
 }
 
-describe('sharding: the report of a plan', () => {
-  it('of a first map: everything is new, nothing is taken from anybody', () => {
+describe('sharding: the plan report', () => {
+  it('shows all shards of a first map as new', () => {
     const made = report(undefined, { takers: 'ab' });
     assert.deepEqual(moves(made), ['>a 3 new (0 1 2)', '>b 3 new (3 4 5)']);
     assert.deepEqual([made.mapVersion, made.shardCount, made.nextShardCount, made.moved, made.fewest], [0, 6, 0, 6, 6]);
@@ -72,7 +74,7 @@ describe('sharding: the report of a plan', () => {
     assert.equal(explainPlan({ active: undefined, request: { ...requestOfNobody } }), undefined);
   });
 
-  it('of no change: nothing moves, and no map is needed', () => {
+  it('shows no moves and no maps if nothing changes', () => {
     const made = report(mapOf('aabbcc'), { takers: 'abc' });
     assert.deepEqual([made.moves, made.moved, made.fewest, made.steps, made.mapVersion], [[], 0, 0, 0, 7]);
     assert.deepEqual(made.nodes[0], {
@@ -88,7 +90,7 @@ describe('sharding: the report of a plan', () => {
     });
   });
 
-  it('of a death and of a newcomer: who gets what, and why; larger groups first', () => {
+  it('shows the destination and reason of moves after a failure or a join, largest group first', () => {
     const dead = report(mapOf('aaabbbccc'), { takers: 'abd' });
     assert.deepEqual(moves(dead), ['c>d 3 death (6 7 8)']);
     assert.deepEqual(
@@ -116,7 +118,7 @@ describe('sharding: the report of a plan', () => {
     );
   });
 
-  it('of a drain and of an exclusion: each by its name', () => {
+  it('distinguishes a drain from an exclusion', () => {
     const drained = report(mapOf('aabbcc'), { takers: 'ab', leaving: 'c' });
     assert.deepEqual(moves(drained), ['c>a 1 drain (4)', 'c>b 1 drain (5)']);
     assert.deepEqual([drained.moved, drained.fewest], [2, 2]);
@@ -124,7 +126,7 @@ describe('sharding: the report of a plan', () => {
     assert.deepEqual(moves(excluded), ['c>a 1 excluded (4)', 'c>b 1 excluded (5)']);
   });
 
-  it('of rules: pins and places to be avoided, and pins on nodes that are not here', () => {
+  it('covers pins, avoid rules, and pins to absent nodes', () => {
     const pinned = report(mapOf('aaabbb'), {
       takers: 'ab',
       settings: { pins: [{ from: 0, to: 0, node: node('b') }] },
@@ -147,7 +149,7 @@ describe('sharding: the report of a plan', () => {
     ]);
   });
 
-  it('of a new node in a rolling update: nothing moves to it, and why', () => {
+  it('explains why nothing moves to a new node during a rolling update', () => {
     const deployed = (name: string, startedMs: number): NodeTraits => ({
       weight: 1,
       zone: '',
@@ -163,13 +165,13 @@ describe('sharding: the report of a plan', () => {
     assert.deepEqual([rests.moved, rests.notes], [2, []]);
   });
 
-  it('in a pause: what will move after it, and that it waits', () => {
+  it('shows what will move after a pause, and notes that moves are paused', () => {
     const made = report(mapOf('aaabbb'), { takers: 'abc', request: { isPaused: true } });
     assert.equal(made.moved, 2);
     assert.match(made.notes.join(), /^moves are paused/);
   });
 
-  it('of standbys: how many are new, how many for the zones, and who of them becomes owner', () => {
+  it('counts new standbys, standbys changed for zones, and standbys that become owners', () => {
     const zones = new Map(
       [...'abcd'].map((name) => [name, { weight: 1, zone: name < 'c' ? 'x' : 'y' } as NodeTraits] as const),
     );
@@ -203,7 +205,7 @@ describe('sharding: the report of a plan', () => {
     ]);
   });
 
-  it('of a cap on moves: so many maps, deaths not counted', () => {
+  it('counts the maps needed under a move cap, which does not apply to failures', () => {
     const capped = (moveCap: number): number =>
       report(mapOf('aaaaaabbbbbb'), { takers: 'abcd', settings: { moveCap } }).steps;
     assert.deepEqual([capped(0), capped(1), capped(4), capped(6), capped(7)], [1, 6, 2, 1, 1]);
@@ -211,7 +213,7 @@ describe('sharding: the report of a plan', () => {
     assert.equal(report(mapOf('aabb'), { takers: 'ab', settings: { moveCap: 1 } }).steps, 0);
   });
 
-  it('of another number of shards: those of both are counted', () => {
+  it('counts the shards of both numberings during a resize', () => {
     const made = report(mapOf('aaabbb'), { takers: 'ab', request: { nextShardCount: 4 } });
     assert.deepEqual([made.shardCount, made.nextShardCount, made.moved, made.fewest], [6, 4, 4, 4]);
     assert.ok(made.moves.every(({ reason, from }) => reason === 'new' && from === ''));
@@ -224,7 +226,7 @@ describe('sharding: the report of a plan', () => {
     );
   });
 
-  it('of weights and costs: shares by weight; with costs the fewest is a bound', () => {
+  it('divides shards by weight, and gives only a bound for the minimum number of moves with costs', () => {
     const heavy = report(mapOf('aaaabbbb'), { takers: 'ab', settings: { nodeWeights: new Map([[node('a'), 3]]) } });
     assert.deepEqual(
       heavy.nodes.map(({ weight, after }) => [weight, after]),
@@ -246,7 +248,7 @@ describe('sharding: the report of a plan', () => {
     assert.equal(costly.nodes[0]?.after, 1, 'the dear one alone');
   });
 
-  it('odd shards are where they save a move', () => {
+  it('leaves remainder shards where they save a move', () => {
     const made = report(mapOf('aabbbccc'), { takers: 'abc' });
     assert.deepEqual([made.moved, made.fewest], [0, 0]);
     const less = report(mapOf('aaaabbbc'), { takers: 'abc' });

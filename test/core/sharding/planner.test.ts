@@ -27,7 +27,7 @@ function loadsOf({ owners, ownerOf }: Plan): number[] {
   return [...countLoads(ownerOf, owners.length)];
 }
 
-/** Shards whose owner is another process than before. */
+/** Counts the shards that are owned by a different process than before. */
 function moves(before: Plan, after: Plan): number {
   const key = (map: Plan, shard: number): string => {
     const owner = map.owners[map.ownerOf[shard] as number] as Owner;
@@ -44,7 +44,10 @@ interface Situation {
   readonly candidates: readonly OwnerPair[];
 }
 
-/** Any map, however uneven, with owners that stay, are pinned, are gone or came back with another boot, and newcomers. */
+/**
+ * Generates arbitrary, possibly uneven maps with new nodes and with owners that stay, are pinned, are gone or have
+ * restarted.
+ */
 const situations: fc.Arbitrary<Situation> = fc
   .record({
     ownerOf: fc.array(fc.nat(7), { minLength: 1, maxLength: 40 }),
@@ -75,8 +78,9 @@ function planFor(situation: Situation): Plan {
 }
 
 /**
- * The fewest moves that any even assignment needs, by trying every choice of who gets the odd shards. A candidate stays with what it
- * has up to its share; everything else moves. A reborn process counts as staying: the plan may only prefer it.
+ * Computes the minimum number of moves for any even assignment by trying every distribution of the remainder shards. A
+ * candidate keeps its shards up to its share, and all other shards move. A restarted process counts as staying, because
+ * the plan can only prefer it.
  */
 function fewestMoves(situation: Situation): number {
   const { shardCount, before, pinned, candidates } = situation;
@@ -105,7 +109,7 @@ function fewestMoves(situation: Situation): number {
   return shardCount - stay - most;
 }
 
-/** Shards that changed their node, so that a reborn process that keeps its shards has moved none. */
+/** Counts the shards that changed their node. Shards that a restarted process keeps do not count as moved. */
 function nodeMoves(before: Plan, after: Plan): number {
   const nameOf = (map: Plan, shard: number): string | undefined => map.owners[map.ownerOf[shard] as number]?.node;
   return Array.from(before.ownerOf, (_, shard) => nameOf(before, shard) === nameOf(after, shard)).filter((x) => !x)
@@ -113,17 +117,17 @@ function nodeMoves(before: Plan, after: Plan): number {
 }
 
 describe('sharding: the planner', () => {
-  it('deals an empty map out evenly, the odd shards to the first by node id', () => {
+  it('distributes an empty map evenly, giving the remainder shards to the lowest node IDs', () => {
     assert.deepEqual(loadsOf(plan({ shardCount: 10_000, candidates: names(3) })), [3334, 3333, 3333]);
     assert.deepEqual(loadsOf(plan({ shardCount: 3, candidates: names(5) })), [1, 1, 1, 0, 0]);
   });
 
-  it('has no plan when there is nobody to give anything to', () => {
+  it('returns no plan if there are no candidates', () => {
     const request = { shardCount: 5, previous: undefined, pinned: new Set<number>(), promised: [], lastWorkerId: 2 };
     assert.equal(planShards({ ...request, candidates: [] }), undefined);
   });
 
-  it('moves no more than balance asks for, by comparison with every even assignment', () => {
+  it('moves no more shards than balancing requires, compared with every even assignment', () => {
     fc.assert(
       fc.property(situations, (situation) => {
         assert.equal(nodeMoves(situation.before, planFor(situation)), fewestMoves(situation));
@@ -132,7 +136,7 @@ describe('sharding: the planner', () => {
     );
   });
 
-  it('leaves loads within one of each other, and pinned owners with exactly what they had', () => {
+  it('keeps loads within one shard of each other, and leaves pinned owners unchanged', () => {
     fc.assert(
       fc.property(situations, (situation) => {
         const after = planFor(situation);
@@ -154,7 +158,7 @@ describe('sharding: the planner', () => {
     );
   });
 
-  it('gives the same answer to the same question, with loads counted before or not, and is content with its own', () => {
+  it('is deterministic with or without precomputed loads, and does not change its own plan', () => {
     fc.assert(
       fc.property(situations, (situation) => {
         const after = planFor(situation);
@@ -172,7 +176,7 @@ describe('sharding: the planner', () => {
     );
   });
 
-  it('keeps owners sorted by node id, each node once, each worker id once', () => {
+  it('keeps owners sorted by node ID, with unique nodes and worker IDs', () => {
     fc.assert(
       fc.property(situations, (situation) => {
         const { owners } = planFor(situation);
@@ -184,7 +188,7 @@ describe('sharding: the planner', () => {
     );
   });
 
-  it('one node of 50 out moves its share, and in again moves a share back', () => {
+  it("moves only one node's share when one of 50 nodes leaves or returns", () => {
     const full = plan({ shardCount: 10_000, candidates: names(50) });
     const rest = names(50).slice(0, 49);
     const out = plan({ shardCount: 10_000, previous: full, candidates: rest });
@@ -193,7 +197,7 @@ describe('sharding: the planner', () => {
     assert.equal(moves(out, back), 200);
   });
 
-  it('a restarted process inherits the shards of its older boot, under another worker id', () => {
+  it('gives a restarted process the shards of its previous boot, with a new worker ID', () => {
     const before = plan({ shardCount: 9, candidates: [pair('a'), pair('b'), pair('c')] });
     const reborn = [pair('a'), pair('b', 2), pair('c')];
     const after = plan({ shardCount: 9, previous: before, candidates: reborn, lastWorkerId: 4 });
@@ -205,7 +209,7 @@ describe('sharding: the planner', () => {
     );
   });
 
-  it('hands out each worker id once around, and skips those in use on the next round', () => {
+  it('assigns each worker ID once before wrapping around, and then skips those in use', () => {
     const before = plan({ shardCount: 4, candidates: [pair('a')], lastWorkerId: 16_381 });
     assert.equal(before.owners[0]?.workerId, 16_382);
     const after = plan({
@@ -222,7 +226,7 @@ describe('sharding: the planner', () => {
     assert.equal(third.owners[1]?.workerId, 3, 'a and b are still in the map it replaces');
   });
 
-  it('a process keeps the worker id that an abandoned map had promised it', () => {
+  it('lets a process keep the worker ID that an abandoned map assigned to it', () => {
     const promised = [{ ...pair('b'), workerId: 7 }];
     const made = plan({ shardCount: 2, candidates: [pair('a'), pair('b')], promised, lastWorkerId: 7 });
     assert.deepEqual(

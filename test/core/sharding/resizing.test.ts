@@ -1,4 +1,4 @@
-/** docs/ownership.md section 10: the number of shards changes with both numberings live. */
+/** Tests changing the number of shards while both numberings are live. See docs/ownership.md section 10. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex } from '../../../src/model/ids.ts';
@@ -10,7 +10,7 @@ import { index, Rig, shard } from './rig.ts';
 
 const W = leaderWaitMs(shardingConfig());
 
-/** Leads; the map gives `a` and `b` three of six shards each. */
+/** Returns a leader whose map gives `a` and `b` three of the six shards each. */
 function leaderOfTwo(): Rig {
   const rig = new Rig();
   rig
@@ -33,11 +33,11 @@ function configure(rig: Rig, fields: Partial<ShardSettings>): void {
     expects: settings.version,
     settings: { ...settings, ...fields },
   });
-  // Plans keep their distance (O-22).
+  // Wait for the minimum interval between plans (O-22).
   rig.pass(25);
 }
 
-/** Places in the columns of the map that are served here, with their epochs. */
+/** Returns the map slots that this node serves, with their epochs. */
 function servedSlots(rig: Rig): [slot: number, epoch: LogIndex][] {
   const map = rig.machine.activeMap();
   return Array.from({ length: map === undefined ? 0 : slotCount(map) }, (_, slot) => slot).flatMap((slot) => {
@@ -50,7 +50,7 @@ function slots(rig: Rig): number[] {
   return servedSlots(rig).map(([slot]) => slot);
 }
 
-/** Both numberings live: six shards and four. */
+/** Returns a leader with both numberings live, one with six shards and one with four. */
 function begun(): Rig {
   const rig = leaderOfTwo();
   configure(rig, { shardCount: 6, nextShardCount: 4 });
@@ -60,8 +60,8 @@ function begun(): Rig {
   return rig.hear('b', { appliedIndex: rig.lastIndex });
 }
 
-describe('sharding: another number of shards', () => {
-  it('gives the next shards owners without taking any of the older ones', () => {
+describe('sharding: resizing', () => {
+  it('assigns owners to the new shards without moving any old ones', () => {
     const rig = begun();
     const map = rig.machine.activeMap();
     assert.deepEqual([map?.shardCount, map?.nextShardCount], [6, 4]);
@@ -73,7 +73,7 @@ describe('sharding: another number of shards', () => {
     );
   });
 
-  it('done: the older end by proposal, release and commit, and the next ones are served throughout, under their epochs', () => {
+  it('retires the old shards by proposal, release and commit when done, and serves the new ones throughout', () => {
     const rig = begun();
     configure(rig, { shardCount: 4, nextShardCount: 0 });
     rig.applyAppended();
@@ -96,7 +96,7 @@ describe('sharding: another number of shards', () => {
     assert.deepEqual(rig.of('start'), [], 'nothing begins anew');
   });
 
-  it('taken back: the next ones end, and the older ones go on as they were', () => {
+  it('retires the new shards when canceled, and leaves the old ones unchanged', () => {
     const rig = begun();
     configure(rig, { nextShardCount: 0 });
     rig.applyAppended();
@@ -111,7 +111,7 @@ describe('sharding: another number of shards', () => {
     ]);
   });
 
-  it('begun anew after it was taken back, the epochs are new ones: a token of the first time is stale', () => {
+  it('uses new epochs when restarted after a cancellation, so tokens from the first attempt are stale', () => {
     const rig = begun();
     configure(rig, { nextShardCount: 0 });
     rig.applyAppended();
@@ -126,7 +126,7 @@ describe('sharding: another number of shards', () => {
     assert.ok(epochs.length === 2 && epochs.every((epoch) => epoch > 5));
   });
 
-  it('O-18: a numbering does not end while an owner is silent, and does when that is gone', () => {
+  it('O-18: does not retire a numbering while an owner is silent, but does once it is gone', () => {
     const rig = begun();
     rig.pass(350);
     configure(rig, { shardCount: 4, nextShardCount: 0 });
@@ -136,7 +136,7 @@ describe('sharding: another number of shards', () => {
     assert.equal((rig.unapplied as ShardCommand | undefined)?.kind, 'shardPropose');
   });
 
-  it('the state machine admits no number of shards that was not agreed on', () => {
+  it('rejects a shard count that was not configured', () => {
     const rig = leaderOfTwo();
     const version = rig.machine.activeMap()?.version;
     rig.propose(
@@ -161,7 +161,7 @@ describe('sharding: another number of shards', () => {
 });
 
 describe('sharding: settings', () => {
-  it('of two changes made from the same settings the first counts', () => {
+  it('the first of two changes based on the same settings version wins', () => {
     const rig = leaderOfTwo();
     const { settings } = rig.machine;
     const change = { kind: 'shardConfigure', term: rig.term, expects: settings.version } as const;
@@ -171,7 +171,7 @@ describe('sharding: settings', () => {
     assert.deepEqual([rig.machine.settings.moveCap, rig.machine.settings.version], [7, first]);
   });
 
-  it('a worker id rests for its quarantine by the time of the log, which never goes back, and through a snapshot', () => {
+  it('a worker ID is quarantined by monotonic log time, even across a snapshot', () => {
     const rig = new Rig();
     const both = [
       { node: 'a', workerId: 2 },
@@ -195,7 +195,7 @@ describe('sharding: settings', () => {
     assert.ok(propose([both[0] as (typeof both)[0]], 11 * hour), 'b is out, and its id rests');
     const again = [both[0] as (typeof both)[0], { node: 'c', workerId: 3 }];
     assert.ok(!propose(again, 11 * hour + hour - 1));
-    // A leader whose clock is behind does not turn the time back, and neither does a restart from a snapshot.
+    // Neither a leader whose clock is behind nor a restart from a snapshot moves the time backwards.
     rig.step({ kind: 'imageInstalled', index: index(rig.lastIndex), image: rig.machine.image() });
     assert.ok(!propose(again, 5 * hour));
     assert.ok(propose(again, 12 * hour));

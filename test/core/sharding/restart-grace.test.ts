@@ -1,4 +1,7 @@
-/** `--restart-grace`: a node that stops in order and returns soon keeps its shards. docs/ownership.md section 5. */
+/**
+ * Tests `--restart-grace`, with which a node that stops gracefully and returns soon keeps its shards. See
+ * docs/ownership.md section 5.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { boot, index, node, ownersOf, Rig } from './rig.ts';
@@ -10,7 +13,7 @@ const ABC = [
   ['c', 1],
 ] as const;
 
-/** `a` leads, and `b` has just stopped in order. */
+/** Returns a cluster in which `a` is the leader and `b` has just stopped gracefully. */
 function withoutB(restartGraceMs = GRACE_MS): Rig {
   const rig = new Rig({ config: { restartGraceMs } });
   rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
@@ -18,13 +21,13 @@ function withoutB(restartGraceMs = GRACE_MS): Rig {
   return rig.receive({ kind: 'release', node: node('b'), boot: boot(1) });
 }
 
-/** `c` lives on for so long, unless a map is proposed. */
+/** Runs for `ms` while `c` keeps renewing, or until a map is proposed. */
 function wait(rig: Rig, ms: number): void {
   for (const end = rig.now + ms; rig.now < end && rig.unapplied === undefined; ) rig.pass(50).hear('c');
 }
 
-describe('a node that stops in order', () => {
-  it('keeps its shards for the grace, and has them all when it is back, under new epochs', () => {
+describe('a node that stops gracefully', () => {
+  it('keeps its shards during the grace period, and owns all of them with new epochs when it returns', () => {
     const rig = withoutB();
     wait(rig, GRACE_MS - 500);
     assert.equal(rig.unapplied, undefined);
@@ -37,7 +40,7 @@ describe('a node that stops in order', () => {
     assert.equal(map?.owners[1]?.boot, 2);
   });
 
-  it('is not taken for back before it has caught up', () => {
+  it('does not count as returned until it has caught up', () => {
     const rig = withoutB();
     rig.hear('b', { boot: boot(2), appliedIndex: index(0) });
     wait(rig, 500);
@@ -46,7 +49,7 @@ describe('a node that stops in order', () => {
     assert.equal(ownersOf(rig.unapplied), 'aabbcc');
   });
 
-  it('loses them when the grace is over', () => {
+  it('loses its shards when the grace period ends', () => {
     const rig = withoutB();
     const leftAt = rig.now;
     wait(rig, GRACE_MS + 500);
@@ -54,11 +57,11 @@ describe('a node that stops in order', () => {
     assert.ok(rig.now - leftAt >= GRACE_MS && rig.now - leftAt <= GRACE_MS + 51);
   });
 
-  it('loses them at once without one', () => {
+  it('loses its shards immediately if there is no grace period', () => {
     assert.ok(!ownersOf(withoutB(0).unapplied).includes('b'));
   });
 
-  it('and one that dies has none', () => {
+  it('differs from a node that crashes, which gets no grace period', () => {
     const rig = new Rig({ config: { restartGraceMs: GRACE_MS } });
     rig.propose(ABC, [0, 0, 1, 1, 2, 2]).commit();
     rig.lead().hear('b').hear('c');

@@ -1,4 +1,7 @@
-/** Drives one Sharding by inputs, with an explicit clock; effects are collected by kind, and one step makes it the leader. */
+/**
+ * Drives a single Sharding instance with inputs and an explicit clock. It collects effects by kind, and can become the
+ * leader in one step.
+ */
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { Boot, LogIndex, NodeId, ShardId, Term } from '../../../src/model/ids.ts';
 import { type ShardingConfig, shardingConfig } from '../../../src/core/sharding/config.ts';
@@ -35,11 +38,11 @@ export class Rig {
   readonly id: NodeId;
   readonly boot: Boot;
   now: number;
-  /** Of the last step or tick. */
+  /** The effects of the last step or tick. */
   effects: ShardingEffect[] = [];
   /** The newest append that has not been applied. */
   #unapplied: ShardCommand | undefined;
-  /** Every event so far. */
+  /** All events so far. */
   readonly told: ShardingEvent[] = [];
   #term = 1 as Term;
   #last = 0;
@@ -73,7 +76,7 @@ export class Rig {
     return this;
   }
 
-  /** Lets time pass, acting on every deadline on the way. All effects are kept. */
+  /** Advances time, handling every deadline on the way and collecting all effects. */
   pass(ms: number): this {
     const end = this.now + ms;
     const gathered: ShardingEffect[] = [];
@@ -99,12 +102,12 @@ export class Rig {
     );
   }
 
-  /** Renewals that left in the last step. */
+  /** Returns the renewals sent in the last step. */
   renewals(): LeaseRenew[] {
     return this.of('sendToLeader').flatMap(({ message }) => (message.kind === 'renew' ? [message] : []));
   }
 
-  /** Answers that left in the last step. */
+  /** Returns the responses sent in the last step. */
   answers(): LeaseMessage[] {
     return this.of('sendToHolder').map(({ message }) => message);
   }
@@ -117,7 +120,7 @@ export class Rig {
     return this.step({ kind: 'received', message });
   }
 
-  /** What a holder of this name would send. Numbers rise by themselves. */
+  /** Builds a renewal from the named holder. Sequence numbers increase automatically. */
   renewal(from: string, fields: Partial<LeaseRenew> = {}): LeaseRenew {
     this.#seq += 1;
     return {
@@ -140,7 +143,7 @@ export class Rig {
     return this.receive(this.renewal(from, fields));
   }
 
-  /** Leader of `term`, ready unless said otherwise, with a lease that does not end by itself. */
+  /** Makes this node the leader of `term`. By default, it is ready and its lease does not expire. */
   lead(fields: Partial<Leadership> & { readonly leaseUntil?: number } = {}): this {
     const { leaseUntil, ...rest } = fields;
     this.#term = rest.term ?? ((this.#term + 1) as Term);
@@ -189,14 +192,14 @@ export class Rig {
     return this.#term;
   }
 
-  /** The log hands this command over at the next index. */
+  /** Applies a command at the next log index. */
   apply(command: ShardCommand): this {
     this.#last += 1;
     this.#unapplied = undefined;
     return this.step({ kind: 'applied', index: index(this.#last), term: command.term, command });
   }
 
-  /** Applies what was last asked to append, and says what it was. */
+  /** Applies and returns the most recently appended command. */
   applyAppended(): ShardCommand {
     const command = this.#unapplied;
     if (command === undefined) throw new Error('nothing was appended');
@@ -208,7 +211,7 @@ export class Rig {
     return this.#unapplied;
   }
 
-  /** Nodes that were said to be gone, in order. */
+  /** Returns the holders that were reported as gone, in order. */
   gone(): string[] {
     return this.told.flatMap((event) => (event.kind === 'holderGone' ? [`${event.node}${event.boot}`] : []));
   }
@@ -228,8 +231,7 @@ export class Rig {
     return this.apply({ kind: 'shardCommit', term, version: index(version) });
   }
 
-  /** A grant for the renewal that left last. */
-  /** By the same clock, unless the leader's says something else. */
+  /** Delivers a grant for the given renewal. The leader's time defaults to the local time. */
   grantFor(renew: LeaseRenew, leaderNow: number = this.now): this {
     const { node: holder, boot: itsBoot, seq } = renew;
     return this.receive({ kind: 'grant', node: holder, boot: itsBoot, seq, term: this.#term, leaderNow });
@@ -244,7 +246,7 @@ export class Rig {
     return this.now < this.machine.leaseUntil;
   }
 
-  /** Owners of the active map by shard. */
+  /** Returns the owner of each shard in the active map. */
   owners(): string {
     const map = this.machine.activeMap();
     return map === undefined ? '' : Array.from(map.ownerOf, (owner) => map.owners[owner]?.node ?? '?').join('');
@@ -265,7 +267,7 @@ export function proposal(
   };
 }
 
-/** Who gets what of a proposal, as one letter per shard. */
+/** Returns the owners in a proposal, as one letter per shard. */
 export function ownersOf(command: ShardCommand | undefined): string {
   if (command?.kind !== 'shardPropose') return '';
   return Array.from(command.ownerOf, (owner) => command.owners[owner]?.node ?? '?').join('');
@@ -276,7 +278,9 @@ export const AB = [
   ['b', 1],
 ] as const;
 
-/** Leads; the map gives `a` and `b` three of six shards each, and `b` renews. */
+/**
+ * Returns a leader whose map gives `a` and `b` three of the six shards each, and which has received a renewal from `b`.
+ */
 export function leaderOfTwo(config: RigOptions['config'] = {}): Rig {
   const rig = new Rig({ config });
   rig.propose(AB, [0, 0, 0, 1, 1, 1]).commit();

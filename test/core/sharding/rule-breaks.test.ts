@@ -1,6 +1,7 @@
 /**
- * One planted mistake per rule of docs/ownership.md: the built code is copied, the rule is broken in the copy, and the step tests that cite
- * the rule must fail there. What the storms of `model/` and the simulator find of such mistakes is in `model/mistakes.ts` and `test/sim/`.
+ * Plants one bug for each rule in docs/ownership.md. The built code is copied, the rule is broken in the copy, and the
+ * step tests that cite the rule must then fail. For the planted bugs that the randomized runs of `model/` and the
+ * simulator detect, see `model/mistakes.ts` and `test/sim/`.
  */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
@@ -13,7 +14,7 @@ interface Break {
   readonly id: string;
   readonly mistake: string;
   readonly change: Change;
-  /** The tests that must fail; by default those of `core/sharding`. */
+  /** The tests that must fail. Defaults to those in `core/sharding`. */
   readonly tests?: readonly string[];
 }
 
@@ -227,7 +228,7 @@ const BREAKS: readonly Break[] = [
 
 const COPIED: readonly string[] = ['src', 'test/core/sharding', 'test/core/cluster'];
 
-describe('sharding: one planted mistake per rule', () => {
+describe('sharding: one planted bug per rule', () => {
   let folder = '';
   before(() => {
     folder = copyBuilt(COPIED);
@@ -244,7 +245,7 @@ describe('sharding: one planted mistake per rule', () => {
     });
   }
 
-  it('and where nothing is broken no test of them fails', async () => {
+  it('none of these tests fails without a planted bug', async () => {
     assert.deepEqual(await failuresOf(folder, STEP_TESTS, '[OC]-\\d+:'), []);
   });
 });

@@ -1,4 +1,7 @@
-/** docs/ownership.md section 10: settings that operators change, and what is refused. Ranges are kept ascending, apart and as few as they can be. */
+/**
+ * Tests the settings that operators can change, and which changes are rejected (docs/ownership.md section 10). Ranges
+ * are kept sorted, disjoint and merged where possible.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeId } from '../../../src/model/ids.ts';
@@ -35,13 +38,13 @@ function refused(change: ShardSettingsChange, settings: Partial<ShardSettings> =
   return 'problem' in after ? after.problem : 'allowed';
 }
 
-/** `0-3a 5-5b`: whatever is said of ranges. */
+/** Formats ranges with their node or cost, as in `0-3a 5-5b`. */
 function told(ranges: readonly { from: number; to: number; node?: NodeId; cost?: number }[]): string {
   return ranges.map(({ from, to, node: name, cost }) => `${from}-${to}${name ?? ''}${cost ?? ''}`).join(' ');
 }
 
-describe('sharding: settings that change', () => {
-  it('what is not named stays as it is', () => {
+describe('sharding: changing settings', () => {
+  it('settings that are not specified remain unchanged', () => {
     const settings = {
       replicas: 2,
       moveCap: 3,
@@ -57,7 +60,7 @@ describe('sharding: settings that change', () => {
     assert.deepEqual([replicas, moveCap, workerQuarantineMs], [0, 0, 0]);
   });
 
-  it('weights are set and taken back, sorted by node', () => {
+  it('weights can be set and removed, and are sorted by node', () => {
     const nodeWeights = new Map([[B, 2]]);
     assert.deepEqual(
       [...changed({ nodeWeights: new Map([[A, 3]]) }, { nodeWeights }).nodeWeights],
@@ -69,13 +72,13 @@ describe('sharding: settings that change', () => {
     assert.deepEqual([...changed({ nodeWeights: new Map([[B, undefined]]) }, { nodeWeights }).nodeWeights], []);
   });
 
-  it('nodes are excluded and included, sorted; who is named in both is excluded', () => {
+  it('excluded nodes are sorted, and a node that is both included and excluded is excluded', () => {
     assert.deepEqual(changed({ exclude: [B, A] }).excluded, [A, B]);
     assert.deepEqual(changed({ include: [A] }, { excluded: [A, B] }).excluded, [B]);
     assert.deepEqual(changed({ include: [A], exclude: [A] }).excluded, [A]);
   });
 
-  it('pins go before older ones, are cut out by others, and melt with neighbours of the same node', () => {
+  it('new pins override and split older ones, and merge with adjacent pins to the same node', () => {
     const pin = (from: number, to: number, name: NodeId): ShardSettingsChange => ({ pin: [{ from, to, node: name }] });
     const pins = [{ from: 2, to: 6, node: A }];
     assert.equal(told(changed(pin(4, 4, B), { pins }).pins), '2-3a 4-4b 5-6a');
@@ -95,14 +98,14 @@ describe('sharding: settings that change', () => {
     );
   });
 
-  it('a cost of 1 is none, and neighbours of one cost melt', () => {
+  it('a cost of 1 is not stored, and adjacent ranges with the same cost are merged', () => {
     const shardCosts = [{ from: 0, to: 4, cost: 3 }];
     assert.equal(told(changed({ shardCosts: [{ from: 2, to: 2, cost: 1 }] }, { shardCosts }).shardCosts), '0-13 3-43');
     assert.equal(told(changed({ shardCosts: [{ from: 5, to: 6, cost: 3 }] }, { shardCosts }).shardCosts), '0-63');
     assert.equal(told(changed({ shardCosts: [{ from: 5, to: 6, cost: 2 }] }, { shardCosts }).shardCosts), '0-43 5-62');
   });
 
-  it('places to be avoided are each node’s own, sorted by node', () => {
+  it('avoid rules are kept per node, and are sorted by node', () => {
     const avoided = [
       { from: 0, to: 4, node: A },
       { from: 2, to: 3, node: B },
@@ -116,7 +119,7 @@ describe('sharding: settings that change', () => {
     );
   });
 
-  it('bounds are allowed, and what is beyond them is not', () => {
+  it('boundary values are allowed, and values beyond them are rejected', () => {
     const isAllowed = (change: ShardSettingsChange): boolean => refused(change) === 'allowed';
     const edges: readonly (readonly [ShardSettingsChange, ShardSettingsChange])[] = [
       [{ replicas: REPLICAS_MAX }, { replicas: REPLICAS_MAX + 1 }],
@@ -150,20 +153,20 @@ describe('sharding: settings that change', () => {
     assert.equal(refused({ pin: [{ from: 0, to: 10, node: A }] }, {}, 'none'), 'allowed', 'before there is a map');
   });
 
-  it('so many rules of a kind', () => {
+  it('the number of rules of each kind is limited', () => {
     const excluded = (count: number): NodeId[] => Array.from({ length: count }, (_, i) => node(`n${i}`));
     assert.equal(refused({ exclude: excluded(SHARD_RULES_MAX) }), 'allowed');
     assert.match(refused({ exclude: excluded(SHARD_RULES_MAX + 1) }), /^at most 1024 rules of one kind/);
   });
 });
 
-describe('sharding: the number of shards changes by agreement', () => {
+describe('sharding: a resize', () => {
   const begin = (to: number): ShardSettingsChange => ({ resize: { kind: 'begin', to } });
   const done: ShardSettingsChange = { resize: { kind: 'done' } };
   const abort: ShardSettingsChange = { resize: { kind: 'abort' } };
   const begun = { shardCount: 10, nextShardCount: 20 };
 
-  it('it begins when there is a map and no other change is under way', () => {
+  it('can start only if there is a map and no other resize is in progress', () => {
     const { shardCount, nextShardCount } = changed(begin(20));
     assert.deepEqual([shardCount, nextShardCount], [10, 20]);
     assert.match(refused(begin(20), {}, 'none'), /no shard map yet/);
@@ -175,7 +178,7 @@ describe('sharding: the number of shards changes by agreement', () => {
     assert.deepEqual([refused(begin(1)), /coexist/.test(refused(begin(0)))], ['allowed', true]);
   });
 
-  it('it is done when the new shards have owners, and rules about the old ones end', () => {
+  it('can be completed once the new shards have owners, which drops the rules for the old ones', () => {
     const rules = { ...begun, pins: [{ from: 0, to: 1, node: A }], shardCosts: [{ from: 0, to: 1, cost: 2 }] };
     const after = changed(done, { ...rules, avoided: [{ from: 0, to: 1, node: B }] }, begun);
     assert.deepEqual([after.shardCount, after.nextShardCount], [20, 0]);
@@ -184,14 +187,14 @@ describe('sharding: the number of shards changes by agreement', () => {
     assert.match(refused(done, begun), /have no owners yet/);
   });
 
-  it('it is taken back, and rules stay', () => {
+  it('can be aborted, which keeps the rules', () => {
     const pins = [{ from: 0, to: 1, node: A }];
     const after = changed(abort, { ...begun, pins }, begun);
     assert.deepEqual([after.shardCount, after.nextShardCount, after.pins], [10, 0, pins]);
     assert.match(refused(abort), /no change of the shard count/);
   });
 
-  it('maps follow step by step', () => {
+  it('changes the numbering of the map one step at a time', () => {
     const next = (map: Parameters<typeof numberingAfter>[0], shardCount: number, nextShardCount: number): unknown =>
       numberingAfter(map, { ...DEFAULT_SHARD_SETTINGS, shardCount, nextShardCount });
     assert.deepEqual(next(MAP, 0, 0), MAP);

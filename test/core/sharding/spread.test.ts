@@ -1,4 +1,4 @@
-/** Plans with weights, zones, standbys, pins and a cap, compared with all possible assignments. */
+/** Compares plans that use weights, zones, standbys, pins and a move cap with all possible assignments. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -23,7 +23,7 @@ function plan(request: Partial<PlanRequest> & { readonly shardCount: number }): 
   return made;
 }
 
-/** An earlier map, possibly uneven. `a` owns the shards with 0. */
+/** Builds a previous, possibly uneven map. Owner index 0 is `a`. */
 function mapOf(ownerOf: readonly number[], names: readonly NodeId[] = NAMES): Plan {
   const owners = names.map((name, i) => ({ node: name, boot: boot(1), workerId: i + 2 }));
   return { owners, ownerOf: Uint16Array.from(ownerOf) };
@@ -40,7 +40,7 @@ function moves(before: Plan, after: Plan): number {
   return count;
 }
 
-/** Every way to give so many shards to so many nodes. */
+/** Yields every assignment of the given number of shards to the given number of nodes. */
 function* everyAssignment(shards: number, nodes: number): Generator<number[]> {
   for (let code = 0; code < nodes ** shards; code++) {
     yield Array.from({ length: shards }, (_, at) => Math.floor(code / nodes ** at) % nodes);
@@ -78,11 +78,15 @@ function planWeighed({ ownerOf, weights, costs, pins }: Weighed): Plan {
   return plan({ shardCount: ownerOf.length, previous, candidates: pairs(NAMES.slice(0, 3)), settings });
 }
 
-/** How far from its share each node is; pins that are more than a share make that the share, and the others share the rest. */
+/**
+ * Returns each node's deviation from its share. If a node's pins exceed its share, they become its share, and the other
+ * nodes divide the rest.
+ */
 function deviations(assignment: readonly number[], { weights, costs, pins }: Weighed): number[] {
   const floors = weights.map((_, i) => costs.reduce((sum, cost, at) => sum + (pins[at] === i ? cost : 0), 0));
   const total = costs.reduce((sum, cost) => sum + cost, 0);
-  // The level up to which water rises in vessels as wide as the weights, some of which are full to their floor: by halving.
+  // Find the water-filling level by bisection. Each node is a vessel as wide as its weight, already filled up to its
+  // floor.
   let low = 0;
   let high = 1_000;
   for (let turns = 0; turns < 60; turns++) {
@@ -97,8 +101,8 @@ function deviations(assignment: readonly number[], { weights, costs, pins }: Wei
   });
 }
 
-describe('sharding: plans by weight', () => {
-  it('gives every node the whole number below or above its weighted share, in the fewest moves that do', () => {
+describe('sharding: a weighted plan', () => {
+  it('gives every node its weighted share, rounded up or down, with the fewest possible moves', () => {
     fc.assert(
       fc.property(fc.oneof(small(ONE, NO_PIN), small(ONE, fc.constantFrom(-1, -1, -1, 0, 1, 2))), (given) => {
         const after = planWeighed(given);
@@ -118,7 +122,7 @@ describe('sharding: plans by weight', () => {
     );
   });
 
-  it('with shards of different costs every load is within the costliest shard of its share', () => {
+  it('keeps every load within the most expensive shard of its share if costs differ', () => {
     const excesses: number[] = [];
     fc.assert(
       fc.property(small(fc.constantFrom(1, 1, 2, 3, 7), NO_PIN), (given) => {
@@ -153,7 +157,7 @@ describe('sharding: plans by weight', () => {
     assert.ok(needless <= excesses.length * 0.25, `${needless} needless moves in ${excesses.length} plans`);
   });
 
-  it('is content with its own answer', () => {
+  it('moves nothing when it is applied to its own result', () => {
     fc.assert(
       fc.property(small(fc.constantFrom(1, 1, 2, 3, 7), fc.constantFrom(-1, -1, 0, 1)), (given) => {
         const after = planWeighed(given);
@@ -166,7 +170,7 @@ describe('sharding: plans by weight', () => {
     );
   });
 
-  it('a shard that must not be on a node makes room elsewhere, and an excluded node gives all', () => {
+  it('moves other shards to make space for one that must avoid a node, and takes all shards from an excluded node', () => {
     const avoided = [
       { from: 0, to: 4, node: node('a') },
       { from: 0, to: 4, node: node('b') },
@@ -193,7 +197,7 @@ describe('sharding: plans by weight', () => {
   });
 });
 
-/** Several zones, a map with standbys, and a change of who is there. */
+/** Generates several zones, a map with standbys, and a membership change. */
 const zoned = fc
   .record({
     zones: fc.array(fc.constantFrom('x', 'y', 'z'), { minLength: 8, maxLength: 8 }),
@@ -216,7 +220,7 @@ function copiesOf({ owners, ownerOf, standbys = [] }: Plan, shard: number): Node
 }
 
 describe('sharding: standbys and zones', () => {
-  it('puts no two copies of a shard on one node, nor in one zone while there are zones enough, before and after changes', () => {
+  it('never puts two copies of a shard on one node, or in one zone if there are enough zones, even after changes', () => {
     fc.assert(
       fc.property(zoned, ({ traits, present, later, shardCount, settings }) => {
         const before = plan({ shardCount, candidates: present, traits, settings });
@@ -244,7 +248,7 @@ describe('sharding: standbys and zones', () => {
     );
   });
 
-  it('spreads the standbys evenly over zones of one size, and over their nodes', () => {
+  it('spreads standbys evenly over zones of equal size, and over their nodes', () => {
     const traits = traitsOf({
       a: { zone: 'x' },
       b: { zone: 'x' },
@@ -266,7 +270,7 @@ describe('sharding: standbys and zones', () => {
     }
   });
 
-  it('makes a standby the owner when the owner dies, and keeps the loads within one of each other', () => {
+  it('promotes a standby when the owner dies, and keeps loads within one shard of each other', () => {
     const settings = settingsOf({ replicas: 1 });
     const names = Array.from({ length: 20 }, (_, i) => node(`n${String(i).padStart(2, '0')}`));
     let map = plan({ shardCount: 2_000, candidates: pairs(names), settings });
@@ -287,7 +291,7 @@ describe('sharding: standbys and zones', () => {
     assert.ok(promoted >= orphans * 0.9, `${promoted} of ${orphans} went to their standby`);
   });
 
-  it('leaves standbys where they are when nothing changes', () => {
+  it('does not move standbys if nothing changes', () => {
     fc.assert(
       fc.property(zoned, ({ traits, present, shardCount, settings }) => {
         const before = plan({ shardCount, candidates: present, traits, settings });
@@ -298,8 +302,8 @@ describe('sharding: standbys and zones', () => {
   });
 });
 
-describe('sharding: a cap on moves', () => {
-  it('takes no more than so many shards from those that serve, and comes to the same balance in steps', () => {
+describe('sharding: the move cap', () => {
+  it('limits the shards taken from serving owners per map, and reaches the same balance in steps', () => {
     const candidates = pairs(NAMES.slice(0, 4));
     const settings = settingsOf({ moveCap: 5 });
     let map = plan({ shardCount: 100, candidates: pairs(NAMES.slice(0, 3)) });
@@ -314,7 +318,7 @@ describe('sharding: a cap on moves', () => {
     assert.deepEqual([...countLoads(map.ownerOf, 4)], [25, 25, 25, 25]);
   });
 
-  it('moves the shards of the dead at once, and lets one that leaves go when its last shard has', () => {
+  it('does not apply to the shards of dead nodes, and keeps a leaving node until its last shard has moved', () => {
     const settings = settingsOf({ moveCap: 4 });
     const full = plan({ shardCount: 30, candidates: pairs(NAMES.slice(0, 3)) });
     const dead = plan({ shardCount: 30, previous: full, candidates: pairs(NAMES.slice(1, 3)), settings });
@@ -337,8 +341,8 @@ describe('sharding: a cap on moves', () => {
   });
 });
 
-describe('sharding: quarantine of worker ids', () => {
-  it('hands out no id that rests, and leaves out who can have none', () => {
+describe('sharding: worker ID quarantine', () => {
+  it('assigns no quarantined ID, and omits nodes for which no ID is available', () => {
     const quarantined = new Set([100, 101, 103]);
     const made = plan({
       shardCount: 4,
@@ -357,8 +361,8 @@ describe('sharding: quarantine of worker ids', () => {
   });
 });
 
-describe('sharding: two numberings at once', () => {
-  it('spreads each for itself, keeps the older where it was, and goes on with the newer without a move', () => {
+describe('sharding: a plan with two numberings', () => {
+  it('balances each separately, leaves the old shards in place, and switches to the new ones without moves', () => {
     const candidates = pairs(NAMES.slice(0, 3));
     const before = plan({ shardCount: 10, candidates });
     const both = plan({ shardCount: 10, nextShardCount: 25, previous: before, candidates });

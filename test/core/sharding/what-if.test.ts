@@ -1,4 +1,7 @@
-/** A leader's answers on what it would plan, whether its shards are settled, and what it waits for before the first map. */
+/**
+ * Tests how a leader reports what it would plan, whether its shards are settled, and what it waits for before the first
+ * map.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Term } from '../../../src/model/ids.ts';
@@ -32,8 +35,8 @@ function after({ nodes }: ShardPlanReport): string {
   return nodes.map(({ node: name, after: count }) => `${name}${count}`).join(' ');
 }
 
-describe('sharding: what would be planned if', () => {
-  it('nothing were different: nothing; somebody came, in whatever order; somebody died; both', () => {
+describe('sharding: a what-if plan', () => {
+  it('covers no change, nodes that join in any order, a node that dies, and both', () => {
     const rig = leaderOfTwo();
     assert.deepEqual([ask(rig, {}).moved, after(ask(rig, {}))], [0, 'a3 b3']);
     const grown = ask(rig, { joined: [node('d'), node('c')] });
@@ -49,14 +52,14 @@ describe('sharding: what would be planned if', () => {
     assert.equal(rig.owners(), 'aaabbb', 'nothing has changed');
   });
 
-  it('a setting were another', () => {
+  it('covers a change of settings', () => {
     const rig = leaderOfTwo();
     assert.equal(after(ask(rig, { change: { exclude: [node('b')] } })), 'a6 b0');
     assert.equal(after(ask(rig, { change: { nodeWeights: new Map([[node('a'), 2]]) } })), 'a4 b2');
     assert.match(problem(rig, { change: { replicas: 99 } }), /./);
   });
 
-  it('and why nobody can tell: strangers, nobody left, no plan yet, no leader', () => {
+  it('is unavailable for unknown nodes, with no nodes left, before the first plan, and on a non-leader', () => {
     const rig = leaderOfTwo();
     assert.match(problem(rig, { without: [node('z')] }), /^node z has no shards/);
     assert.match(problem(rig, { without: [node('a'), node('b')] }), /no node would be left/);
@@ -66,7 +69,7 @@ describe('sharding: what would be planned if', () => {
     assert.equal(new Rig().machine.whatIf(question, 0), undefined);
   });
 
-  it('an owner that drains keeps that reason, and one that is left out of the question does not', () => {
+  it('keeps the drain reason for a draining owner, unless the request removes that owner', () => {
     const rig = leaderOfTwo();
     rig.hear('b', { wantsShards: false });
     const made = ask(rig, { joined: [node('c')] });
@@ -79,8 +82,8 @@ describe('sharding: what would be planned if', () => {
   });
 });
 
-describe('sharding: whether shards are settled', () => {
-  it('they are when the map is the plan and every owner renews, and stay so', () => {
+describe('sharding: shards', () => {
+  it('are settled as long as the map matches the plan and every owner renews', () => {
     const rig = leaderOfTwo();
     rig.pass(30);
     assert.equal(rig.machine.unsettled(rig.now), undefined);
@@ -92,7 +95,7 @@ describe('sharding: whether shards are settled', () => {
     assert.match(rig.machine.unsettled(rig.now) ?? '', /^node b owns shards but is not renewing its lease/);
   });
 
-  it('they are not while a map is on its way, and for nobody but a ready leader', () => {
+  it('are not settled while a map is pending, or on any node other than a ready leader', () => {
     const rig = leaderOfTwo();
     assert.match(new Rig().machine.unsettled(0) ?? '', /is not the leader/);
     assert.match(new Rig().lead().machine.unsettled(1_000) ?? '', /no shard map/);
@@ -104,8 +107,8 @@ describe('sharding: whether shards are settled', () => {
   });
 });
 
-describe('sharding: what plans wait for', () => {
-  it('the first map waits for all who are expected, and no longer', () => {
+describe('sharding: conditions for planning', () => {
+  it('the first map waits for all expected nodes, and no longer', () => {
     const rig = new Rig({ config: { formationQuietMs: 5_000, formationMaxMs: 9_000 } });
     rig.step({ kind: 'awaitedForFirstMap', nodes: [node('a'), node('b'), node('c')] }).lead();
     rig.hear('b').pass(50);
@@ -114,7 +117,7 @@ describe('sharding: what plans wait for', () => {
     assert.equal(ownersOf(rig.unapplied), 'aabbcc');
   });
 
-  it('O-22: newcomers cost so many maps in so much time, with less than one a second as well', () => {
+  it('O-22: maps for new nodes are rate-limited, even at less than one per second', () => {
     const mapsIn = (mapsPerSecond: number): number[] => {
       const rig = leaderOfTwo({ mapsPerSecond, silentAfterMs: 600_000, leaseMs: 600_000, formationMaxMs: 60_000 });
       const at: number[] = [];
@@ -137,7 +140,7 @@ describe('sharding: what plans wait for', () => {
     assert.deepEqual(mapsIn(0.5), [0, 2]);
   });
 
-  it('a proposal names the standbys that are wanted', () => {
+  it('a proposal includes the configured standbys', () => {
     const rig = leaderOfTwo();
     configure(rig, { replicas: 1 });
     const made = rig.unapplied;
@@ -149,11 +152,11 @@ describe('sharding: what plans wait for', () => {
   });
 });
 
-describe('sharding: settings and clocks, to their edges', () => {
+describe('sharding: edge cases of settings and clocks', () => {
   const count = (fields: Parameters<typeof shardingConfig>[0]): number =>
     validateShardingConfig(shardingConfig(fields)).length;
 
-  it('the least that is good is good', () => {
+  it('values at the boundary are valid', () => {
     const base = { leaseMs: 900, renewIntervalMs: 300, silentAfterMs: 301 };
     assert.equal(count(base), 0);
     assert.equal(count({ ...base, renewIntervalMs: 301, silentAfterMs: 302 }), 1);
@@ -165,7 +168,7 @@ describe('sharding: settings and clocks, to their edges', () => {
     assert.deepEqual([count(formation), count({ ...formation, formationQuietMs: 501 })], [0, 1]);
   });
 
-  it('the lease that a warning names is one that it does not warn of', () => {
+  it('the lease that a warning suggests causes no warning itself', () => {
     const [warning = ''] = warnShardingConfig(shardingConfig({ leaseMs: 500 }), 250);
     const enough = Number(/--lease to (\d+)ms/.exec(warning)?.[1]);
     const { renewIntervalMs } = shardingConfig({ leaseMs: 500 });
@@ -173,7 +176,7 @@ describe('sharding: settings and clocks, to their edges', () => {
     assert.equal(warnShardingConfig(shardingConfig({ leaseMs: enough - 1, renewIntervalMs }), 250).length, 1);
   });
 
-  it('of the answers of five seconds the best counts: clocks are found apart through a slow network as well', () => {
+  it('the best sample in five seconds is used, so diverging clocks are detected even over a slow network', () => {
     const chance = new Chance(1, 'slow');
     const rates = new ClockRates();
     let changed = 0;

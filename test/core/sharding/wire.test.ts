@@ -23,7 +23,7 @@ import { decodeMapImage, encodeMapImage, type MapImage } from '../../../src/wire
 import type { MapColumns } from '../../../src/wire/sharding/owner-table.ts';
 import { boot, index, node } from './rig.ts';
 
-/** Records as the codecs make them: with a prototype. */
+/** Generates records with a prototype, like those that the codecs return. */
 function plain<T>(fields: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
   return fc.record(fields, { noNullPrototype: true }) as fc.Arbitrary<T>;
 }
@@ -64,7 +64,7 @@ interface Assignment {
   readonly ownerOf: Uint16Array;
 }
 
-/** Few owners and many, in runs and without order: every form of a column. */
+/** Generates few or many owners, in runs or in random order, to cover every column encoding. */
 const assignments: fc.Arbitrary<Assignment> = fc
   .record({
     ids: fc.uniqueArray(fc.stringMatching(/^[a-z0-9]{1,6}$/), { minLength: 1, maxLength: 300, size: 'max' }),
@@ -114,7 +114,7 @@ const settings: fc.Arbitrary<ShardSettings> = plain({
   nextShardCount: fc.nat(65_535),
 });
 
-/** Standbys, a second numbering and a time, on top of an assignment. */
+/** Adds standbys, a second numbering and a timestamp to an assignment. */
 function enriched({ owners, ownerOf }: Assignment, seed: number): MapColumns & { readonly atMs: number } {
   const slots = ownerOf.length;
   const next = seed % 3 === 0 && slots > 2 ? Math.floor(slots / 3) : 0;
@@ -168,7 +168,7 @@ const images: fc.Arbitrary<MapImage> = fc
   })
   .map(({ assignment, has, epochs, term, lastWorkerId, seed, ...rest }) => {
     const { owners, ownerOf } = assignment;
-    // Of the older form, and of the newer.
+    // Cover both the older and the newer format.
     const isPlain = seed === undefined;
     const { atMs: _, ...columns } = isPlain
       ? { atMs: 0, shardCount: ownerOf.length, owners, ownerOf }
@@ -189,7 +189,7 @@ function withoutTime({ atMs: _, ...columns }: MapColumns & { readonly atMs: numb
   return columns;
 }
 
-/** Any bytes make a value or a refusal, and a value that was accepted has a form of its own. */
+/** Checks that any bytes either decode or are rejected, and that a decoded value survives a round trip. */
 function survives(bytes: Uint8Array): void {
   const message = decodeLeaseMessage(bytes);
   if (!(message instanceof DecodeError)) assert.deepEqual(decodeLeaseMessage(encodeLeaseMessage(message)), message);
@@ -202,8 +202,8 @@ function survives(bytes: Uint8Array): void {
   if (!(image instanceof DecodeError)) assert.deepEqual(decodeMapImage(encodeMapImage(image)), image);
 }
 
-describe('sharding: the wire', () => {
-  it('reads back every lease message, alone and in a relay batch', () => {
+describe('sharding: the wire format', () => {
+  it('round-trips every lease message, both alone and in a relay batch', () => {
     fc.assert(
       fc.property(leaseMessages, (message) =>
         assert.deepEqual(decodeLeaseMessage(encodeLeaseMessage(message)), message),
@@ -216,7 +216,7 @@ describe('sharding: the wire', () => {
     );
   });
 
-  it('refuses a relay batch above its limit', () => {
+  it('rejects a relay batch that exceeds its limit', () => {
     const release = { kind: 'release', node: node('a'), boot: boot(1) } as const;
     const most = encodeLeaseBatch(new Array(LEASE_BATCH_MAX).fill(release));
     assert.ok(!(decodeLeaseBatch(most) instanceof DecodeError));
@@ -224,17 +224,17 @@ describe('sharding: the wire', () => {
     assert.ok(decodeLeaseBatch(Uint8Array.from([0xff, 0xff, 0x03])) instanceof DecodeError);
   });
 
-  it('reads back every shard command', () => {
+  it('round-trips every shard command', () => {
     fc.assert(
       fc.property(commands, (command) => assert.deepEqual(decodeShardCommand(encodeShardCommand(command)), command)),
     );
   });
 
-  it('reads back a map that is told as a change of another, and nothing from a change of a map it has not', () => {
+  it('round-trips a map that is encoded as a delta, and yields nothing without the base map', () => {
     const of = fc.record({ before: assignments, after: assignments, seed: fc.nat(1_000), isNear: fc.boolean() });
     fc.assert(
       fc.property(of, ({ before, after, seed, isNear }) => {
-        // Near ones: the same shards, some owners gone or reborn, a few shards moved.
+        // Similar maps have the same shards, with some owners gone or restarted and a few shards moved.
         const gone = seed % before.owners.length;
         const owners = before.owners.map((owner, i) => (i === gone ? { ...owner, boot: boot(owner.boot + 1) } : owner));
         const ownerOf = before.ownerOf.map((owner, at) =>
@@ -253,7 +253,7 @@ describe('sharding: the wire', () => {
     );
   });
 
-  it('meets any damage to a change of a map with a value or a refusal', () => {
+  it('either decodes or rejects any corrupted map delta', () => {
     const owners = Array.from({ length: 20 }, (_, i) => ({ node: node(`n${i + 10}`), boot: boot(i), workerId: i + 2 }));
     const ownerOf = Uint16Array.from({ length: 500 }, (_, i) => i % 20);
     const base = {
@@ -287,11 +287,11 @@ describe('sharding: the wire', () => {
     );
   });
 
-  it('reads back every map image', () => {
+  it('round-trips every map image', () => {
     fc.assert(fc.property(images, (image) => assert.deepEqual(decodeMapImage(encodeMapImage(image)), image)));
   });
 
-  it('keeps the bytes it has: logs outlive programs', () => {
+  it('keeps its encoding stable, because logs outlive program versions', () => {
     const owners = [
       { node: node('a'), boot: boot(5), workerId: 2 },
       { node: node('b'), boot: boot(300), workerId: 3 },
@@ -309,7 +309,7 @@ describe('sharding: the wire', () => {
     assert.equal(hex({ kind: 'shardCommit', term: 7 as Term, version: index(300) }), '0207ac02');
   });
 
-  it('refuses what its types do not promise: owners out of order, indexes out of the table, worker ids out of bounds', () => {
+  it('rejects unsorted owners, owner indexes outside the table, and worker IDs out of range', () => {
     const good = '010704020161050201' + '62ac0203' + '0100010001';
     const spoilt = [
       '010704020162050201' + '61ac0203' + '0100010001',
@@ -329,7 +329,7 @@ describe('sharding: the wire', () => {
     for (const bytes of spoilt) assert.ok(decodeShardCommand(Buffer.from(bytes, 'hex')) instanceof DecodeError, bytes);
   });
 
-  it('meets any bytes, and any damage to good ones, with a value or a refusal', () => {
+  it('either decodes or rejects arbitrary bytes and corrupted messages', () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), survives), { numRuns: 2_000 });
     const good = fc.oneof(
       commands.map((command) => encodeShardCommand(command)),

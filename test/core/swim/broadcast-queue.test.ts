@@ -1,4 +1,7 @@
-/** serf-wire.md 10.1: which message is gossiped next, how often, and what is reported when it leaves the queue. */
+/**
+ * Tests which message is gossiped next, how often it is sent, and what is reported when it leaves the queue. See
+ * serf-wire.md 10.1.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { BroadcastQueue, retransmitLimit } from '../../../src/core/swim/broadcast-queue.ts';
@@ -11,7 +14,7 @@ function queue(entriesMax = 10, retransmitMult = 1): BroadcastQueue {
   return new BroadcastQueue({ retransmitMult, entriesMax });
 }
 
-/** What is taken, by the first byte of each. */
+/** Takes messages from the queue, and returns the first byte of each. */
 function taken(from: BroadcastQueue, bytesMax: number, overheadBytes = 2): number[] {
   const messages = from.take(overheadBytes, bytesMax, 3).map((message) => message[0] as number);
   from.check();
@@ -19,7 +22,7 @@ function taken(from: BroadcastQueue, bytesMax: number, overheadBytes = 2): numbe
 }
 
 describe('the broadcast queue', () => {
-  it('takes what fits to the byte, what each message costs beside itself included', () => {
+  it('returns exactly what fits, including the overhead per message', () => {
     const two = (): BroadcastQueue => {
       const made = queue();
       made.add(bytes(10, 1));
@@ -33,7 +36,7 @@ describe('the broadcast queue', () => {
     assert.deepEqual([taken(two(), 7), taken(two(), 6), taken(two(), 2)], [[2], [], []]);
   });
 
-  it('sends the least transmitted first, then the longest, then the newest, and each so many times', () => {
+  it('sends the least transmitted first, then the longest, then the newest, each a limited number of times', () => {
     const made = queue(10, 2);
     for (const [length, fill] of [
       [4, 1],
@@ -48,7 +51,7 @@ describe('the broadcast queue', () => {
     assert.deepEqual([retransmitLimit(4, 1), retransmitLimit(4, 9), retransmitLimit(4, 10)], [4, 4, 8]);
   });
 
-  it('tells each message once how it left: sent, replaced by one of its name, or pushed out', () => {
+  it('reports once per message whether it was fully sent, replaced by one with the same name, or evicted', () => {
     const ends: string[] = [];
     const made = queue(2);
     const add = (length: number, what: string, name?: string): void =>

@@ -34,8 +34,8 @@ interface Formulas {
 
 const formulas = vectors<Formulas>('formulas.json');
 
-describe('formulas agree with memberlist', () => {
-  it('in every row of its table', (t) => {
+describe('the formulas match memberlist', () => {
+  it('in every row of its tables', (t) => {
     const tables = [formulas.crc32_ieee, formulas.push_pull_interval, formulas.retransmit_limit];
     const rows = [...tables, formulas.suspicion_timeout, formulas.remaining_suspicion].map(({ length }) => length);
     assert.ok(rows.every((length) => length > 0));
@@ -62,7 +62,7 @@ describe('formulas agree with memberlist', () => {
     }
   });
 
-  it('for the minimum of a suspicion', () => {
+  it('for the minimum suspicion timeout', () => {
     for (const { n, ...times } of formulas.suspicion_timeout) {
       assert.equal(suspicionMinMs(SWIM_TIMING.lan, n) * NS, times.lan_mult4_1s_ns, `lan n=${n}`);
       assert.equal(suspicionMinMs(SWIM_TIMING.local, n) * NS, times.local_mult3_1s_ns, `local n=${n}`);
@@ -70,7 +70,7 @@ describe('formulas agree with memberlist', () => {
     }
   });
 
-  it('for what is left of a suspicion after confirmations', () => {
+  it('for the remaining suspicion time after confirmations', () => {
     for (const one of formulas.remaining_suspicion) {
       const span = { confirmationsWanted: one.k, minMs: one.min_ns / NS, maxMs: one.max_ns / NS };
       assert.equal(suspicionTimeoutMs(span, one.n) - one.elapsed_ns / NS, one.remaining_ns / NS, JSON.stringify(one));
@@ -79,12 +79,12 @@ describe('formulas agree with memberlist', () => {
 });
 
 describe('a suspicion timer', () => {
-  it('wants no confirmations where too few others could give them', () => {
+  it('expects no confirmations if there are too few other members to give them', () => {
     assert.equal(suspicionSpan(SWIM_TIMING.lan, 3).confirmationsWanted, 0);
     assert.equal(suspicionSpan(SWIM_TIMING.lan, 4).confirmationsWanted, 2);
   });
 
-  it('counts each accuser once and the first never', () => {
+  it('counts each accuser once, and never the original one', () => {
     const suspicion = new Suspicion('a', { confirmationsWanted: 2, minMs: 4_000, maxMs: 24_000 }, 0);
     assert.equal(suspicion.deadline, 24_000);
     assert.equal(suspicion.confirm('a'), false);
@@ -98,7 +98,7 @@ describe('a suspicion timer', () => {
 });
 
 describe('local health', () => {
-  it('stays between 0 and its maximum and scales durations', () => {
+  it('stays between 0 and its maximum, and scales durations', () => {
     const awareness = new Awareness(8);
     awareness.apply(-1);
     assert.equal(awareness.score, 0);
@@ -112,7 +112,7 @@ describe('the broadcast queue (10.1)', () => {
   const message = (size: number, fill: number): Uint8Array => new Uint8Array(size).fill(fill);
   const limits = { retransmitMult: 2, entriesMax: 100 };
 
-  it('gives the least transmitted first, then the longest that fits, then the newest', () => {
+  it('returns the least transmitted first, then the longest that fits, then the newest', () => {
     const queue = new BroadcastQueue(limits);
     queue.add(message(10, 1));
     queue.add(message(30, 2));
@@ -129,7 +129,7 @@ describe('the broadcast queue (10.1)', () => {
     queue.check();
   });
 
-  it('sends each message so often as the cluster needs, and says when it is done', () => {
+  it('sends each message as often as the cluster size requires, and reports when it is done', () => {
     const queue = new BroadcastQueue({ retransmitMult: 4, entriesMax: 10 });
     const done: boolean[] = [];
     queue.add(message(5, 1), { onFinished: (complete) => done.push(complete) });
@@ -138,7 +138,7 @@ describe('the broadcast queue (10.1)', () => {
     assert.equal(queue.take(2, 100, 10).length, 0);
   });
 
-  it('replaces an entry of the same name, and only that', () => {
+  it('replaces only the entry with the same name', () => {
     const queue = new BroadcastQueue(limits);
     const ended: string[] = [];
     queue.add(message(5, 1), { name: 'n2', onFinished: (complete) => ended.push(`first ${complete}`) });
@@ -152,7 +152,7 @@ describe('the broadcast queue (10.1)', () => {
     queue.check();
   });
 
-  it('keeps its limit by dropping what was told most', () => {
+  it('enforces its limit by dropping the most transmitted entry', () => {
     const queue = new BroadcastQueue({ retransmitMult: 4, entriesMax: 2 });
     queue.add(message(5, 1));
     queue.take(0, 5, 10);
@@ -166,7 +166,7 @@ describe('the broadcast queue (10.1)', () => {
     );
   });
 
-  it('lets a callback add again', () => {
+  it('allows a callback to add another message', () => {
     const queue = new BroadcastQueue({ retransmitMult: 1, entriesMax: 10 });
     queue.add(message(5, 1), { name: 'a', onFinished: () => queue.add(message(5, 2), { name: 'a' }) });
     queue.take(0, 100, 1);
@@ -174,13 +174,13 @@ describe('the broadcast queue (10.1)', () => {
     assert.equal(queue.size, 1);
   });
 
-  it('gives what memberlist’s walk over tiers would give, whatever was added and taken', () => {
+  it('matches memberlist’s walk over tiers for any sequence of operations', () => {
     interface Model {
       readonly size: number;
       readonly id: number;
       transmits: number;
     }
-    /** The walk as serf-wire.md 10.1 writes it down, on a plain list. */
+    /** Implements the walk from serf-wire.md 10.1 on a plain list. */
     const walk = (model: Model[], overhead: number, limit: number, txMax: number): number[] => {
       const out: Model[] = [];
       let used = 0;
@@ -228,13 +228,13 @@ describe('the broadcast queue (10.1)', () => {
 });
 
 describe('the configuration', () => {
-  it('has memberlist’s profiles, all of them valid', () => {
+  it('provides memberlist’s profiles, all of which are valid', () => {
     for (const profile of ['lan', 'wan', 'local'] as const) {
       assert.deepEqual(validateSwimConfig(swimConfig({ name: 'a', advertise: endpoint(1) }, profile)), []);
     }
   });
 
-  it('reports every problem at once', () => {
+  it('reports all problems together', () => {
     const problems = validateSwimConfig(
       swimConfig({ name: '', advertise: { host: 'localhost', port: 0 }, gossipNodes: 0, probeTimeoutMs: 1_000 }),
     );

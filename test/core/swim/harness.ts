@@ -1,4 +1,4 @@
-/** Drives one Swim machine by inputs and decodes its effects. */
+/** Feeds inputs to a single Swim state machine and decodes its effects. */
 import { concatBytes } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
@@ -23,10 +23,10 @@ import type { NodeRecord, PushPull, StreamMessage } from '../../../src/wire/memb
 export const VERSIONS: Uint8Array = Uint8Array.of(1, 5, 2, 2, 5, 5);
 const PORT = 7946;
 
-/** Records what it hears; says what the test put into its fields. */
+/** A delegate that records what it receives, and responds with the values that the test sets in its fields. */
 export class TestDelegate implements SwimDelegate {
   readonly events: SwimEvent[] = [];
-  /** To requests on streams, by their text. */
+  /** The responses to stream requests, by request text. */
   readonly answers: Map<string, Uint8Array> = new Map();
   readonly userMessages: string[] = [];
   readonly merged: string[] = [];
@@ -38,7 +38,7 @@ export class TestDelegate implements SwimDelegate {
   refusesAlive: (claim: SwimClaim) => string | undefined = () => undefined;
   reclaims: (held: SwimMember, claim: SwimClaim) => boolean = () => false;
   replacesSilent = false;
-  /** Their names. */
+  /** The names of the members that are funknode nodes. */
   readonly funknodes: Set<string> = new Set();
 
   onEvent(event: SwimEvent): void {
@@ -106,7 +106,7 @@ export class TestDelegate implements SwimDelegate {
   }
 }
 
-/** The address of node `n`: 10.0.0.n. */
+/** Returns the address of node `n`, which is 10.0.0.n. */
 export function endpoint(n: number, port: number = PORT): Endpoint {
   return { host: `10.0.0.${n}`, port };
 }
@@ -119,7 +119,7 @@ export interface Told {
   readonly versions?: Uint8Array;
 }
 
-/** An alive message of node `n`, named `n<n>` by default. */
+/** Builds an alive message for node `n`, which is named `n<n>` by default. */
 export function alive(n: number, incarnation: number, told: Told = {}): Extract<DatagramMessage, { kind: 'alive' }> {
   return {
     kind: 'alive',
@@ -156,12 +156,12 @@ export class Bench {
   readonly config: SwimConfig;
   now = 1_000;
   effects: SwimEffect[] = [];
-  /** Those counted by `forgetOld`. */
+  /** The number of replies that `forgetOld` has counted. */
   replies = 0;
   #nextStream = 1;
   #nextRequest = 1;
 
-  /** Node n1 at 10.0.0.1, started with metadata 01. */
+  /** Starts node n1 at 10.0.0.1 with the metadata 01. */
   constructor(settings: Partial<SwimConfig> = {}) {
     this.config = swimConfig({ name: 'n1', advertise: endpoint(1), compression: false, ...settings });
     this.swim = new Swim({ config: this.config, random: new SeededRandom(7), delegate: this.delegate });
@@ -173,7 +173,7 @@ export class Bench {
     this.swim.check();
   }
 
-  /** Lets time pass, deadline by deadline. */
+  /** Advances time from one deadline to the next. */
   advance(byMs: number): void {
     const end = this.now + byMs;
     while (this.swim.nextDeadline() <= end) {
@@ -184,7 +184,7 @@ export class Bench {
     this.now = end;
   }
 
-  /** The process is paused: no turn runs meanwhile. */
+  /** Advances time without running any turns, as if the process were paused. */
   stall(byMs: number): void {
     this.now += byMs;
   }
@@ -200,7 +200,7 @@ export class Bench {
     this.step({ kind: 'datagram', from: endpoint(99), bytes });
   }
 
-  /** A push/pull from a peer that dialled us; answers with what we sent back. */
+  /** Simulates an incoming push/pull from a peer, and returns the node's response. */
   exchange(
     nodes: readonly NodeRecord[],
     options: { join?: boolean; state?: Uint8Array } = {},
@@ -227,7 +227,7 @@ export class Bench {
     return this.#nextRequest as RequestId;
   }
 
-  /** What was sent on a stream, read as one message. */
+  /** Decodes everything that was sent on a stream as one message. */
   answerOn(stream: StreamId): StreamMessage | undefined {
     const bytes = this.effects.flatMap((effect) =>
       effect.kind === 'sendStream' && effect.stream === stream ? [effect.bytes] : [],
@@ -240,21 +240,21 @@ export class Bench {
     return this.effects.some((effect) => effect.kind === 'closeStream' && effect.stream === stream);
   }
 
-  /** Streams we asked for since the last look, with their peers. */
+  /** Returns the streams that the node has opened since the effects were last cleared, with their peers. */
   dialled(): { stream: StreamId; to: string }[] {
     return this.effects.flatMap((effect) =>
       effect.kind === 'openStream' ? [{ stream: effect.stream, to: effect.to.host }] : [],
     );
   }
 
-  /** Datagrams since the last look. */
+  /** Returns the datagrams sent since the effects were last cleared. */
   sent(): Sent[] {
     return this.effects.flatMap((effect) =>
       effect.kind === 'sendDatagram' ? [{ to: effect.to.host, messages: decodePacket(effect.bytes).messages }] : [],
     );
   }
 
-  /** Every message of a kind sent since the last look. */
+  /** Returns the messages of one kind that were sent since the effects were last cleared. */
   sentOf<K extends DatagramMessage['kind']>(kind: K): { to: string; message: Extract<DatagramMessage, { kind: K }> }[] {
     return this.sent().flatMap(({ to, messages }) =>
       messages.flatMap((message) =>
@@ -268,7 +268,7 @@ export class Bench {
     this.delegate.events.length = 0;
   }
 
-  /** Forgets effects too, but keeps count of the replies. */
+  /** Clears the effects like `forget`, but keeps a count of the replies. */
   forgetOld(): void {
     this.replies += this.effects.filter((effect) => effect.kind === 'reply').length;
     this.forget();
@@ -283,7 +283,7 @@ export class Bench {
     return member === undefined ? undefined : `${member.state}@${member.incarnation}`;
   }
 
-  /** The newest gossip about `node` in the queue, as the next gossip tick would send it. */
+  /** Runs the next gossip tick, and returns the newest message about `node`. */
   gossipAbout(node: string): DatagramMessage | undefined {
     this.advance(this.config.gossipIntervalMs);
     const all = this.sent().flatMap(({ messages }) => messages);
@@ -295,7 +295,7 @@ export class Bench {
     return message;
   }
 
-  /** n1 with members n2.. alive, quiet again. */
+  /** Adds n2 and the following nodes as live members, and clears the resulting effects. */
   withMembers(count: number, told: Told = {}): this {
     for (let n = 2; n <= count; n++) this.hear(alive(n, 1, told));
     this.forget();

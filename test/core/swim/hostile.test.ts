@@ -49,11 +49,12 @@ function mutated(
   return bytes;
 }
 
-describe('a node among liars', () => {
-  it('keeps every invariant whatever real but mutated traffic comes, and stays within its limits', () => {
+describe('a node under hostile traffic', () => {
+  it('maintains its invariants and limits under mutated real traffic', () => {
     fc.assert(
       fc.property(fc.array(happening, { minLength: 5, maxLength: 30 }), (history) => {
-        // It bears the name and address of one that the captured traffic speaks of, to be accused and impersonated.
+        // The node has the name and address of a member in the captured traffic, so that it is accused and
+        // impersonated.
         const bench = new Bench({ name: 'n2', advertise: { host: '127.0.0.2', port: 7946 }, membersMax: 20 });
         let asked = 0;
         for (const one of history) {
@@ -88,7 +89,7 @@ describe('a node among liars', () => {
     );
   });
 
-  it('survives noise on both sockets', () => {
+  it('survives random bytes on both sockets', () => {
     const bench = new Bench();
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {

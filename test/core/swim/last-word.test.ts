@@ -1,4 +1,7 @@
-/** Before a suspected member is declared dead, it is asked directly: this node may have missed its refutation. */
+/**
+ * Tests that a suspect is contacted directly before it is declared dead, because this node may have missed its
+ * refutation.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { suspicionMinMs } from '../../../src/core/swim/suspicion.ts';
@@ -7,7 +10,7 @@ import { Network } from './network.ts';
 
 const MEMBERS = 20;
 
-/** When, and for which incarnation, n2 itself was sent a suspicion without a ping in the next `ms`. */
+/** Returns the times within the next `ms` at which n2 itself was sent a suspect message without a ping. */
 function notices(bench: Bench, ms: number): number[] {
   const at: number[] = [];
   for (let passed = 0; passed < ms; passed += 50) {
@@ -22,10 +25,11 @@ function notices(bench: Bench, ms: number): number[] {
 }
 
 describe('a suspect', () => {
-  it('is told of it six times before the verdict, a gossip interval apart, and not once more', () => {
+  it('is notified exactly six times, one gossip interval apart, before it is declared dead', () => {
     const bench = new Bench({ probeIntervalMs: 600_000, suspicionMult: 2 }).withMembers(MEMBERS);
     bench.hear(suspect(2, 1, 'n3'));
-    // With so small a multiplier no confirmation is expected. The suspicion has been gossiped long before it ends.
+    // With such a small multiplier, no confirmations are expected. Gossip of the suspicion finishes long before it
+    // times out.
     const spanMs = suspicionMinMs({ suspicionMult: 2, suspicionMaxTimeoutMult: 1, probeIntervalMs: 600_000 }, MEMBERS);
     bench.advance(spanMs - 5_000);
     const at = notices(bench, 4_950);
@@ -36,7 +40,7 @@ describe('a suspect', () => {
     assert.equal(bench.stateOf(2), 'dead@1');
   });
 
-  it('that has refuted is left alone', () => {
+  it('is not notified once it has refuted the suspicion', () => {
     const bench = new Bench({ probeIntervalMs: 10_000 }).withMembers(MEMBERS);
     bench.hear(suspect(2, 1, 'n3'));
     bench.hear(alive(2, 2));
@@ -44,8 +48,8 @@ describe('a suspect', () => {
     assert.deepEqual(notices(bench, 300_000), []);
   });
 
-  it('whose refutation one member missed tells that one, before it is declared dead', () => {
-    // No push/pull, and probes so rare that none falls into the suspicion.
+  it('repeats its refutation to a member that missed it, before being declared dead', () => {
+    // Disable push/pull, and make probes so rare that none occurs during the suspicion.
     const settings = { pushPullIntervalMs: 0, probeIntervalMs: 60_000, suspicionMult: 2, suspicionMaxTimeoutMult: 1 };
     const network = new Network({ seed: 77, settings: { ...settings, gossipToTheDeadMs: 600_000 } });
     network.grow(6);
@@ -54,7 +58,7 @@ describe('a suspect', () => {
     for (const node of network.nodes.slice(1)) network.join(node, n1.endpoint);
     network.run(5_000);
     assert.ok(network.isAllAlive(6));
-    // Only n1 suspects n3; all others know the incarnation with which it refuted an earlier suspicion.
+    // Only n1 suspects n3. All others know the incarnation with which it refuted an earlier suspicion.
     network.partition((node) => (node === n1 ? 1 : 2));
     const n3 = network.nodes[2];
     assert.ok(n3 !== undefined);
@@ -69,12 +73,12 @@ describe('a suspect', () => {
     assert.equal(n1.swim.member('n3')?.incarnation, 2);
   });
 
-  it('whom a late confirmation would kill at once has its last word first', () => {
+  it('gets a chance to refute even if a late confirmation would expire the suspicion immediately', () => {
     const bench = new Bench({ probeIntervalMs: 100_000, probeTimeoutMs: 100 }).withMembers(8);
     bench.hear(suspect(2, 1, 'n3'));
     bench.advance(1_000_000);
     bench.hear(suspect(2, 1, 'n4'), suspect(2, 1, 'n5'));
-    // The minimum of 400 s is long over.
+    // The minimum timeout of 400 s elapsed long ago.
     const at = notices(bench, 1_000);
     assert.ok(at.length >= 6, 'and gossip of the confirmation may come its way, too');
     assert.equal(bench.stateOf(2), 'suspect@1');

@@ -8,8 +8,8 @@ import { Swim } from '../../../src/core/swim/swim.ts';
 import { encodeAlive, encodeDead, encodeNack } from '../../../src/wire/memberlist/messages.ts';
 import { Bench, TestDelegate, alive, dead, endpoint, record, suspect } from './harness.ts';
 
-describe('at start', () => {
-  it('we insert ourselves with incarnation 1 and say so', () => {
+describe('the local node', () => {
+  it('adds itself with incarnation 1 at startup, and reports this', () => {
     const bench = new Bench();
     assert.equal(bench.stateOf(1), 'alive@1');
     assert.deepEqual(bench.eventKinds(), ['memberJoined n1']);
@@ -17,7 +17,7 @@ describe('at start', () => {
     assert.equal(bench.swim.stats.incarnation, 1);
   });
 
-  it('and when we move, we are there under the next incarnation', () => {
+  it('announces a new address with the next incarnation', () => {
     const bench = new Bench();
     bench.hear(alive(2, 1));
     bench.forget();
@@ -31,7 +31,7 @@ describe('at start', () => {
     bench.swim.check();
   });
 
-  it('nothing is believed or answered before', () => {
+  it('neither accepts nor responds to messages before it has started', () => {
     const delegate = new TestDelegate();
     const config = swimConfig({ name: 'n1', advertise: endpoint(1) });
     const swim = new Swim({ config, random: new SeededRandom(1), delegate });
@@ -51,8 +51,8 @@ describe('at start', () => {
   });
 });
 
-describe('alive (8.1)', () => {
-  it('about an unknown node makes it a member and is spread', () => {
+describe('an alive message (8.1)', () => {
+  it('about an unknown node adds it as a member and is rebroadcast', () => {
     const bench = new Bench();
     bench.forget();
     bench.hear(alive(2, 1));
@@ -62,7 +62,7 @@ describe('alive (8.1)', () => {
     assert.deepEqual(gossip, alive(2, 1));
   });
 
-  it('with incarnation 0, with broken versions, addresses, names or too much metadata is refused', () => {
+  it('is rejected if it has incarnation 0, invalid versions, an invalid address or name, or too much metadata', () => {
     const bench = new Bench();
     bench.hear(alive(2, 0));
     for (const versions of [[], [1], [0, 5, 2, 2, 5, 5], [5, 1, 2, 2, 5, 5], [1, 5, 6, 2, 5, 5], [0, 0, 0, 0, 0, 0]]) {
@@ -81,13 +81,13 @@ describe('alive (8.1)', () => {
     });
   });
 
-  it('with port 0 means our default port', () => {
+  it('with port 0 uses the local default port', () => {
     const bench = new Bench();
     bench.hear(alive(2, 1, { port: 0 }));
     assert.deepEqual(bench.swim.member('n2')?.address, { host: '10.0.0.2', port: 7946 });
   });
 
-  it('keeps sixteen-byte addresses verbatim and shows them as IPv4', () => {
+  it('keeps a 16-byte address verbatim, but shows it as IPv4', () => {
     const bench = new Bench();
     const address = Uint8Array.from([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 10, 0, 0, 2]);
     bench.hear(alive(2, 1, { address }));
@@ -95,7 +95,7 @@ describe('alive (8.1)', () => {
     assert.deepEqual(bench.gossipAbout('n2'), alive(2, 1, { address }));
   });
 
-  it('of the same or an older incarnation changes nothing', () => {
+  it('with the same or an older incarnation changes nothing', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(alive(2, 5));
     bench.forget();
@@ -104,7 +104,7 @@ describe('alive (8.1)', () => {
     assert.deepEqual(bench.swim.member('n2')?.meta, Uint8Array.of(2));
   });
 
-  it('of a higher incarnation updates metadata, and only a change of metadata is an event', () => {
+  it('with a higher incarnation updates the member, and causes an event only if the metadata changed', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(alive(2, 2, { versions: Uint8Array.of(1, 5, 2, 2, 5, 4) }));
     assert.deepEqual(bench.eventKinds(), []);
@@ -113,7 +113,7 @@ describe('alive (8.1)', () => {
     assert.deepEqual(bench.eventKinds(), ['memberUpdated n2']);
   });
 
-  it('from another address is a conflict, whatever its incarnation', () => {
+  it('with a different address is a conflict, regardless of its incarnation', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(alive(3, 9, { name: 'n2' }), alive(2, 9, { port: 7000 }));
     assert.deepEqual(bench.eventKinds(), ['nameConflict', 'nameConflict']);
@@ -122,13 +122,13 @@ describe('alive (8.1)', () => {
     assert.deepEqual(first?.kind === 'nameConflict' && first.theirs, endpoint(3));
   });
 
-  it('of the same host in the other byte form is a conflict too, as peers see it', () => {
+  it('with the same host in the other address encoding is also a conflict, as it is for peers', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(alive(2, 2, { address: Uint8Array.from([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 10, 0, 0, 2]) }));
     assert.deepEqual(bench.eventKinds(), ['nameConflict']);
   });
 
-  it('from another address takes over the name of one that left, at any incarnation', () => {
+  it('with a different address takes over the name of a member that left, at any incarnation', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(alive(2, 7));
     bench.hear(dead(2, 7, 'n2'));
@@ -139,7 +139,7 @@ describe('alive (8.1)', () => {
     assert.deepEqual(bench.eventKinds(), ['memberJoined n2']);
   });
 
-  it('from another address takes over the name of a dead one when the delegate says so, or after the reclaim time', () => {
+  it("with a different address takes over a dead member's name if the delegate allows it, or after the reclaim time", () => {
     const bench = new Bench({ deadNodeReclaimMs: 5_000 }).withMembers(3);
     bench.hear(dead(2, 1, 'n3'), dead(3, 1, 'n2'));
     bench.hear(alive(2, 1, { port: 7000 }));
@@ -153,7 +153,7 @@ describe('alive (8.1)', () => {
     assert.equal(bench.stateOf(3), 'alive@1');
   });
 
-  it('about the dead from the same address needs a strictly higher incarnation: no resurrection (G-2)', () => {
+  it('about a dead member at the same address needs a strictly higher incarnation, to prevent resurrection (G-2)', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(dead(2, 1, 'n3'));
     bench.forget();
@@ -163,7 +163,7 @@ describe('alive (8.1)', () => {
     assert.deepEqual(bench.eventKinds(), ['memberJoined n2']);
   });
 
-  it('that the delegate refuses is dropped', () => {
+  it('is dropped if the delegate rejects it', () => {
     const bench = new Bench();
     bench.delegate.refusesAlive = (claim) => (claim.name === 'n2' ? 'another cluster' : undefined);
     bench.hear(alive(2, 1), alive(3, 1));
@@ -172,7 +172,7 @@ describe('alive (8.1)', () => {
     assert.equal(bench.swim.stats.dropped['refusedAlive'], 1);
   });
 
-  it('beyond the table limit is dropped, from a list once for all', () => {
+  it('is dropped if the member table is full, with a single event for a whole list', () => {
     const bench = new Bench({ membersMax: 3 }).withMembers(3);
     bench.hear(alive(4, 1));
     assert.equal(bench.swim.memberCount, 3);
@@ -181,7 +181,7 @@ describe('alive (8.1)', () => {
     assert.deepEqual(bench.eventKinds(), ['dropped']);
   });
 
-  it('about ourselves is ignored when it is what we said, and refuted when it is not', () => {
+  it("about the local node is ignored if it matches the node's own state, and is refuted otherwise", () => {
     const bench = new Bench();
     bench.forget();
     bench.hear(alive(1, 1));
@@ -194,7 +194,7 @@ describe('alive (8.1)', () => {
     assert.deepEqual(bench.gossipAbout('n1') ?? alive(1, 10), alive(1, 10));
   });
 
-  it('about ourselves from another address is a conflict', () => {
+  it('about the local node with a different address is a conflict', () => {
     const bench = new Bench();
     bench.forget();
     bench.hear(alive(1, 9, { port: 7000 }));
@@ -203,8 +203,8 @@ describe('alive (8.1)', () => {
   });
 });
 
-describe('metadata', () => {
-  it('of ours changes under the next incarnation', () => {
+describe('local metadata', () => {
+  it('is updated with the next incarnation', () => {
     const bench = new Bench().withMembers(2);
     bench.step({ kind: 'setMeta', meta: Uint8Array.of(42) });
     assert.equal(bench.stateOf(1), 'alive@2');
@@ -213,8 +213,8 @@ describe('metadata', () => {
   });
 });
 
-describe('suspect (8.2)', () => {
-  it('about an unknown node or of an older incarnation is ignored', () => {
+describe('a suspect message (8.2)', () => {
+  it('is ignored if it is about an unknown node or has an older incarnation', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(alive(2, 3));
     bench.forget();
@@ -223,7 +223,7 @@ describe('suspect (8.2)', () => {
     assert.equal(bench.stateOf(9), undefined);
   });
 
-  it('makes an alive member suspect, takes its incarnation and is spread', () => {
+  it('marks a live member as suspect, sets its incarnation, and is rebroadcast', () => {
     const bench = new Bench().withMembers(3);
     bench.hear(suspect(2, 4, 'n3'));
     assert.equal(bench.stateOf(2), 'suspect@4');
@@ -231,7 +231,7 @@ describe('suspect (8.2)', () => {
     assert.deepEqual(bench.gossipAbout('n2'), suspect(2, 4, 'n3'));
   });
 
-  it('about the dead or left is ignored', () => {
+  it('about a dead or departed member is ignored', () => {
     const bench = new Bench().withMembers(3);
     bench.hear(dead(2, 1, 'n3'), dead(3, 1, 'n3'));
     bench.forget();
@@ -239,7 +239,7 @@ describe('suspect (8.2)', () => {
     assert.deepEqual(bench.eventKinds(), []);
   });
 
-  it('about ourselves is refuted above the accused incarnation, at the price of health', () => {
+  it('about the local node is refuted with a higher incarnation, and worsens the health score', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(suspect(1, 7, 'n2'));
     assert.equal(bench.stateOf(1), 'alive@8');
@@ -249,7 +249,7 @@ describe('suspect (8.2)', () => {
     assert.deepEqual(bench.gossipAbout('n1'), alive(1, 8));
   });
 
-  it('about ourselves, long refuted, is answered to whoever repeats it, if it is a member, and not too often', () => {
+  it('about the local node that was refuted long ago gets a rate-limited reply, but only if the sender is a member', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(suspect(1, 3, 'n2'));
     bench.forget();
@@ -261,7 +261,7 @@ describe('suspect (8.2)', () => {
     assert.equal(bench.stateOf(1), 'alive@4');
   });
 
-  it('of an incarnation that could not be refuted is dropped', () => {
+  it('is dropped if its incarnation is too high to refute', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(suspect(1, 0xffff_ffff, 'n2'), dead(2, 0xffff_ffff, 'n3'));
     assert.equal(bench.stateOf(1), 'alive@1');
@@ -269,7 +269,7 @@ describe('suspect (8.2)', () => {
     assert.equal(bench.swim.stats.dropped['badIncarnation'], 2);
   });
 
-  it('ends in a refutation of higher incarnation', () => {
+  it('is cleared by a refutation with a higher incarnation', () => {
     const bench = new Bench().withMembers(3);
     bench.hear(suspect(2, 1, 'n3'));
     bench.forget();
@@ -278,7 +278,7 @@ describe('suspect (8.2)', () => {
     assert.deepEqual(bench.eventKinds(), ['memberRefuted n2']);
   });
 
-  it('hinted by another layer is raised in our own name', () => {
+  it("is raised in the local node's name after a hint from another layer", () => {
     const bench = new Bench().withMembers(3);
     bench.step({ kind: 'hint', node: 'n2', hint: 'suspect' });
     bench.step({ kind: 'hint', node: 'n1', hint: 'suspect' });
@@ -288,8 +288,8 @@ describe('suspect (8.2)', () => {
   });
 });
 
-describe('dead (8.3)', () => {
-  it('is spread, and is left when the member itself says so', () => {
+describe('a dead message (8.3)', () => {
+  it('is rebroadcast, and marks the member as left if it comes from the member itself', () => {
     const bench = new Bench().withMembers(3);
     bench.hear(dead(2, 1, 'n3'), dead(3, 1, 'n3'));
     assert.equal(bench.stateOf(2), 'dead@1');
@@ -297,7 +297,7 @@ describe('dead (8.3)', () => {
     assert.deepEqual(bench.eventKinds(), ['memberLeft n2', 'memberLeft n3']);
   });
 
-  it('is ignored when older, about strangers, or about those who are gone: dead never becomes left', () => {
+  it('is ignored if it is stale or about an unknown or absent member, so dead never becomes left', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(alive(2, 5));
     bench.hear(dead(2, 4, 'n3'), dead(9, 1, 'n3'));
@@ -309,7 +309,7 @@ describe('dead (8.3)', () => {
     assert.deepEqual(bench.eventKinds(), []);
   });
 
-  it('about ourselves is refuted', () => {
+  it('about the local node is refuted', () => {
     const bench = new Bench().withMembers(2);
     bench.hear(dead(1, 1, 'n2'));
     assert.equal(bench.stateOf(1), 'alive@2');
@@ -319,8 +319,8 @@ describe('dead (8.3)', () => {
 });
 
 describe('a suspicion (9.4)', () => {
-  it('kills after its time in our own name, with the incarnation we know', () => {
-    // With three members there is no one to confirm the suspicion: the minimum applies, 4 s.
+  it('ends with the local node declaring the member dead at its known incarnation', () => {
+    // With three members, no other node can confirm the suspicion, so the minimum of 4 s applies.
     const bench = new Bench({ probeIntervalMs: 1_000, pushPullIntervalMs: 0 }).withMembers(3);
     bench.hear(suspect(2, 1, 'n3'));
     bench.advance(3_999);
@@ -331,11 +331,11 @@ describe('a suspicion (9.4)', () => {
     assert.deepEqual(bench.gossipAbout('n2'), dead(2, 1, 'n1'));
   });
 
-  it('starts long and gets shorter with every other accuser, spreading each confirmation once', () => {
+  it('starts with a long timeout that each additional accuser shortens, and rebroadcasts each confirmation once', () => {
     const bench = new Bench({ pushPullIntervalMs: 0, probeIntervalMs: 100_000, probeTimeoutMs: 100 }).withMembers(8);
     const died = (): boolean => bench.stateOf(2)?.startsWith('dead') === true;
     bench.hear(suspect(2, 1, 'n3'), suspect(2, 1, 'n3'));
-    // Interval 100 s: minimum 400 s, maximum 2400 s, two confirmations wanted.
+    // With an interval of 100 s, the minimum is 400 s, the maximum is 2400 s, and two confirmations are expected.
     bench.advance(400_000);
     assert.equal(died(), false);
     bench.hear(suspect(2, 1, 'n4'));
@@ -350,7 +350,7 @@ describe('a suspicion (9.4)', () => {
     assert.equal(died(), true);
   });
 
-  it('does not run while this process stands still, whose own health suffers instead', () => {
+  it('does not advance while the local process is paused, which worsens local health instead', () => {
     const bench = new Bench({ pushPullIntervalMs: 0 }).withMembers(3);
     bench.hear(suspect(2, 1, 'n3'));
     bench.advance(1_000);
@@ -359,7 +359,7 @@ describe('a suspicion (9.4)', () => {
     bench.tick();
     assert.equal(bench.stateOf(2), 'suspect@1');
     assert.ok(bench.swim.stats.healthScore > health);
-    // What waited in the socket comes before the tick.
+    // Packets that were queued in the socket are processed before the tick.
     bench.stall(60_000);
     bench.hear(alive(2, 2));
     bench.tick();
@@ -367,8 +367,8 @@ describe('a suspicion (9.4)', () => {
   });
 });
 
-describe('a sign of life', () => {
-  it('from one that we hold for suspect, dead or left is answered with what we hold against it, so that it can refute', () => {
+describe('a packet', () => {
+  it('from a member that is considered suspect, dead or left gets that status in reply, so that it can refute it', () => {
     const bench = new Bench({ pushPullIntervalMs: 0 }).withMembers(4);
     bench.hear(suspect(2, 3, 'n4'), dead(3, 5, 'n4'), dead(4, 1, 'n4'));
     bench.forget();
@@ -381,7 +381,7 @@ describe('a sign of life', () => {
     ]);
   });
 
-  it('that carries the refutation itself is not answered', () => {
+  it('that contains the refutation itself gets no reply', () => {
     const bench = new Bench({ pushPullIntervalMs: 0 }).withMembers(3);
     bench.hear(suspect(2, 1, 'n3'));
     bench.forget();
@@ -391,7 +391,7 @@ describe('a sign of life', () => {
 });
 
 describe('removal (8.7)', () => {
-  it('drops dead and left rows after the gossip-to-the-dead time, at a turn of the probing order', () => {
+  it('drops dead and departed members after the gossip-to-the-dead time, when the probe order wraps around', () => {
     const bench = new Bench({ gossipToTheDeadMs: 10_000, pushPullIntervalMs: 0 }).withMembers(3);
     bench.hear(dead(2, 1, 'n2'), dead(3, 1, 'n1'));
     bench.advance(9_000);
@@ -409,7 +409,7 @@ describe('removal (8.7)', () => {
 });
 
 describe('leave (11.2)', () => {
-  it('is done at once when nobody else is there', () => {
+  it('completes immediately if there are no other members', () => {
     const bench = new Bench();
     const requestId = bench.requestId();
     bench.step({ kind: 'leave', requestId });
@@ -417,7 +417,7 @@ describe('leave (11.2)', () => {
     assert.equal(bench.stateOf(1), 'left@1');
   });
 
-  it('is done when dead(us, us) was sent its full count, and we go on answering', () => {
+  it("completes once the node's own dead message has been fully retransmitted, and the node keeps responding", () => {
     const bench = new Bench().withMembers(3);
     const requestId = bench.requestId();
     bench.step({ kind: 'leave', requestId });
@@ -453,8 +453,8 @@ describe('leave (11.2)', () => {
   });
 });
 
-describe('the merge of a list (8.5)', () => {
-  it('takes alive as alive, left as left, and dead or suspect as a suspicion of our own', () => {
+describe('merging a member list (8.5)', () => {
+  it('adopts alive and left as they are, and turns dead or suspect into a local suspicion', () => {
     const bench = new Bench().withMembers(5);
     bench.exchange([
       record(2, 2, 'alive', { meta: Uint8Array.of(9) }),
@@ -474,7 +474,7 @@ describe('the merge of a list (8.5)', () => {
     assert.deepEqual(accusers, ['n1', 'n1']);
   });
 
-  it('that says we are dead is refuted', () => {
+  it('refutes a claim that the local node is dead', () => {
     const bench = new Bench();
     bench.exchange([record(1, 4, 'dead', { meta: Uint8Array.of(1) })]);
     assert.equal(bench.stateOf(1), 'alive@5');

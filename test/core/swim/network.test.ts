@@ -13,7 +13,7 @@ function node(network: Network, n: number): Node {
   return network.nodes[n - 1] as Node;
 }
 
-/** When the last running node declared `name` dead, after `since`. */
+/** Returns how long after `since` the last running node declared `name` dead. */
 function noticedByAllAfter(network: Network, name: string, since: number): number | undefined {
   const noticed = new Map<string, number>();
   for (const { at, by, event } of network.seen) {
@@ -25,7 +25,7 @@ function noticedByAllAfter(network: Network, name: string, since: number): numbe
 
 describe('a cluster', () => {
   for (const count of [3, 5, 10, 50]) {
-    it(`of ${count} nodes that join one of them converges, by push/pull at the latest, and then is quiet`, (t) => {
+    it(`of ${count} nodes that all join the same node converges, at the latest by push/pull, and then goes quiet`, (t) => {
       const network = new Network({ seed: count });
       network.grow(count);
       const tookMs = network.runUntil(() => network.isAllAlive(count), 60 * SECOND);
@@ -44,7 +44,7 @@ describe('a cluster', () => {
     });
   }
 
-  it('spreads new metadata to all within a second or two', () => {
+  it('propagates new metadata to all nodes within a second or two', () => {
     const network = new Network({ seed: 4 });
     network.cluster(20);
     network.run(10 * SECOND);
@@ -54,7 +54,7 @@ describe('a cluster', () => {
     assert.ok(tookMs !== undefined && tookMs < 3 * SECOND);
   });
 
-  it('runs the same way twice from one seed, and another way from another', () => {
+  it('behaves identically for the same seed, and differently for another seed', () => {
     const traceOf = (seed: number): string => {
       const network = new Network({ seed, loss: 0.1 });
       network.cluster(7);
@@ -70,7 +70,7 @@ describe('a cluster', () => {
 
 describe('a killed node (G-5)', () => {
   for (const count of [3, 5, 10, 30]) {
-    it(`is declared dead by all of ${count} within the computed bound`, (t) => {
+    it(`is declared dead by all other nodes in a cluster of ${count} within the computed bound`, (t) => {
       const took: number[] = [];
       const { probeIntervalMs } = SWIM_TIMING.lan;
       const { minMs, maxMs } = suspicionSpan(SWIM_TIMING.lan, count);
@@ -84,8 +84,9 @@ describe('a killed node (G-5)', () => {
         network.runUntil(() => noticedByAllAfter(network, victim.name, since) !== undefined, 2 * MINUTE);
         const tookMs = noticedByAllAfter(network, victim.name, since);
         assert.ok(tookMs !== undefined, `seed ${seed}: somebody never noticed`);
-        // Somebody probes it within a turn of the list, judges at the end of the interval, scaled by health that failing
-        // probes cost; then the suspicion, at the longest unconfirmed; then gossip.
+        // Some node probes it within one pass of its member list, and decides at the end of the probe interval, which
+        // failed probes stretch through local health. The suspicion follows, unconfirmed in the worst case, and then
+        // gossip.
         const boundMs = (count + 3) * probeIntervalMs + (count < 4 ? minMs : maxMs) + 3 * SECOND;
         assert.ok(tookMs <= boundMs, `seed ${seed}: ${tookMs} ms, bound ${boundMs} ms`);
         assert.deepEqual(network.falseDeaths(), []);
@@ -97,7 +98,7 @@ describe('a killed node (G-5)', () => {
     });
   }
 
-  it('that comes back at its address under incarnation 1 is a member again', () => {
+  it('becomes a member again if it returns at the same address with incarnation 1', () => {
     const network = new Network({ seed: 21 });
     network.cluster(5);
     network.run(10 * SECOND);
@@ -111,7 +112,7 @@ describe('a killed node (G-5)', () => {
     assert.ok(network.isAllAlive(5));
   });
 
-  it('among many is back in the eyes of all within one turn of its probes, even where most members are dead', () => {
+  it('is seen by all nodes within one probe round after it returns, even if most members are dead', () => {
     for (let seed = 1; seed <= 12; seed++) {
       const network = new Network({ seed: 500 + seed, settings: { pushPullIntervalMs: 0 } });
       network.grow(8);
@@ -124,12 +125,13 @@ describe('a killed node (G-5)', () => {
       const again = network.add('n3', 3);
       network.join(again, node(network, 1).endpoint);
       const back = (): boolean => network.up.every(({ swim }) => swim.member('n3')?.state === 'alive');
-      // Half of all gossip goes to dead members. A node that missed the message learns it when the returned member pings it.
+      // Half of all gossip goes to dead members. A node that missed the message learns of the return when the restarted
+      // member pings it.
       assert.ok(network.runUntil(back, 8 * SECOND) !== undefined, `seed ${seed}`);
     }
   });
 
-  it('that comes back at another port takes its name back as soon as the old one is dead, if the layer above agrees', () => {
+  it('reclaims its name at another port as soon as the old process is declared dead, if the delegate agrees', () => {
     const network = new Network({ seed: 22 });
     network.cluster(5);
     for (const one of network.nodes) one.delegate.reclaims = () => true;
@@ -151,7 +153,7 @@ describe('a killed node (G-5)', () => {
 });
 
 describe('a paused node', () => {
-  it('of 3 s dies in nobody’s eyes, and blames nobody when it wakes', () => {
+  it('is not declared dead after a 3 s pause, and suspects no other node when it resumes', () => {
     for (let seed = 1; seed <= 5; seed++) {
       const network = new Network({ seed });
       network.cluster(10);
@@ -168,7 +170,7 @@ describe('a paused node', () => {
     }
   });
 
-  it('that was suspected refutes with a higher incarnation within a gossip interval or two of waking (G-4)', () => {
+  it('refutes a suspicion with a higher incarnation within a gossip interval or two of resuming (G-4)', () => {
     const network = new Network({ seed: 5 });
     network.cluster(5);
     network.run(10 * SECOND);
@@ -184,7 +186,7 @@ describe('a paused node', () => {
     assert.deepEqual(network.falseDeaths(), []);
   });
 
-  it('for so long that it is declared dead comes back by itself', () => {
+  it('rejoins automatically if it was paused long enough to be declared dead', () => {
     const network = new Network({ seed: 6 });
     network.cluster(5);
     network.run(10 * SECOND);
@@ -198,7 +200,7 @@ describe('a paused node', () => {
 });
 
 describe('a lossy network (G-6)', () => {
-  it('of 25 % loss kills nobody in five minutes, of 10 % not even without the help of TCP', (t) => {
+  it('causes no false deaths in five minutes at 25% loss, or at 10% loss without TCP pings', (t) => {
     let suspected = 0;
     for (let seed = 1; seed <= 4; seed++) {
       const tcpPing = seed % 2 === 0;
@@ -213,7 +215,7 @@ describe('a lossy network (G-6)', () => {
     t.diagnostic(`${suspected} suspicions in 200 node-minutes, all refuted`);
   });
 
-  it('that carries no datagrams at all is survived by TCP pings', () => {
+  it('causes no false deaths even if it drops all datagrams, because of TCP pings', () => {
     const network = new Network({ seed: 9, settings: { pushPullIntervalMs: 5_000 } });
     network.cluster(3);
     network.run(5 * SECOND);
@@ -225,7 +227,7 @@ describe('a lossy network (G-6)', () => {
 });
 
 describe('a partition', () => {
-  it('shorter than the suspicions that it causes leaves no trace (G-1)', () => {
+  it('has no lasting effect if it is shorter than the suspicions that it causes (G-1)', () => {
     const network = new Network({ seed: 31 });
     network.cluster(6);
     network.run(10 * SECOND);
@@ -238,7 +240,7 @@ describe('a partition', () => {
     assert.deepEqual(network.falseDeaths(), []);
   });
 
-  it('that made the halves declare each other dead heals by the gossip to the dead, once there is news', () => {
+  it('in which the halves declared each other dead heals through gossip to the dead, once there is an update', () => {
     for (let seed = 1; seed <= 8; seed++) {
       const network = new Network({ seed: 330 + seed, settings: { pushPullIntervalMs: 5_000 } });
       network.cluster(6);
@@ -253,7 +255,7 @@ describe('a partition', () => {
     }
   });
 
-  it('longer than that needs a join, which brings everybody back (G-13)', () => {
+  it('requires a join if it lasts longer, which then restores all members (G-13)', () => {
     const network = new Network({ seed: 32 });
     network.cluster(6);
     network.run(10 * SECOND);
@@ -271,7 +273,7 @@ describe('a partition', () => {
 });
 
 describe('a leave (G-7)', () => {
-  it('is seen as left by all, never as dead', () => {
+  it('is seen by all nodes as left, never as dead', () => {
     const network = new Network({ seed: 41 });
     network.cluster(8);
     network.run(10 * SECOND);
@@ -285,7 +287,7 @@ describe('a leave (G-7)', () => {
     assert.deepEqual(deaths, []);
   });
 
-  it('is over for all when the node is back, though it came through one that had just been started itself', () => {
+  it('is cleared on all nodes when the node returns, even if it rejoins through a node that has just restarted', () => {
     const network = new Network({ seed: 42, settings: { pushPullIntervalMs: 0 } });
     network.grow(5);
     for (const one of network.nodes) network.join(one, node(network, 1).endpoint);
@@ -304,8 +306,8 @@ describe('a leave (G-7)', () => {
   });
 });
 
-describe('two nodes of one name (G-9)', () => {
-  it('are told so; the first keeps it', () => {
+describe('two nodes with the same name (G-9)', () => {
+  it('are reported as a conflict, and the first keeps the name', () => {
     const network = new Network({ seed: 51 });
     network.cluster(4);
     network.run(5 * SECOND);
@@ -321,7 +323,7 @@ describe('two nodes of one name (G-9)', () => {
 });
 
 describe('a random history', () => {
-  it('of pauses, crashes, leaves, partitions and loss keeps every invariant and heals (G-1, G-3)', () => {
+  it('of pauses, crashes, leaves, partitions and loss maintains every invariant and converges (G-1, G-3)', () => {
     for (let seed = 1; seed <= 6; seed++) {
       const network = new Network({ seed: 900 + seed, loss: 0.05, settings: { pushPullIntervalMs: 10_000 } });
       network.cluster(7);

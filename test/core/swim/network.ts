@@ -1,6 +1,7 @@
 /**
- * Many Swim machines on a simulated network with virtual time: datagrams and streams with delay, loss, partitions, pauses and
- * crashes, all drawn from one seed. Each machine is driven as in a real node: inputs first, then `tick`.
+ * Runs many Swim state machines on a simulated network with virtual time. Datagrams and streams are subject to delay,
+ * loss, partitions, pauses and crashes, all derived from one seed. Each machine is driven as in a real node, with
+ * inputs first and then `tick`.
  */
 import { SeededRandom, randomBetween } from '../../../src/base/random.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
@@ -16,7 +17,7 @@ export interface NetworkOptions {
   readonly seed: number;
   readonly profile?: SwimProfile;
   readonly settings?: Partial<SwimConfig>;
-  /** Share of datagrams lost. */
+  /** The fraction of datagrams that are dropped. */
   readonly loss?: number;
 }
 
@@ -56,7 +57,7 @@ export class Node {
     this.swim = new Swim({ config, random: new SeededRandom(seed), delegate });
   }
 
-  /** What this node believes, as sorted words. */
+  /** Returns this node's view of the members as a sorted string. */
   view(): string {
     return this.swim
       .members()
@@ -102,14 +103,14 @@ export class Network {
     return node;
   }
 
-  /** `count` nodes n1, n2, ..; all join the first, and know each other at the end. */
+  /** Starts `count` nodes named n1, n2 and so on, joins them to the first, and waits until they all know each other. */
   cluster(count: number): void {
     this.grow(count);
     const settled = this.runUntil(() => this.isAllAlive(count), 60_000);
     if (settled === undefined) throw new Error(this.up.map((node) => node.view()).join('\n'));
   }
 
-  /** The same, without waiting for the end. */
+  /** Like `cluster`, but does not wait for convergence. */
   grow(count: number): void {
     for (let n = 1; n <= count; n++) {
       const node = this.add(`n${n}`, n);
@@ -137,7 +138,7 @@ export class Network {
     this.#input(node, { kind: 'setMeta', meta });
   }
 
-  /** Another layer of `node` doubts a member. */
+  /** Simulates another layer of `node` suspecting a member. */
   hint(node: Node, member: string): void {
     this.#input(node, { kind: 'hint', node: member, hint: 'suspect' });
   }
@@ -161,7 +162,7 @@ export class Network {
     this.#tick(node);
   }
 
-  /** Nodes of different groups do not hear each other. */
+  /** Blocks traffic between nodes in different groups. */
   partition(groupOf: (node: Node) => number): void {
     this.#groupOf = groupOf;
   }
@@ -174,7 +175,7 @@ export class Network {
     this.runUntil(() => false, forMs);
   }
 
-  /** Runs until `isDone`, at most `limitMs`; answers how long it took, or undefined. */
+  /** Runs until `isDone` returns true, for at most `limitMs`. Returns the elapsed time, or undefined on timeout. */
   runUntil(isDone: () => boolean, limitMs: number): number | undefined {
     const begin = this.now;
     const end = begin + limitMs;
@@ -193,7 +194,7 @@ export class Network {
     return this.nodes.filter((node) => !node.isDown);
   }
 
-  /** Whether all running nodes believe the same of everybody. */
+  /** Returns whether all running nodes have the same view of every member. */
   isConverged(): boolean {
     const views = new Set(this.up.map((node) => node.view()));
     return views.size === 1;
@@ -205,7 +206,7 @@ export class Network {
     );
   }
 
-  /** Who was declared dead while it ran. */
+  /** Returns the nodes that were declared dead although they are running. */
   falseDeaths(): string[] {
     const running = new Set(this.up.map(({ name }) => name));
     return this.seen.flatMap(({ by, event }) =>
@@ -254,7 +255,7 @@ export class Network {
 
   #perform(node: Node, effects: readonly SwimEffect[]): void {
     this.#steps += 1;
-    // Every step in small clusters, every so often in large ones.
+    // Check the invariants at every step in small clusters, and periodically in large ones.
     if (this.nodes.length <= 12 || this.#steps % 97 === 0) node.swim.check();
     for (const effect of effects) {
       this.#note(node, effect);
@@ -327,7 +328,7 @@ export class Network {
     this.#later(node, link.peer, () => this.#input(link.peer, input), true);
   }
 
-  /** Datagrams may overtake each other, pieces of a stream may not: those take a fixed time. */
+  /** Datagrams may be reordered, but stream data may not, so it has a fixed delay. */
   #later(from: Node, to: Node, run: () => void, inOrder = false): void {
     if (this.#groupOf(from) !== this.#groupOf(to)) return;
     const at = this.now + (inOrder ? 1 : randomBetween(this.#random, 0.2, 2));

@@ -1,4 +1,4 @@
-/** Gossip with some networks only: memberlist's CIDRsAllowed. */
+/** Tests restricting gossip to certain networks, like memberlist's CIDRsAllowed. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { validateSwimConfig } from '../../../src/core/swim/config.ts';
@@ -11,7 +11,7 @@ function networks(...texts: readonly string[]): NonNullable<ReturnType<typeof pa
 }
 
 describe('a network', () => {
-  it('holds the addresses whose leading bits are its own', () => {
+  it('contains the addresses that share its prefix', () => {
     const [tens] = [networks('10.0.0.0/8')];
     assert.ok(isHostIn('10.255.1.2', tens) && !isHostIn('11.0.0.1', tens));
     const part = networks('192.168.4.0/22');
@@ -22,13 +22,13 @@ describe('a network', () => {
     assert.ok(!isHostIn('a-name', tens));
   });
 
-  it('holds IPv4 in either of its forms', () => {
+  it('contains an IPv4 address in both its plain and IPv4-mapped forms', () => {
     const mapped = Uint8Array.from([...new Array<number>(10).fill(0), 0xff, 0xff, 10, 1, 2, 3]);
     assert.ok(isAddressIn(mapped, networks('10.0.0.0/8')) && isAddressIn(mapped.subarray(12), networks('10.0.0.0/8')));
     assert.ok(!isAddressIn(new Uint8Array(5), networks('0.0.0.0/0')));
   });
 
-  it('is written as address and length, and nothing else', () => {
+  it('must be written as an address and a prefix length', () => {
     for (const text of [
       '10.0.0.0',
       '10.0.0.0/33',
@@ -43,10 +43,10 @@ describe('a network', () => {
   });
 });
 
-describe('a node that gossips with some networks only', () => {
+describe('a node that restricts gossip to certain networks', () => {
   const settings = { networksAllowed: networks('10.0.0.0/24') };
 
-  it('hears nothing from others, neither by datagram nor by stream', () => {
+  it('ignores datagrams and streams from other networks', () => {
     const bench = new Bench(settings);
     bench.forget();
     const stranger = { host: '10.0.1.2', port: 7946 };
@@ -62,7 +62,7 @@ describe('a node that gossips with some networks only', () => {
     assert.equal(bench.sentOf('ack').length, 1);
   });
 
-  it('makes nobody of theirs a member, whoever tells it', () => {
+  it('does not add members from other networks, regardless of which node reports them', () => {
     const bench = new Bench(settings);
     const elsewhere = Uint8Array.of(10, 0, 1, 2);
     bench.hear(alive(2, 1), alive(3, 1, { address: elsewhere }));
@@ -74,7 +74,7 @@ describe('a node that gossips with some networks only', () => {
     );
   });
 
-  it('must be in one of them itself', () => {
+  it('must itself be in one of those networks', () => {
     const { config } = new Bench();
     assert.deepEqual(validateSwimConfig({ ...config, networksAllowed: networks('10.1.0.0/16') }), [
       'advertise must be in one of networksAllowed',

@@ -21,7 +21,7 @@ function pingFrom(n: number, sequence: number, node = 'n1'): Ping {
   };
 }
 
-/** Goes on until the next probe is sent. */
+/** Advances the clock until the next probe is sent. */
 function untilProbe(bench: Bench): { to: string; message: Ping } {
   bench.forget();
   for (let i = 0; i < 100 && bench.sentOf('ping').length === 0; i++) {
@@ -33,7 +33,7 @@ function untilProbe(bench: Bench): { to: string; message: Ping } {
 const QUIET = { pushPullIntervalMs: 0 };
 
 describe('a probe (9.1, 9.2)', () => {
-  it('comes once per interval, in a random round of all others that are alive or suspect', () => {
+  it('is sent once per interval, cycling through the other alive and suspect members in random order', () => {
     const bench = new Bench(QUIET).withMembers(5);
     bench.hear(dead(5, 1, 'n5'));
     bench.hear(suspect(4, 1, 'n2'));
@@ -47,20 +47,20 @@ describe('a probe (9.1, 9.2)', () => {
     assert.deepEqual(probed.slice(3).sort(), ['10.0.0.2', '10.0.0.3', '10.0.0.4']);
   });
 
-  it('names its target and ourselves, numbers from the clock, and carries news', () => {
+  it('names its target and source, takes its sequence number from the clock, and piggybacks broadcasts', () => {
     const bench = new Bench({ ...QUIET, gossipIntervalMs: 50_000 }).withMembers(2);
     const { to, message } = untilProbe(bench);
     assert.equal(to, '10.0.0.2');
     assert.deepEqual(message, { kind: 'ping', node: 'n2', sequence: message.sequence, ...SOURCE });
     const later = new Bench({ ...QUIET, gossipIntervalMs: 50_000 });
     later.now += 60_000;
-    // A former process of our name may still be answered.
+    // Acks for an earlier process with the same name may still arrive.
     assert.ok(untilProbe(later.withMembers(2)).message.sequence > message.sequence + 1_000);
     const packet = bench.sent()[0];
     assert.deepEqual(packet?.messages.map(({ kind }) => kind).sort(), ['alive', 'alive', 'ping']);
   });
 
-  it('of a suspect says so in the same packet, and nothing else', () => {
+  it('carries only the suspect message when its target is suspect', () => {
     const bench = new Bench(QUIET).withMembers(3);
     bench.hear(suspect(2, 1, 'n3'), suspect(3, 1, 'n3'));
     untilProbe(bench);
@@ -70,7 +70,7 @@ describe('a probe (9.1, 9.2)', () => {
     assert.ok(accused?.kind === 'suspect' && accused.from === 'n1' && accused.incarnation === 1);
   });
 
-  it('that is answered improves our health and hands payload and round trip to the delegate', () => {
+  it('improves local health and passes the payload and round-trip time to the delegate when it is acked', () => {
     const bench = new Bench(QUIET).withMembers(2);
     bench.hear(suspect(1, 1, 'n2'));
     assert.equal(bench.swim.stats.healthScore, 1);
@@ -83,7 +83,7 @@ describe('a probe (9.1, 9.2)', () => {
     assert.equal(bench.delegate.payloads.length, 1, 'an answer counts once');
   });
 
-  it('that is answered while this process stood still, or late, hands on the payload without a round trip', () => {
+  it('passes on the payload without a round-trip time when the ack is late or arrives during a stall', () => {
     const bench = new Bench(QUIET).withMembers(2);
     const first = untilProbe(bench);
     bench.now += 150;
@@ -100,7 +100,7 @@ describe('a probe (9.1, 9.2)', () => {
 });
 
 describe('an indirect probe (9.3)', () => {
-  it('asks up to three others with the same number, and dials the target, when the timeout is over', () => {
+  it('goes to up to three other members with the same sequence number and dials the target after the probe timeout', () => {
     const bench = new Bench(QUIET).withMembers(6);
     const { to, message } = untilProbe(bench);
     bench.forget();
@@ -129,7 +129,7 @@ describe('an indirect probe (9.3)', () => {
     assert.equal(bench.swim.stats.indirectProbes, 3);
   });
 
-  it('does not ask old peers for nacks, nor dial those that cannot answer', () => {
+  it('does not request nacks from old peers or dial those that do not support TCP pings', () => {
     const bench = new Bench(QUIET).withMembers(3, { versions: Uint8Array.of(1, 2, 2, 2, 5, 5) });
     untilProbe(bench);
     bench.advance(500);
@@ -140,7 +140,7 @@ describe('an indirect probe (9.3)', () => {
     assert.deepEqual(bench.dialled(), []);
   });
 
-  it('that brings an ack is a success', () => {
+  it('succeeds when an ack arrives', () => {
     const bench = new Bench(QUIET).withMembers(3);
     const { message } = untilProbe(bench);
     bench.advance(600);
@@ -151,7 +151,7 @@ describe('an indirect probe (9.3)', () => {
     assert.equal(bench.swim.stats.probesFailed, 0);
   });
 
-  it('without any answer makes the target suspect at the end of the interval', () => {
+  it('marks the target as suspect at the end of the interval if there is no response', () => {
     const bench = new Bench(QUIET).withMembers(3);
     const { message } = untilProbe(bench);
     bench.advance(999);
@@ -162,7 +162,7 @@ describe('an indirect probe (9.3)', () => {
     assert.equal(bench.swim.stats.healthScore, 1, 'one nack was due and did not come');
   });
 
-  it('costs no health when every helper said no: the target is at fault, not we', () => {
+  it('does not lower local health when every helper sends a nack, because the target is at fault', () => {
     const bench = new Bench(QUIET).withMembers(4);
     const { message } = untilProbe(bench);
     bench.advance(500);
@@ -174,14 +174,14 @@ describe('an indirect probe (9.3)', () => {
     assert.equal(bench.swim.stats.healthScore, 0);
   });
 
-  it('costs one point when nobody could be asked', () => {
+  it('costs one health point when no helper is available', () => {
     const bench = new Bench(QUIET).withMembers(2);
     untilProbe(bench);
     bench.advance(1_000);
     assert.equal(bench.swim.stats.healthScore, 1);
   });
 
-  it('is judged later when our own health is poor', () => {
+  it('has a longer timeout when local health is poor', () => {
     const bench = new Bench(QUIET).withMembers(3);
     bench.hear(suspect(1, 1, 'n2'), suspect(1, 2, 'n2'));
     assert.equal(bench.swim.stats.healthScore, 2);
@@ -192,7 +192,7 @@ describe('an indirect probe (9.3)', () => {
     assert.equal(bench.swim.member(message.node)?.state, 'suspect');
   });
 
-  it('succeeds by TCP alone, with a warning', () => {
+  it('succeeds with a warning when only the TCP ping is acked', () => {
     const bench = new Bench(QUIET).withMembers(2);
     const { message } = untilProbe(bench);
     bench.advance(500);
@@ -210,7 +210,7 @@ describe('an indirect probe (9.3)', () => {
     assert.deepEqual(bench.eventKinds(), ['datagramsBlocked n2']);
   });
 
-  it('by TCP with a wrong number, an error or a failed dial does not save the target', () => {
+  it('fails when the TCP ping gets a wrong sequence number, an error or no connection', () => {
     for (const end of ['wrong number', 'closed', 'silence'] as const) {
       const bench = new Bench(QUIET).withMembers(2);
       const { message } = untilProbe(bench);
@@ -225,7 +225,7 @@ describe('an indirect probe (9.3)', () => {
     }
   });
 
-  it('without helpers and without TCP where both are switched off', () => {
+  it('uses neither helpers nor TCP when both are disabled', () => {
     const bench = new Bench({ ...QUIET, indirectChecks: 0, tcpPing: false }).withMembers(4);
     untilProbe(bench);
     bench.forget();
@@ -235,8 +235,8 @@ describe('an indirect probe (9.3)', () => {
   });
 });
 
-describe('a process that stood still', () => {
-  it('does not suspect whoever answered meanwhile', () => {
+describe('a process that has stalled', () => {
+  it('does not suspect a member that responded during the stall', () => {
     const bench = new Bench(QUIET).withMembers(3);
     const { message } = untilProbe(bench);
     bench.stall(30_000);
@@ -246,7 +246,7 @@ describe('a process that stood still', () => {
     assert.equal(bench.swim.member(message.node)?.state, 'alive');
   });
 
-  it('asks others before it suspects one whose answer was lost, and doubts itself', () => {
+  it('probes indirectly before suspecting a member whose ack was lost, and lowers its own health', () => {
     const bench = new Bench(QUIET).withMembers(3);
     const { message } = untilProbe(bench);
     bench.forget();
@@ -258,7 +258,7 @@ describe('a process that stood still', () => {
     assert.equal(bench.sentOf('indirectPing').length, 1);
   });
 
-  it('takes one stall out once, however many inputs waited', () => {
+  it('accounts for a stall only once, however many inputs were queued', () => {
     const bench = new Bench(QUIET).withMembers(3);
     bench.hear(suspect(2, 1, 'n3'));
     bench.stall(10_000);
@@ -270,7 +270,7 @@ describe('a process that stood still', () => {
     assert.equal(bench.stateOf(2), 'dead@1', 'four seconds of listening are enough');
   });
 
-  it('does not probe faster afterwards', () => {
+  it('does not probe faster afterward', () => {
     const bench = new Bench(QUIET).withMembers(2);
     const { message } = untilProbe(bench);
     bench.hear(ack(message.sequence));
@@ -281,8 +281,8 @@ describe('a process that stood still', () => {
   });
 });
 
-describe('a ping to us', () => {
-  it('is answered where it asks, with payload and news, when a member asks', () => {
+describe('an incoming ping', () => {
+  it('is acked to its source address with payload and broadcasts if it comes from a member', () => {
     const bench = new Bench({ ...QUIET, gossipIntervalMs: 50_000 }).withMembers(2);
     bench.delegate.payload = Uint8Array.of(7, 7);
     bench.delegate.broadcasts = [Uint8Array.of(1, 2, 3)];
@@ -294,7 +294,7 @@ describe('a ping to us', () => {
     assert.deepEqual(packet?.messages.map(({ kind }) => kind).sort(), ['ack', 'alive', 'alive', 'user']);
   });
 
-  it('without a source is answered where it came from; to a stranger with as little as possible (S-3)', () => {
+  it('is acked to the sender if it has no source address, with a minimal ack for unknown senders (S-3)', () => {
     const bench = new Bench(QUIET).withMembers(2);
     bench.delegate.payload = new Uint8Array(200);
     bench.delegate.broadcasts = [new Uint8Array(300)];
@@ -313,7 +313,7 @@ describe('a ping to us', () => {
     assert.deepEqual(bench.sent()[0]?.messages, [ack(3, undefined)]);
   });
 
-  it('for another name is dropped', () => {
+  it('is dropped if it names another node', () => {
     const bench = new Bench(QUIET).withMembers(2);
     bench.hear(pingFrom(2, 77, 'n3'));
     assert.deepEqual(bench.sent(), []);
@@ -321,7 +321,7 @@ describe('a ping to us', () => {
   });
 });
 
-describe('a ping for another', () => {
+describe('a relayed ping', () => {
   const request = (over: Partial<Extract<DatagramMessage, { kind: 'indirectPing' }>> = {}): DatagramMessage => ({
     ...pingFrom(2, 900),
     kind: 'indirectPing',
@@ -332,7 +332,7 @@ describe('a ping for another', () => {
     ...over,
   });
 
-  it('goes out under our own number, and the ack goes back under the asker’s, without payload', () => {
+  it('uses a local sequence number, and its ack is forwarded with the requester’s number and no payload', () => {
     const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
     bench.hear(request());
     const [ping] = bench.sentOf('ping');
@@ -348,7 +348,7 @@ describe('a ping for another', () => {
     assert.deepEqual(bench.sentOf('nack'), []);
   });
 
-  it('brings a nack after the timeout if one was asked for, and no late ack', () => {
+  it('produces a nack after the timeout if one was requested, and no late ack', () => {
     const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
     bench.hear(request(), request({ nack: false, sequence: 901 }));
     const [first, second] = bench.sentOf('ping').map(({ message }) => message.sequence);
@@ -364,7 +364,7 @@ describe('a ping for another', () => {
     assert.deepEqual(bench.sentOf('ack'), []);
   });
 
-  it('to somebody we do not know, or elsewhere than we know him, is not sent (S-3)', () => {
+  it('is not sent to an unknown member or to an address other than the member’s (S-3)', () => {
     const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
     bench.hear(request({ node: 'n9' }), request({ port: 53 }), request({ target: Uint8Array.of(8, 8, 8, 8) }));
     bench.hear(request({ target: undefined }));
@@ -373,7 +373,7 @@ describe('a ping for another', () => {
     assert.equal(bench.swim.stats.dropped['indirectPingForStranger'], 4);
   });
 
-  it('in floods stops at a limit', () => {
+  it('is dropped when a flood of requests exceeds the limit', () => {
     const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
     for (let i = 0; i < 1_030; i++) bench.hear(request({ sequence: i }));
     assert.equal(bench.swim.stats.dropped['tooManyIndirectPings'], 6);
@@ -381,7 +381,7 @@ describe('a ping for another', () => {
 });
 
 describe('gossip (10.3)', () => {
-  it('goes to a few others, not to the left, to the dead for a while, and stops when there is nothing to say', () => {
+  it('goes to a few members, skips those that left, includes dead ones for a while, and stops when the queue is empty', () => {
     const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000, gossipToTheDeadMs: 1_000 }).withMembers(6);
     bench.hear(dead(5, 1, 'n2'), dead(6, 1, 'n6'));
     bench.forget();
@@ -397,7 +397,7 @@ describe('gossip (10.3)', () => {
     assert.deepEqual(bench.sent(), [], 'every message has had its transmits');
   });
 
-  it('never makes a packet larger than the limit (G-10)', () => {
+  it('never exceeds the packet size limit (G-10)', () => {
     const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 });
     for (let n = 2; n < 60; n++) bench.hear(alive(n, 1, { meta: new Uint8Array(300).fill(n) }));
     bench.delegate.broadcasts = Array.from({ length: 50 }, (_, i) => new Uint8Array(20 + i * 7).fill(1));
@@ -409,7 +409,7 @@ describe('gossip (10.3)', () => {
     assert.ok(Math.max(...sizes) > 1_200, 'and fills it');
   });
 
-  it('carries a checksum to those who know it and none to others', () => {
+  it('includes a checksum only for peers that support it', () => {
     const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 });
     bench.hear(alive(2, 1, { versions: VERSIONS }));
     bench.forget();
@@ -423,7 +423,7 @@ describe('gossip (10.3)', () => {
     assert.ok(old.sent().length > 0);
   });
 
-  it('is compressed where that is shorter', () => {
+  it('is compressed when that makes it shorter', () => {
     const bench = new Bench({ ...QUIET, compression: true, probeIntervalMs: 100_000 });
     bench.hear(alive(2, 1, { meta: new Uint8Array(400) }));
     bench.forget();
@@ -435,7 +435,7 @@ describe('gossip (10.3)', () => {
 });
 
 describe('user messages', () => {
-  it('arrive in order with the events around them, and are sent directly without news', () => {
+  it('are delivered in order with the surrounding events, and are sent directly without piggybacked broadcasts', () => {
     const bench = new Bench(QUIET);
     bench.hear({ kind: 'user', bytes: new TextEncoder().encode('hello') });
     assert.deepEqual(bench.delegate.userMessages, ['hello']);

@@ -13,14 +13,14 @@ function state(nodes: readonly NodeRecord[], join: boolean, userState: string): 
   return encodePushPull({ join, nodes, userState: new TextEncoder().encode(userState) });
 }
 
-/** The peer behind `stream` answers with `bytes`. */
+/** Simulates the peer on `stream` responding with `bytes`. */
 function answer(bench: Bench, stream: StreamId, bytes: Uint8Array): void {
   bench.step({ kind: 'streamOpened', stream });
   bench.step({ kind: 'streamBytes', stream, bytes });
 }
 
-describe('a push/pull that a peer begins', () => {
-  it('is answered with what we knew before, echoing its join flag, then merged', () => {
+describe('an incoming push/pull', () => {
+  it('is answered with the state from before the merge and the same join flag, and is then merged', () => {
     const bench = new Bench(QUIET).withMembers(2);
     bench.delegate.state = new TextEncoder().encode('ours');
     const reply = bench.pushPullOf(
@@ -34,7 +34,7 @@ describe('a push/pull that a peer begins', () => {
     assert.deepEqual(bench.delegate.merged, ['join:theirs']);
   });
 
-  it('is answered before the peer closes its side, and the stream is closed by us', () => {
+  it('is answered before the peer closes its side, and the stream is closed locally', () => {
     const bench = new Bench(QUIET);
     const stream = bench.accept();
     const bytes = state([record(2, 1, 'alive')], false, '');
@@ -44,7 +44,7 @@ describe('a push/pull that a peer begins', () => {
     assert.equal(bench.stateOf(2), 'alive@1');
   });
 
-  it('of another cluster is refused by the delegate, at a join only', () => {
+  it('is rejected by the delegate if it comes from another cluster, but only during a join', () => {
     const bench = new Bench(QUIET);
     bench.delegate.refusesMerge = 'another cluster';
     bench.exchange([record(2, 1, 'alive')], { join: true });
@@ -54,7 +54,7 @@ describe('a push/pull that a peer begins', () => {
     assert.equal(bench.stateOf(2), 'alive@1');
   });
 
-  it('with versions that do not fit is refused as a whole (8.6)', () => {
+  it('is rejected as a whole if it contains incompatible versions (8.6)', () => {
     for (const bad of [
       record(2, 1, 'alive', { versions: Uint8Array.of(3, 5, 3, 2, 5, 5) }),
       record(2, 1, 'dead', { versions: Uint8Array.of(1, 5, 2, 6, 7, 7) }),
@@ -68,7 +68,7 @@ describe('a push/pull that a peer begins', () => {
     }
   });
 
-  it('with older versions that overlap is merged', () => {
+  it('is merged if it contains older but compatible versions', () => {
     const bench = new Bench(QUIET);
     bench.exchange([record(2, 1, 'alive', { versions: Uint8Array.of(1, 3, 2, 2, 5, 5) })]);
     assert.equal(bench.stateOf(2), 'alive@1');
@@ -77,7 +77,7 @@ describe('a push/pull that a peer begins', () => {
 });
 
 describe('other streams', () => {
-  it('TCP pings are answered with the same number and no payload', () => {
+  it('answer TCP pings with the same sequence number and no payload', () => {
     const bench = new Bench(QUIET);
     bench.delegate.payload = new Uint8Array(9);
     const source = { sourceAddress: undefined, sourcePort: 0, sourceNode: '' };
@@ -86,13 +86,13 @@ describe('other streams', () => {
     assert.equal(bench.request(encodePing({ kind: 'ping', node: 'n2', sequence: 18, ...source })), undefined);
   });
 
-  it('reliable user messages reach the delegate', () => {
+  it('deliver reliable user messages to the delegate', () => {
     const bench = new Bench(QUIET);
     bench.request(encodeStreamUser(new TextEncoder().encode('certainly')));
     assert.deepEqual(bench.delegate.userMessages, ['certainly']);
   });
 
-  it('what cannot be read is answered with an error; an unknown type is closed without a word (7.2)', () => {
+  it('return an error for an unreadable message, and close silently on an unknown type (7.2)', () => {
     const bench = new Bench(QUIET);
     assert.equal(bench.request(Uint8Array.of(9, 0))?.kind, 'err');
     assert.equal(bench.request(Uint8Array.of(10, 0, 0, 0, 1, 7))?.kind, 'err');
@@ -101,7 +101,7 @@ describe('other streams', () => {
     assert.equal(bench.effects.filter((effect) => effect.kind === 'closeStream').length, 3);
   });
 
-  it('that do not bring their request in time are closed, however they trickle (S-5)', () => {
+  it('are closed if the request is incomplete at the timeout, even while bytes trickle in (S-5)', () => {
     const bench = new Bench({ ...QUIET, tcpTimeoutMs: 1_000 });
     const stream = bench.accept();
     const bytes = state([record(2, 1, 'alive')], false, '');
@@ -113,7 +113,7 @@ describe('other streams', () => {
     assert.equal(bench.swim.stats.dropped['streamTimedOut'], 1);
   });
 
-  it('beyond the limit are closed at once, and their bytes ignored', () => {
+  it('are closed immediately above the stream limit, and their bytes are ignored', () => {
     const bench = new Bench({ ...QUIET, streamsAcceptedMax: 2 });
     bench.accept();
     bench.accept();
@@ -123,7 +123,7 @@ describe('other streams', () => {
     assert.equal(bench.swim.stats.dropped['tooManyStreams'], 1);
   });
 
-  it('that hold too many bytes together are cut', () => {
+  it('are closed when they buffer too many bytes in total', () => {
     const bench = new Bench({ ...QUIET, streamBufferedBytesMax: 65_536 });
     const stream = bench.accept();
     const bytes = state([], false, 'x'.repeat(200_000));
@@ -134,7 +134,7 @@ describe('other streams', () => {
     assert.equal(bench.swim.stats.dropped['tooLarge'], 1);
   });
 
-  it('that break off in the middle are counted', () => {
+  it('are counted when they are cut off mid-message', () => {
     const bench = new Bench(QUIET);
     const stream = bench.accept();
     bench.step({ kind: 'streamBytes', stream, bytes: Uint8Array.of(6, 0x83) });
@@ -146,7 +146,7 @@ describe('other streams', () => {
 });
 
 describe('a join (11.1)', () => {
-  it('exchanges with every address, tells itself as alive, and counts who answered', () => {
+  it('exchanges state with every address, announces the node as alive, and counts the responses', () => {
     const bench = new Bench(QUIET);
     const requestId = bench.requestId();
     bench.step({ kind: 'join', requestId, addresses: [endpoint(2), endpoint(3), endpoint(4)] });
@@ -172,7 +172,7 @@ describe('a join (11.1)', () => {
     assert.deepEqual(bench.delegate.merged, ['join:state of n2'], 'our own flag counts, not the echo');
   });
 
-  it('introduces the node to the members that it learns of, once', () => {
+  it('announces the node once to the members that it discovers', () => {
     const bench = new Bench(QUIET);
     const members = state([record(2, 1, 'alive'), record(3, 1, 'alive'), record(4, 1, 'left')], false, '');
     for (const expected of [['10.0.0.3 n1'], []]) {
@@ -190,7 +190,7 @@ describe('a join (11.1)', () => {
     }
   });
 
-  it('to a cluster that the delegate refuses fails with its reason', () => {
+  it('fails with the delegate’s reason when the delegate rejects the cluster', () => {
     const bench = new Bench(QUIET);
     bench.delegate.refusesMerge = 'another cluster';
     const requestId = bench.requestId();
@@ -202,7 +202,7 @@ describe('a join (11.1)', () => {
     assert.deepEqual(reply.outcome, { kind: 'joined', count: 0, errors, isRefused: true });
   });
 
-  it('that is not answered times out', () => {
+  it('times out if there is no response', () => {
     const bench = new Bench(QUIET);
     bench.step({ kind: 'join', requestId: bench.requestId(), addresses: [endpoint(2)] });
     bench.advance(10_000);
@@ -211,7 +211,7 @@ describe('a join (11.1)', () => {
     assert.deepEqual(reply.outcome.errors, ['10.0.0.2:7946: timed out']);
   });
 
-  it('with no address is answered at once, and with many keeps few exchanges under way', () => {
+  it('completes immediately without addresses, and limits concurrent exchanges when there are many', () => {
     const bench = new Bench(QUIET);
     bench.step({ kind: 'join', requestId: bench.requestId(), addresses: [] });
     assert.equal(bench.effects.at(-1)?.kind, 'reply');
@@ -228,7 +228,7 @@ describe('a join (11.1)', () => {
 });
 
 describe('the periodic push/pull (11.3)', () => {
-  it('goes to one alive member, not as a join', () => {
+  it('goes to one alive member, without the join flag', () => {
     const bench = new Bench({ pushPullIntervalMs: 30_000, probeIntervalMs: 600_000 }).withMembers(4);
     bench.advance(60_000);
     const dials = bench.dialled();
@@ -240,7 +240,7 @@ describe('the periodic push/pull (11.3)', () => {
     assert.equal(bench.swim.stats.pushPulls, dials.length);
   });
 
-  it('does not happen alone', () => {
+  it('is skipped when there are no other members', () => {
     const bench = new Bench({ pushPullIntervalMs: 1_000 });
     bench.advance(20_000);
     assert.deepEqual(bench.dialled(), []);

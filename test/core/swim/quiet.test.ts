@@ -1,9 +1,12 @@
-/** A node without messages to gossip wakes only for its probes; a new message is sent at the next gossip interval, as if the node had never paused gossip. */
+/**
+ * Tests that a node with nothing to gossip wakes up only for its probes, and that it sends a new message at the next
+ * gossip interval, as if gossip had never paused.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { alive, Bench } from './harness.ts';
 
-/** How often the machine wants to be woken in `ms`. */
+/** Counts how often the state machine needs to be woken up within `ms`. */
 function wakeUps(bench: Bench, ms: number): number {
   const end = bench.now + ms;
   let count = 0;
@@ -16,15 +19,15 @@ function wakeUps(bench: Bench, ms: number): number {
   return count;
 }
 
-describe('a quiet node', () => {
-  it('wakes for its probes, not for gossip without news', () => {
+describe('an idle node', () => {
+  it('wakes up for probes, but not for gossip when there is nothing to send', () => {
     const bench = new Bench({ pushPullIntervalMs: 0, probeIntervalMs: 600_000 }).withMembers(5);
     bench.hear(alive(2, 7));
     assert.ok(wakeUps(bench, 2_000) >= 2, 'there is news to tell');
     assert.ok(wakeUps(bench, 5_000) <= 1, 'and then there is none');
   });
 
-  it('gossips news within an interval, on the beat that it had before', () => {
+  it('gossips an update within one interval, on its previous schedule', () => {
     const bench = new Bench({ pushPullIntervalMs: 0 }).withMembers(5);
     bench.advance(200);
     const beats: number[] = [];
@@ -41,7 +44,7 @@ describe('a quiet node', () => {
     assert.ok(Math.max(...beats) - Math.min(...beats) <= 2, `beats: ${beats.join(', ')}`);
   });
 
-  it('wakes for news of the layer above, too', () => {
+  it('also wakes up for broadcasts from the delegate', () => {
     const bench = new Bench({ pushPullIntervalMs: 0 }).withMembers(5);
     bench.advance(60_000);
     assert.ok(bench.swim.nextDeadline() > bench.now + 200 || !bench.delegate.hasBroadcasts());

@@ -1,4 +1,4 @@
-/** When refused packets and connections prove that a member's process has ended, and when they do not. */
+/** Tests when refused packets and connections prove that a member's process has exited, and when they do not. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { SwimConfig } from '../../../src/core/swim/config.ts';
@@ -13,7 +13,7 @@ class RefusalBench extends Bench {
     super({ pushPullIntervalMs: 0, ...settings });
   }
 
-  /** n1 with funknodes n2 to n5; n2 is its neighbour, and it is that of n5. */
+  /** Adds the funknode members n2 to n5. The neighbor of n1 is n2, and the neighbor of n5 is n1. */
   withFunknodes(): this {
     for (const n of [2, 3, 4, 5]) this.delegate.funknodes.add(`n${n}`);
     return this.withMembers(5);
@@ -23,14 +23,14 @@ class RefusalBench extends Bench {
     return this.effects.filter((effect) => effect.kind === 'askPort');
   }
 
-  /** Answers the newest question. */
+  /** Completes the most recent port check. */
   answer(isRefused: boolean): void {
     const last = this.asked().at(-1);
     assert.ok(last !== undefined, 'a port was asked');
     this.step({ kind: 'portAsked', ask: last.ask, isRefused });
   }
 
-  /** n5 opens its stream to this node, its neighbour, and ends. */
+  /** Simulates n5 opening its neighbor stream to this node and then exiting. */
   loseNeighbourBefore(): void {
     const stream = this.accept();
     const source = { sourceAddress: undefined, sourcePort: 0, sourceNode: 'n5' };
@@ -43,13 +43,13 @@ class RefusalBench extends Bench {
     this.step({ kind: 'streamClosed', stream, error: undefined });
   }
 
-  /** What asked others to look at a member that refuses. */
+  /** Returns the targets of the indirect pings that this node sent to confirm a refused port. */
   requests(): string[] {
     return this.sentOf('indirectPing').flatMap(({ message }) => (message.isRefused === true ? [message.node] : []));
   }
 }
 
-test('a member whose port refuses for a second is looked at by others', () => {
+test('a member whose port refuses connections for a second is checked by other members', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.loseNeighbourBefore();
   assert.deepEqual(
@@ -67,7 +67,7 @@ test('a member whose port refuses for a second is looked at by others', () => {
   assert.equal(bench.stateOf(5), 'alive@1', 'one witness is not enough');
 });
 
-test('who is asked to look, and is refused as well, declares it dead and tells all', () => {
+test('a helper that is also refused declares the member dead and notifies all members', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.hear({
     kind: 'indirectPing',
@@ -87,7 +87,7 @@ test('who is asked to look, and is refused as well, declares it dead and tells a
   assert.deepEqual(told.sort(), ['10.0.0.2 n5', '10.0.0.3 n5', '10.0.0.4 n5']);
 });
 
-test('a process that has started again within the second is not reported', () => {
+test('a process that restarts within the second is not reported', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.loseNeighbourBefore();
   bench.answer(true);
@@ -100,7 +100,7 @@ test('a process that has started again within the second is not reported', () =>
   assert.notEqual(bench.stateOf(5), 'dead@1');
 });
 
-test('an ack that another member passes on ends the case: only this node is refused', () => {
+test('an ack relayed by another member cancels the check, because only this node is refused', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.loseNeighbourBefore();
   bench.answer(true);
@@ -114,7 +114,7 @@ test('an ack that another member passes on ends the case: only this node is refu
   assert.deepEqual(bench.requests(), []);
 });
 
-test('silence proves nothing: after three questions the ordinary suspicion decides', () => {
+test('after three unanswered port checks, the decision is left to normal suspicion', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.loseNeighbourBefore();
   for (let tries = 0; tries < 3; tries++) bench.answer(false);
@@ -124,7 +124,7 @@ test('silence proves nothing: after three questions the ordinary suspicion decid
   assert.notEqual(bench.stateOf(5), 'dead@1');
 });
 
-test('a member that has moved to another port meanwhile is left in peace', () => {
+test('a member that has moved to another port in the meantime is not checked again', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.delegate.reclaims = () => true;
   bench.loseNeighbourBefore();
@@ -136,7 +136,7 @@ test('a member that has moved to another port meanwhile is left in peace', () =>
   assert.equal(bench.stateOf(5), 'alive@2');
 });
 
-test('news that the member sent before its end do not save it', () => {
+test('an update that the member sent before it exited does not cancel the check', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.loseNeighbourBefore();
   bench.answer(true);
@@ -146,13 +146,13 @@ test('news that the member sent before its end do not save it', () => {
   assert.deepEqual(bench.requests(), ['n5', 'n5', 'n5']);
 });
 
-test('a neighbour that cannot be reached by TCP is not dialled again and again', () => {
+test('a neighbor that is unreachable over TCP is not dialed repeatedly', () => {
   const bench = new RefusalBench();
   bench.delegate.funknodes.add('n2');
   bench.hear(alive(2, 1));
   for (let tenths = 0; tenths < 400; tenths++) {
     bench.advance(100);
-    // It answers all pings.
+    // The neighbor acks every ping.
     const pings = [
       ...bench.sentOf('ping').map(({ message }) => message.sequence),
       ...bench.asked().map(({ ask }) => ask),
@@ -163,7 +163,7 @@ test('a neighbour that cannot be reached by TCP is not dialled again and again',
   assert.equal(bench.dialled().length, 1);
 });
 
-test('a process that claims the name from another port holds the verdict up', () => {
+test('a process that claims the name from another port delays the verdict', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.loseNeighbourBefore();
   bench.answer(true);
@@ -174,7 +174,7 @@ test('a process that claims the name from another port holds the verdict up', ()
   assert.deepEqual(bench.asked(), []);
 });
 
-test('a node keeps one silent stream to the next funknode by name, and chooses again when members come and go', () => {
+test('a node keeps one idle stream to the next funknode by name, and picks again when the membership changes', () => {
   const bench = new RefusalBench();
   bench.delegate.funknodes.add('n3').add('n4');
   for (const n of [2, 4]) bench.hear(alive(n, 1));
@@ -202,7 +202,7 @@ test('a node keeps one silent stream to the next funknode by name, and chooses a
   );
 });
 
-test('a neighbour that closes the stream at once is an older version: it is not asked again', () => {
+test('a neighbor that closes the stream immediately is treated as an older version and is not dialed again', () => {
   const bench = new RefusalBench();
   bench.delegate.funknodes.add('n2');
   bench.hear(alive(2, 1));
@@ -217,7 +217,7 @@ test('a neighbour that closes the stream at once is an older version: it is not 
   assert.deepEqual(bench.dialled(), []);
 });
 
-test('with a refusal time of 0 only silence counts', () => {
+test('a refusal time of 0 disables detection by refused connections', () => {
   const bench = new RefusalBench({ refusalMs: 0 }).withFunknodes();
   assert.deepEqual(bench.dialled(), []);
   bench.loseNeighbourBefore();

@@ -1,6 +1,7 @@
 /**
- * The effect of datagrams that an outsider has recorded and repeats, or sends under the address of another node (testing.md 8).
- * Without keys, gossip accepts messages from everyone who reaches the port; these tests show the limits of that. With keys, an outsider can only replay.
+ * Tests the effect of datagrams that an outsider records and replays, or sends with another node's address (testing.md
+ * 8). Without keys, gossip accepts messages from anyone who can reach the port, and these tests show the limits of what
+ * such messages can do. With keys, an outsider can only replay.
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -21,7 +22,7 @@ const SECOND = 1_000;
 const STRANGER = endpoint(200);
 const VICTIM = endpoint(201);
 
-/** Bytes sent to each host since the last look. */
+/** Returns the bytes sent to each host since the recorded effects were last cleared. */
 function bytesByHost(bench: Bench): Map<string, number> {
   const sums = new Map<string, number>();
   for (const effect of bench.effects) {
@@ -32,7 +33,7 @@ function bytesByHost(bench: Bench): Map<string, number> {
 }
 
 describe('replayed datagrams (S-2)', () => {
-  it('of a whole history, in any order, change nobody’s mind while the members are remembered', () => {
+  it('do not change any node’s view while the members are remembered, even if a whole history is replayed in any order', () => {
     for (const seed of [1, 2, 3]) {
       const world = new GossipWorld({ seed });
       const heard: { readonly to: string; readonly bytes: Uint8Array }[] = [];
@@ -42,7 +43,7 @@ describe('replayed datagrams (S-2)', () => {
       const [n1, n2, n3, n4] = world.nodes;
       assert.ok(n1 !== undefined && n2 !== undefined && n3 !== undefined && n4 !== undefined);
       world.give(n2, { kind: 'setMeta', meta: Uint8Array.of(200) });
-      // Gossip misses a member now and then, to which a push/pull brings the change.
+      // Gossip occasionally misses a member, which then receives the change by push/pull.
       world.run(31 * SECOND);
       world.pause(n4);
       world.run(5 * SECOND);
@@ -67,7 +68,7 @@ describe('replayed datagrams (S-2)', () => {
     }
   });
 
-  it('of a member that died come too late, while its row is there and after it was dropped', () => {
+  it('do not revive a dead member, either before or after its record is deleted', () => {
     const bench = new Bench().withMembers(4);
     bench.hear(dead(2, 1, 'n3'));
     bench.hear(alive(2, 1));
@@ -84,7 +85,7 @@ describe('replayed datagrams (S-2)', () => {
     }
   });
 
-  it('that accuse us again and again are answered at most fifty times a second', () => {
+  it('trigger at most fifty responses per second when they repeatedly accuse this node', () => {
     const bench = new Bench({ compression: false }).withMembers(4);
     bench.hear(suspect(1, 1, 'n2'));
     assert.equal(bench.swim.self.incarnation, 2);
@@ -98,8 +99,8 @@ describe('replayed datagrams (S-2)', () => {
   });
 });
 
-describe('spoofed answers', () => {
-  it('with other sequence numbers, older or newer, do not save a member that is silent', () => {
+describe('spoofed responses', () => {
+  it('do not keep an unresponsive member alive with older or newer sequence numbers', () => {
     const bench = new Bench({ pushPullIntervalMs: 0, tcpPing: false, indirectChecks: 0 }).withMembers(2);
     for (let i = 0; i < 400 && bench.stateOf(2) === 'alive@1'; i++) {
       bench.advance(10);
@@ -113,7 +114,7 @@ describe('spoofed answers', () => {
     assert.equal(bench.stateOf(2), 'suspect@1');
   });
 
-  it('of nacks by the thousand are as good for our health as those that we asked for, and no better', () => {
+  it('do not improve local health more with thousands of nacks than with the requested ones', () => {
     const healthAfter = (nacks: number): number => {
       const bench = new Bench({ pushPullIntervalMs: 0, tcpPing: false }).withMembers(6);
       bench.advance(4 * SECOND);
@@ -137,9 +138,9 @@ describe('spoofed answers', () => {
 });
 
 describe('spoofed sources (S-3)', () => {
-  it('turn us on a stranger with no more than a few bytes beyond what was sent to us', () => {
+  it('cannot make the node send an unknown host more than a few bytes beyond what it received', () => {
     const bench = new Bench({ compression: false }).withMembers(20);
-    // Messages wait in the queue: none of them is sent to an unknown address.
+    // These messages are queued, but none of them is sent to an unknown address.
     for (let n = 2; n <= 20; n++) bench.hear(alive(n, 5, { meta: new Uint8Array(300) }));
     bench.forget();
     const source = { sourceAddress: addressOfHost(VICTIM.host), sourcePort: VICTIM.port, sourceNode: 'n9' };
@@ -163,12 +164,12 @@ describe('spoofed sources (S-3)', () => {
       bench.step({ kind: 'datagram', from: STRANGER, bytes });
       const answered = bytesByHost(bench);
       const outside = (answered.get(STRANGER.host) ?? 0) + (answered.get(VICTIM.host) ?? 0);
-      // The shortest ping has 15 bytes and no names; its ack always has 18.
+      // The shortest ping is 15 bytes long and contains no names. Its ack is always 18 bytes long.
       assert.ok(outside <= Math.max(18, bytes.length), `${outside} bytes for ${bytes.length}`);
     }
   });
 
-  it('of members get the news that waits, each piece so often as gossip would send it, and then acks alone', () => {
+  it('receive each queued update only as often as gossip would send it, and then only acks, when they pose as members', () => {
     const bench = new Bench({ compression: false, gossipIntervalMs: 60_000 }).withMembers(20);
     for (let n = 3; n <= 20; n++) bench.hear(alive(n, 7, { meta: new Uint8Array(300) }));
     bench.forget();
@@ -182,7 +183,7 @@ describe('spoofed sources (S-3)', () => {
     });
     for (let i = 0; i < 2_000; i++) bench.step({ kind: 'datagram', from: endpoint(2), bytes: ping });
     const sent = bytesByHost(bench).get('10.0.0.2') ?? 0;
-    // 19 members; each piece of news some 400 bytes, eight times: 4 * ceil(log10(21)).
+    // There are 19 members. Each update is about 400 bytes and is sent eight times (4 * ceil(log10(21))).
     const news = 19 * 8 * 450;
     assert.ok(sent <= 2_000 * 40 + news, `${sent} bytes`);
     bench.forget();
@@ -190,7 +191,7 @@ describe('spoofed sources (S-3)', () => {
     assert.ok((bytesByHost(bench).get('10.0.0.2') ?? 0) <= 40);
   });
 
-  it('cannot make us ping whom we do not know', () => {
+  it('cannot make the node ping an unknown host', () => {
     const bench = new Bench().withMembers(5);
     const target = addressOfHost(VICTIM.host);
     for (const node of ['n2', 'n77', 'n1', '']) {
@@ -201,7 +202,7 @@ describe('spoofed sources (S-3)', () => {
     assert.equal(bytesByHost(bench).get(VICTIM.host), undefined);
   });
 
-  it('that say goodbye in a member’s name are refuted by it, by the next push/pull at the latest', () => {
+  it('can forge a member’s leave, but the member refutes it by the next push/pull at the latest', () => {
     const world = new GossipWorld({ seed: 8 });
     world.grow(10);
     world.run(10 * SECOND);
@@ -217,12 +218,16 @@ describe('spoofed sources (S-3)', () => {
         return seen?.state === 'alive' && seen.incarnation > incarnation;
       });
     const tookMs = world.runUntil(isBack, { limitMs: 60 * SECOND });
-    // Who has left is not gossiped to: it hears of its own goodbye with the ack of one of its probes, or by push/pull.
+    // A member that has left receives no gossip. It learns of the forged leave from the ack to one of its probes, or by
+    // push/pull.
     assert.ok(tookMs !== undefined && tookMs < 35 * SECOND, `${tookMs} ms`);
   });
 });
 
-/** Names with address and metadata, without incarnations: a refutation may come of a replay, a change may not. */
+/**
+ * Strips the incarnations from a view, leaving names, addresses and metadata. A replay may cause a refutation, but no
+ * other change.
+ */
 function states(view: string): string {
   return view.replaceAll(/ \d+ (\d+|undefined)/g, '');
 }

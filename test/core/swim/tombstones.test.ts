@@ -1,4 +1,7 @@
-/** A member that is dead or has left stays so after its record was deleted, unless it returns itself. */
+/**
+ * Tests that a member that is dead or has left stays gone after its record is deleted, unless the member itself
+ * returns.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { SwimConfig } from '../../../src/core/swim/config.ts';
@@ -7,7 +10,10 @@ import { alive, Bench, dead, endpoint, record } from './harness.ts';
 
 const QUIET: Partial<SwimConfig> = { gossipToTheDeadMs: 2_000, pushPullIntervalMs: 0, tcpPing: false };
 
-/** n1 with n3, which is kept alive, and without n2, which died or left at incarnation 3 and whose row was dropped. */
+/**
+ * Creates a bench in which n1 knows n3, which is kept alive, and has deleted the record of n2, which died or left at
+ * incarnation 3.
+ */
 function bereaved(settings: Partial<SwimConfig> = {}, { hasLeft = false } = {}): Bench {
   const bench = new Bench({ ...QUIET, ...settings });
   bench.hear(alive(2, 3));
@@ -18,7 +24,7 @@ function bereaved(settings: Partial<SwimConfig> = {}, { hasLeft = false } = {}):
   return bench;
 }
 
-/** Seconds in which n3 says again and again that it lives. */
+/** The incarnation in the alive messages that `keep` repeatedly sends for n3. */
 let incarnation = 1;
 function keep(bench: Bench, seconds: number): void {
   for (let i = 0; i < seconds * 2; i++) {
@@ -32,8 +38,8 @@ function pingsTo(bench: Bench, n: number): number[] {
   return bench.sentOf('ping').flatMap(({ to, message }) => (to === endpoint(n).host ? [message.sequence] : []));
 }
 
-describe('a member that is gone and forgotten', () => {
-  it('does not come back by the word of others: it is asked, and its silence is told as a suspicion', () => {
+describe('a departed member whose record was deleted', () => {
+  it('is pinged rather than revived when others report it alive, and is reported as suspect if it does not respond', () => {
     const bench = bereaved();
     bench.exchange([record(2, 3, 'alive')]);
     assert.equal(bench.stateOf(2), undefined);
@@ -56,7 +62,7 @@ describe('a member that is gone and forgotten', () => {
     assert.deepEqual(told[0]?.message, { kind: 'suspect', node: 'n2', incarnation: 3, from: 'n1' });
   });
 
-  it('is back at once by its refutation', () => {
+  it('returns immediately when it sends a refutation', () => {
     const bench = bereaved();
     bench.exchange([record(2, 1, 'alive')]);
     bench.hear(alive(2, 4));
@@ -65,7 +71,7 @@ describe('a member that is gone and forgotten', () => {
     assert.equal(bench.swim.stats.dropped['wordOfTheDead'], undefined);
   });
 
-  it('is back after one round trip when a new process of its name answers, whatever its incarnation', () => {
+  it('returns after one round trip when a new process with its name responds, regardless of incarnation', () => {
     const bench = bereaved();
     bench.exchange([record(2, 1, 'alive')], { join: true });
     assert.equal(bench.stateOf(2), undefined);
@@ -75,7 +81,7 @@ describe('a member that is gone and forgotten', () => {
     assert.ok(bench.eventKinds().includes('memberJoined n2'));
   });
 
-  it('may answer from another address, which the newest claim names', () => {
+  it('may respond from a different address if the latest claim names it', () => {
     const bench = bereaved();
     bench.exchange([record(2, 3, 'alive')]);
     bench.hear(alive(2, 1, { address: Uint8Array.of(10, 0, 0, 7) }));
@@ -88,7 +94,7 @@ describe('a member that is gone and forgotten', () => {
     assert.equal(bench.swim.member('n2')?.address.host, '10.0.0.7');
   });
 
-  it('that took leave does not come back by an answer alone, for it may not have ended yet; a new process refutes', () => {
+  it('needs a refutation rather than just an ack if it left gracefully, because the old process may still be running', () => {
     const bench = bereaved({}, { hasLeft: true });
     bench.exchange([record(2, 3, 'alive')]);
     const [sequence = 0] = pingsTo(bench, 2);
@@ -98,7 +104,7 @@ describe('a member that is gone and forgotten', () => {
     assert.equal(bench.stateOf(2), 'alive@4');
   });
 
-  it('is asked by TCP, too, when datagrams do not get through', () => {
+  it('is also pinged over TCP when datagrams do not get through', () => {
     const bench = bereaved({ tcpPing: true });
     bench.exchange([record(2, 1, 'alive')]);
     bench.forget();
@@ -115,7 +121,7 @@ describe('a member that is gone and forgotten', () => {
     assert.equal(bench.stateOf(2), 'alive@1');
   });
 
-  it('is not asked again for a second after its silence, and then is', () => {
+  it('is pinged again only one second after it failed to respond', () => {
     const bench = bereaved();
     bench.hear(alive(2, 3));
     bench.advance(1_500);
@@ -127,7 +133,7 @@ describe('a member that is gone and forgotten', () => {
     assert.equal(pingsTo(bench, 2).length, 4);
   });
 
-  it('is not remembered for longer than the time, nor beyond one per row of a full table, nor when that is switched off', () => {
+  it('is forgotten when its tombstone expires, when tombstones exceed the member limit, or when they are disabled', () => {
     const late = bereaved({ tombstoneMs: 60_000 });
     late.advance(60_000);
     late.hear(alive(2, 3));
@@ -135,7 +141,7 @@ describe('a member that is gone and forgotten', () => {
     const off = bereaved({ tombstoneMs: 0 });
     off.hear(alive(2, 3));
     assert.equal(off.stateOf(2), 'alive@3');
-    // n2 is forgotten for the four that died after it.
+    // The tombstone of n2 is evicted by the four members that died after it.
     const full = bereaved({ membersMax: 4 });
     for (let n = 10; n < 14; n += 2) {
       full.hear(alive(n, 1), alive(n + 1, 1), dead(n, 1, 'n9'), dead(n + 1, 1, 'n9'));

@@ -1,22 +1,27 @@
 /**
- * A program that embeds a node and asks it all the time, between its own work and in the middle of it, whether it serves some shards. Arguments: its
- * settings, JSON of `NodeOptions`, and the shards, JSON. On standard input: `block <ms>` makes it busy, and it goes on asking; `end` makes it leave and print what it was told.
- * It says `started`, and `serves` after the first yes.
+ * A program that embeds a node and constantly checks whether it serves certain shards, both between and during its own
+ * work. Its arguments are the `NodeOptions` and the shards, both as JSON.
+ *
+ * On standard input, `block <ms>` blocks the event loop while the checks continue, and `end` makes the program leave
+ * and print the recorded results. It prints `started`, and then `serves` when it first owns a shard.
  */
 import { createInterface } from 'node:readline';
 import { FunkNode, type NodeOptions } from '../../../src/index.ts';
 
-/** What was said of one shard under one fencing token. Milliseconds of CLOCK_MONOTONIC, which all processes of a machine share. */
+/**
+ * The positive results for one shard under one fencing token. Times are in milliseconds of CLOCK_MONOTONIC, which all
+ * processes on a machine share.
+ */
 export interface Told {
   readonly shard: number;
   readonly epoch: number;
   count: number;
-  /** When the first yes had come, and when the last one was asked for. */
+  /** The time just after the first positive check. `lastBefore` is the time just before the last one. */
   firstAfter: number;
   lastBefore: number;
 }
 
-/** Between two rounds of questions the program does other things. */
+/** The time between two rounds of checks, in which the program does other work. */
 const BETWEEN_ROUNDS_MS = 2;
 
 const [settings = '{}', shards = '[]'] = process.argv.slice(2);

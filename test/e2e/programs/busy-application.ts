@@ -1,7 +1,7 @@
 /**
- * A program that embeds a node and is too busy for everything else for a while. Argument: its settings, JSON of `NodeOptions`.
- * `block <ms>` on standard input makes it busy; on standard output it tells, in lines of JSON, when it serves shards among three
- * and what it sees of its node while it is busy and in the first instant after.
+ * A program that embeds a node and blocks its event loop on request. Its argument is the `NodeOptions` as JSON, and
+ * `block <ms>` on standard input starts a block. It prints JSON lines to standard output that report when it serves
+ * shards as one of three owners, and what it sees of its node during and immediately after the block.
  */
 import { createInterface } from 'node:readline';
 import { filter, firstValueFrom, map } from 'rxjs';
@@ -9,9 +9,9 @@ import { FunkNode, type NodeOptions } from '../../../src/index.ts';
 
 export interface Ready {
   readonly kind: 'ready';
-  /** The node's management endpoint, `host:port`. */
+  /** The node's management endpoint, as `host:port`. */
   readonly management: string;
-  /** A shard of this node. */
+  /** A shard that this node owns. */
   readonly shard: number;
   readonly mapVersion: number;
 }
@@ -19,10 +19,10 @@ export interface Ready {
 export interface Blocked {
   readonly kind: 'blocked';
   readonly blockedMs: number;
-  /** How often it asked whether it serves its shard, and for how long the answer was yes from the beginning on. */
+  /** The number of ownership checks. `ownedMs` is how long they stayed positive from the start of the block. */
   readonly asked: number;
   readonly ownedMs: number;
-  /** Read before anything was awaited. */
+  /** The node's state, read before anything was awaited. */
   readonly state: string;
   readonly holdsLease: boolean;
   readonly owned: number;
@@ -70,7 +70,7 @@ function block(of: FunkNode, shard: number, ms: number): Blocked {
 
 const node = new FunkNode(JSON.parse(settings) as NodeOptions);
 await node.start();
-// Read at the event: a moment later a busy machine may have cost the node its lease.
+// Read the shard in the event handler, because on a busy machine the node may lose its lease a moment later.
 const shard = await firstValueFrom(
   node.streams.events.pipe(
     map(() => (node.state === 'Operational' && ownerCount(node) === 3 ? ownShards(node)[0] : undefined)),

@@ -1,4 +1,7 @@
-/** A node with an echo service on it, as a process: arguments are its id, its folder, the cluster's name, and whom to join (or `create`). */
+/**
+ * A process that runs a node with an echo service. Its arguments are the node ID, the data directory, the cluster name,
+ * and the address to join (or `create`).
+ */
 import { FunkNode, formatEndpoint } from '../../../src/index.ts';
 import { EchoServer } from '../../client/routing/echo-server.ts';
 
@@ -23,5 +26,5 @@ await node.setEndpoint('echo', { host: '127.0.0.1', port: server.port });
 const { endpoints } = node.view();
 const at = (tag: string): string => formatEndpoint(endpoints.get(tag) ?? { host: '', port: 0 });
 process.stdout.write(`${JSON.stringify({ serf: at('ep.serf'), management: at('ep.clusterfunk.management') })}\n`);
-// The test has ended, or asks it to stop.
+// Standard input closes when the test ends or wants this process to stop.
 process.stdin.on('end', () => process.exit(0)).resume();

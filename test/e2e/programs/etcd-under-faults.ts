@@ -1,7 +1,10 @@
 /**
- * Runs in the namespace of the bridge (network-namespaces.ts): three nodes that are killed, paused, cut off from the others and given a full disk in turn, and clients
- * of etcd at them. Arguments: prefix of the namespaces, and for how many milliseconds. Prints figures as JSON; fails when the history of a key is not linearizable, a
- * watch has lost or repeated an event, a lease ended early or never, or two rivals for a lock were at work at a time.
+ * Runs etcd clients against three nodes that are killed, paused, partitioned and given a full disk in turn. It runs in
+ * the bridge's namespace (network-namespaces.ts), and its arguments are the namespace prefix and the duration in
+ * milliseconds.
+ *
+ * It prints statistics as JSON. It fails if the history of a key is not linearizable, a watch loses or repeats an
+ * event, a lease expires early or never, or two contenders for a lock work at the same time.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -18,10 +21,10 @@ import { SmallDisk } from '../small-disk.ts';
 
 const CLIENTS = 4;
 const TTL_SECONDS = 3;
-/** On a busy machine the faults last until so many calls were answered. */
+/** On a busy machine, the faults continue until this many calls have been answered. */
 const ANSWERS_MIN = 100;
 
-/** Less than a whole file of the log: smaller ones are made on a small disk. */
+/** This is less than one full-size log file. The node creates smaller files on a small disk. */
 const DISK_MIB = 12;
 const ALL: readonly number[] = [1, 2, 3];
 const HARMS = ['kill', 'pause', 'split', 'fill'] as const;
@@ -62,7 +65,7 @@ const store = new EtcdLoadClient(endpoints, seen);
 await until('leases that nobody renews end', async () => await areGone(keys, store), PATIENCE_MS);
 await store.put('last', 'x', { timeoutMs: PATIENCE_MS });
 const last = seen.at(-1)?.revision ?? 0;
-// One that begins only now reads all of it from the history.
+// A watch that starts this late reads all events from the history.
 watches.push(new WatchedLog(endpoints, 2));
 for (const watch of watches) await watch.reached(last, PATIENCE_MS);
 for (const watch of watches) watch.close();
@@ -80,7 +83,7 @@ process.stdout.write(
   JSON.stringify({ ...faults, ...figures, events: log.length, leasesLost: lost, ...rivals.figures }),
 );
 
-/** The disk of the first node is small. */
+/** Starts a node. The first node gets the small disk. */
 function start(at: number): NodeProcess {
   const args = ['--bootstrap-expect', '3', '--join', ALL.map((each) => `${addressOf(each)}:7946`).join()];
   const wrap = [...(at === 1 ? disk.wrap : []), 'ip', 'netns', 'exec', namespaceOf(prefix, at)];
@@ -96,7 +99,7 @@ async function suffer(harm: (typeof HARMS)[number], at: number): Promise<void> {
       await sleep(300);
       const next = start(at);
       nodes.set(at, next);
-      // A busy machine takes seconds for it, and without a majority nothing happens.
+      // This takes seconds on a busy machine, and nothing makes progress without a quorum.
       await next.waitFor('a leader', ({ event }) => event === 'leaderChanged');
       return;
     }
@@ -106,7 +109,7 @@ async function suffer(harm: (typeof HARMS)[number], at: number): Promise<void> {
       node.signal('SIGCONT');
       return;
     case 'split':
-      // Clients still reach it.
+      // Clients can still reach the node.
       split([at]);
       await sleep(500 + Math.random() * 2_000);
       heal([at]);
@@ -140,7 +143,10 @@ function inWords({ kind, kv }: KvEvent): string {
   return `${kv.modRevision} ${kind} ${fromUtf8(kv.key)} ${kv.version} ${fromUtf8(kv.value)}`;
 }
 
-/** Each change of a key follows the one before it, and all that clients were told of it is there. */
+/**
+ * Checks that each change to a key follows the previous one, and that the log contains everything that clients
+ * observed.
+ */
 function checkLog(events: readonly KvEvent[], seen: readonly Seen[]): void {
   const versions = new Map<string, number>();
   const written = new Map<string, string>();

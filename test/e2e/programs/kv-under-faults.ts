@@ -1,7 +1,9 @@
 /**
- * Runs in the namespace of the bridge (network-namespaces.ts): three voters, clients that use the coordination state all the time, and one kind of harm again and
- * again, then the next kind. Arguments: prefix of the namespaces, and for each kind `kill`, `pause`, `oneWay` or `threeWay`, `=` and milliseconds. Prints
- * figures of each as JSON; fails when an answer was wrong.
+ * Runs three voters and clients that constantly use the coordination state, and injects each kind of fault repeatedly
+ * before moving on to the next. It runs in the bridge's namespace (network-namespaces.ts).
+ *
+ * Its arguments are the namespace prefix and one `kind=milliseconds` pair per fault, where the kind is `kill`, `pause`,
+ * `oneWay` or `threeWay`. It prints statistics for each kind as JSON, and fails if any response was wrong.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvLoad } from '../kv-load.ts';
@@ -63,7 +65,7 @@ async function doHarm(harm: string, time: number): Promise<void> {
   }
 }
 
-/** Harms one voter, sometimes two: then there is no majority for a while. */
+/** Kills one voter, or occasionally two, which leaves the cluster without a quorum for a while. */
 async function kill(): Promise<void> {
   const first = pick(ALL);
   const second = pick(ALL.filter((at) => at !== first));
@@ -84,7 +86,7 @@ async function pause(): Promise<void> {
   await sleep(300 + Math.random() * 1_000);
 }
 
-/** Cuts one direction of a node's traffic: it receives and cannot send, or the reverse. */
+/** Blocks one direction of the leader's traffic, so that it can receive but not send, or the reverse. */
 async function isolateLeader(time: number): Promise<void> {
   const at = await leaderAt();
   cutOff({ prefix, at, hook: time % 2 === 0 ? 'output' : 'input', others: others(at) });
@@ -93,7 +95,7 @@ async function isolateLeader(time: number): Promise<void> {
   await sleep(1_500);
 }
 
-/** Cuts each node off from all others. */
+/** Isolates every node from all others. */
 async function splitAll(): Promise<void> {
   for (const at of ALL) cutOff({ prefix, at, hook: 'output', others: others(at) });
   await sleep(1_500);

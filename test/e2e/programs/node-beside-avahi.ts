@@ -1,6 +1,6 @@
 /**
- * Runs a real node beside a running Avahi daemon, and prints as JSON what `avahi-browse` resolves while it runs, after it has left,
- * and where the node said that it listens. Argument: the address to run on.
+ * Runs a real node next to a running Avahi daemon. It prints, as JSON, the node's reported endpoints and what
+ * `avahi-browse` resolves while the node is running and after it has left. Its argument is the address to bind to.
  */
 import { runProgram } from '../../peers/peer.ts';
 import { until } from '../../support/until.ts';
@@ -8,14 +8,17 @@ import { freshClusterName, Scratch, settled } from '../node-process.ts';
 
 const [address = ''] = process.argv.slice(2);
 
-/** `=;funk0;IPv4;shop_serf_a;_clusterfunk._udp;local;host.local;10.77.0.1;7946;"txtv=0" ...`, by instance. */
+/**
+ * Returns the services that Avahi resolves, by instance name. It parses lines such as
+ * `=;funk0;IPv4;shop_serf_a;_clusterfunk._udp;local;host.local;10.77.0.1;7946;"txtv=0" ...`.
+ */
 async function seenByAvahi(): Promise<Record<string, string>> {
   const lines = (await runProgram('avahi-browse', ['-rpt', '_clusterfunk._udp'])).split('\n');
   const fields = lines.filter((line) => line.startsWith('=')).map((line) => line.split(';'));
   return Object.fromEntries(fields.map(([, , , name, , , , host, port, text]) => [name, `${host}:${port} ${text}`]));
 }
 
-/** What Avahi sees as soon as it is so many services. */
+/** Waits until Avahi sees `count` services, and returns them. */
 async function seenOnce(count: number): Promise<Record<string, string>> {
   let seen: Record<string, string> = {};
   const look = async (): Promise<true | string> => {

@@ -1,4 +1,6 @@
-/** Preloaded into a node with `--import`: on SIGURG it causes the failure that PLANTED_FAILURE names. */
+/**
+ * A module that is preloaded into a node with `--import`. On SIGURG, it causes the failure named by PLANTED_FAILURE.
+ */
 import { openSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 
@@ -6,7 +8,7 @@ function exhaustDescriptors(): void {
   try {
     for (let count = 0; count < 1_024; count++) openSync('/dev/null', 'r');
   } catch {
-    // None is left.
+    // No descriptors are left.
   }
 }
 

@@ -1,7 +1,11 @@
 /**
- * Runs in the namespace of the bridge (network-namespaces.ts). In each round a node is alone, its interface is made anew, and a second one starts;
- * then the interfaces of both are made anew, and a third starts. Arguments: prefix of the namespaces, `ipv4` or `ipv6`, rounds. Prints as JSON how long
- * it took from each start to one cluster of all, in milliseconds; fails when that is not so in good time.
+ * Recreates network interfaces under running nodes. In each round, the interface of a lone node is recreated and a
+ * second node starts. Then both interfaces are recreated and a third node starts. The program runs in the bridge's
+ * namespace (network-namespaces.ts), and its arguments are the namespace prefix, `ipv4` or `ipv6`, and the number of
+ * rounds.
+ *
+ * It prints, as JSON, the milliseconds from each start until all nodes formed one cluster, and fails if that takes too
+ * long.
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,7 +13,7 @@ import { addressOf, addressOf6, remakeInterface, namespaceOf, useIPv6Alone } fro
 import { freshClusterName, type NodeProcess, Scratch, settled } from '../node-process.ts';
 
 const [prefix = '', family = '', rounds = '1'] = process.argv.slice(2);
-/** Limits the search, not the start of the program, which takes long on a busy machine. */
+/** The timeout for discovery. It excludes the program's startup, which is slow on a busy machine. */
 const FOUND_MS = 60_000;
 const tookMs: number[] = [];
 
@@ -43,13 +47,13 @@ for (let round = 0; round < Number(rounds); round++) {
       await sleep(100);
     }
     tookMs.push(Math.round(performance.now() - startedAt));
-    // Without its interface a node is dead for a moment; what follows from that is not asked here.
+    // A node is briefly dead while it has no interface. This test does not check the consequences of that.
     process.stderr.write(`round ${round}: ${at} nodes after ${tookMs.at(-1)} ms\n`);
   }
 }
 process.stdout.write(JSON.stringify(tookMs));
 
-/** Whether all nodes have the same cluster id and list each other. */
+/** Returns whether all nodes have the same cluster ID and list each other as members. */
 async function areOne(nodes: readonly NodeProcess[]): Promise<boolean> {
   const pictures = await Promise.all(
     nodes.map(async (node) => {

@@ -1,7 +1,9 @@
 /**
- * Runs in the namespace of the bridge (network-namespaces.ts): five nodes become a cluster, are split 2|3 and healed, again and again, while every node
- * is asked which shards it owns. Arguments: prefix of the namespaces, `zeroconf` or `join`, rounds, milliseconds that a split lasts. Prints
- * what it measured as JSON; fails when the cluster does not behave.
+ * Forms a cluster of five nodes, and repeatedly partitions it 2|3 and heals it while polling every node for the shards
+ * that it owns. It runs in the bridge's namespace (network-namespaces.ts).
+ *
+ * Its arguments are the namespace prefix, `zeroconf` or `join`, the number of rounds, and the duration of a partition
+ * in milliseconds. It prints its measurements as JSON, and fails if the cluster misbehaves.
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,7 +13,7 @@ import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
 import { conflicts, OwnershipPoll } from '../ownership-poll.ts';
 
 const [prefix = '', way = '', rounds = '1', lastsMs = '3000'] = process.argv.slice(2);
-/** A sample from all of the map: each question costs processor time of the node and of this process. */
+/** A sample of shards from across the map. Each query costs CPU time in both the node and this process. */
 const SAMPLE: readonly number[] = budget({
   full: [0, 2_500, 4_000, 6_500, 9_999],
   long: [0, 1, 1_999, 2_500, 4_000, 5_000, 6_500, 8_000, 9_998, 9_999],
@@ -34,7 +36,7 @@ const nodes = ALL.map((at) =>
     cluster,
     interface: addressOf(at),
     netns: namespaceOf(prefix, at),
-    // The leader counts each split as a death; with a hold, nodes would get their shards back too late.
+    // The leader counts each partition as a failure, so with a flap hold, nodes would get their shards back too late.
     args: ['--flap-hold=0ms', ...(way === 'zeroconf' ? ['--zeroconf'] : join)],
   }),
 );
@@ -94,7 +96,7 @@ function latest(lines: readonly LogLine[]): number {
   return Math.max(...lines.map((line) => line.at));
 }
 
-/** For the message of a test that fails. */
+/** Logs progress to stderr, for the failure message of the test. */
 function say(what: string): void {
   process.stderr.write(`${new Date().toISOString()} ${what}\n`);
 }

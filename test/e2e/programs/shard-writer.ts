@@ -1,13 +1,20 @@
 /**
- * A node whose application writes to a register for as long as it owns a shard: it looks every 2 ms, and its writes are under way for a while, so that
- * some arrive when the shard is another's. SIGUSR2 steps the process's wall clock, either way. Arguments: name, cluster, address, data directory (`-`: a non-voter in memory), where to join, the register.
+ * A node whose application writes to a register for as long as it owns a shard. It checks ownership every 2 ms, and its
+ * writes are in flight for a while, so some arrive after the shard has moved. SIGUSR2 steps the process's wall clock
+ * forward or backward.
+ *
+ * Its arguments are the node name, the cluster name, the address, the data directory (`-` for an in-memory non-voter),
+ * the address to join, and the address of the register.
  */
 import { createSocket } from 'node:dgram';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FunkNode, type NodeOptions, parseEndpoint } from '../../../src/index.ts';
 import { type OwnedSpan, WRITTEN_SHARDS } from '../writer-register.ts';
 
-/** Steps of the wall clock, in milliseconds: those of a user who sets the time, and of a guest that was suspended. */
+/**
+ * The largest step of the wall clock, in milliseconds. Steps simulate a user who sets the time, or a virtual machine
+ * that was suspended.
+ */
 const STEP_MS_MAX = 5_000;
 const wallNow = Date.now.bind(Date);
 let steppedMs = 0;
@@ -33,7 +40,7 @@ const node = new FunkNode({
   interface: address,
   join,
   thread: 'caller',
-  // Nodes are killed often here: without this the leader would give them no shards for a while.
+  // This test kills nodes often. With a flap hold, the leader would withhold shards from them for a while.
   flapHold: '0ms',
   ...kind,
 });

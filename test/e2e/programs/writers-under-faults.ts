@@ -1,7 +1,9 @@
 /**
- * Runs in the namespace of the bridge (network-namespaces.ts): three voters and a non-voter whose applications write for the shards that they own, while nodes are killed,
- * stand still and are cut off, and their wall clocks step. Arguments: prefix of the namespaces, milliseconds of harm, the longest pause in milliseconds. Prints figures as JSON; fails
- * when two ever owned one shard at one instant.
+ * Runs three voters and a non-voter whose applications write to the shards that they own, while the nodes are killed,
+ * paused and partitioned and their wall clocks are stepped. It runs in the bridge's namespace (network-namespaces.ts).
+ *
+ * Its arguments are the namespace prefix, the duration of the faults and the longest pause, both in milliseconds. It
+ * prints statistics as JSON, and fails if two nodes ever owned a shard at the same time.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -26,7 +28,7 @@ const SETTLED_MS = 60_000;
 const folder = tempDir('writers');
 const cluster = freshClusterName();
 const register = new WriterRegister();
-/** For each shard the last writer, and the time of its write. */
+/** The last writer of each shard, and the time of its write. */
 const lastWrites: Map<number, { readonly node: string; readonly at: number }> = new Map();
 const socket = createSocket('udp4', (bytes) => {
   for (const span of JSON.parse(bytes.toString()) as OwnedSpan[]) {
@@ -66,7 +68,7 @@ function start(at: number): void {
   writers.set(at, spawn('ip', words, { stdio: ['ignore', 'ignore', 'inherit'] }));
 }
 
-/** Waits until every running node has written for its shards: the cluster is whole. */
+/** Waits until every running node has written to its shards, which shows that the cluster has recovered. */
 async function allWritten(when: string): Promise<void> {
   const since = performance.now();
   const look = (): true | string => {
@@ -95,7 +97,7 @@ async function kill(at: number): Promise<void> {
   start(at);
 }
 
-/** Short pauses end before the lease, or before another node has taken over. */
+/** Pauses a node for a random time. Short pauses end before the lease expires or before another node takes over. */
 async function pause(at: number): Promise<void> {
   const writer = writers.get(at);
   writer?.kill('SIGSTOP');
@@ -118,7 +120,7 @@ async function flap(at: number): Promise<void> {
   }
 }
 
-/** Cuts the node off from all others, in both directions. */
+/** Isolates the node from all others in both directions. */
 async function alone(at: number): Promise<void> {
   for (const other of others(at)) cutOff({ prefix, at: other, hook: 'output', others: [at] });
   cutOff({ prefix, at, hook: 'output', others: others(at) });
@@ -126,7 +128,10 @@ async function alone(at: number): Promise<void> {
   for (const each of ALL) reconnect(prefix, each);
 }
 
-/** Twice, for a step forward costs a lease and the next may come before there is another. One that has only just started does not know the signal yet. */
+/**
+ * Steps the node's clock twice, because a forward step invalidates the lease and the next step may occur before there
+ * is a new one. A node that has just started is skipped, because it does not handle the signal yet.
+ */
 async function clockStep(at: number): Promise<void> {
   const isReady = [...lastWrites.values()].some(
     (write) => write.node === `n${at}` && write.at > (startedAt.get(at) ?? Number.POSITIVE_INFINITY),

@@ -1,4 +1,7 @@
-/** An application that embeds a node. Its argument is a settings file in JSON, with the names that the program `funknode` uses. */
+/**
+ * An application that embeds a node. Its argument is a JSON settings file that uses the same names as the `funknode`
+ * program.
+ */
 import { readFileSync } from 'node:fs';
 import { FunkNode, type NodeOptions } from 'funknode';
 
@@ -11,5 +14,5 @@ export const node: FunkNode = new FunkNode(Object.fromEntries(options) as NodeOp
 process.once('SIGTERM', () => void node.stop().then(() => process.exit()));
 await node.start();
 await node.ready();
-// As the program logs it.
+// This matches the line that the `funknode` program logs.
 console.log(JSON.stringify({ to: 'Operational' }));

@@ -1,4 +1,4 @@
-/** The node in the process of an example that is written as a client, if `with-embedded-node.ts` runs it. */
+/** The node that is embedded in a client example's process when `with-embedded-node.ts` runs the example. */
 import { FunkNode } from 'funknode';
 import { IS_SECURED } from './variant.ts';
 

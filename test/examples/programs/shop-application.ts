@@ -1,4 +1,4 @@
-/** An application with an embedded node that serves the shop, for examples of remote clients. */
+/** An application with an embedded node that serves the shop for the remote client examples. */
 import { node } from './application.ts';
 import { serveShop } from './shop-servers.ts';
 

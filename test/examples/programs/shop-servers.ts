@@ -1,4 +1,4 @@
-/** The service that the examples of clients call: a shop by gRPC (`ep.shop`) and by HTTP (`ep.web`). */
+/** The shop service that the client examples call, over gRPC (`ep.shop`) and HTTP (`ep.web`). */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { promisify } from 'node:util';
@@ -9,7 +9,7 @@ import { type Order, type Receipt, ShopService } from './shop.ts';
 
 const host = '10.0.0.1';
 
-/** Returns a function that closes both servers. */
+/** Starts both servers, and returns a function that closes them. */
 export async function serveShop(node: FunkNode): Promise<() => void> {
   const shop = new GrpcRouting(new ShardRouter(node, { service: 'shop' }));
   const grpc = new Server({ interceptors: [shop.interceptor] });

@@ -1,4 +1,7 @@
-/** What a reader generates from his own `.proto`: a service with one method, and its client. */
+/**
+ * A service with one method and its client, standing in for the code that readers generate from their own `.proto`
+ * file.
+ */
 import {
   Client,
   type ClientOptions,

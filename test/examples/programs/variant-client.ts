@@ -1,4 +1,7 @@
-/** Replaces `funknode/client`. Clients present a credential if the cell is secured, and a reader is the embedded node's if there is one. */
+/**
+ * Replaces `funknode/client`. Clients present a credential if the cell is secured, and readers use the embedded node if
+ * there is one.
+ */
 import * as real from 'funknode/client';
 import { embeddedNode } from './embedded-node.ts';
 import { clientOptions } from './variant.ts';

@@ -1,4 +1,7 @@
-/** Replaces `funknode`. A node creates or joins a secured cluster if the cell is secured, and is a non-voter of a running cluster if it is remote. */
+/**
+ * Replaces `funknode`. If the cell is secured, a node creates or joins a secured cluster. If the cell is remote, it
+ * joins a running cluster as a non-voter.
+ */
 import assert from 'node:assert/strict';
 import * as real from 'funknode';
 import { connectManagement } from 'funknode/client';
@@ -6,7 +9,7 @@ import { clientOptions, IS_EMBEDDED, IS_SECURED } from './variant.ts';
 
 export * from 'funknode';
 
-/** From the running cluster, or from the example's first node. */
+/** The join token, issued by the running cluster or by the example's first node. */
 let token: string | undefined = process.env['EXAMPLE_TOKEN'];
 
 export class FunkNode extends real.FunkNode {

@@ -1,4 +1,7 @@
-/** Replaces `funknode/recipes`. The store is the embedded node if there is one; a remote store gets a credential if the cell is secured. */
+/**
+ * Replaces `funknode/recipes`. The store is the embedded node if there is one. Connections to a remote store present a
+ * credential if the cell is secured.
+ */
 import * as real from 'funknode/recipes';
 import { embeddedNode } from './embedded-node.ts';
 import { clientOptions } from './variant.ts';

@@ -1,4 +1,4 @@
-/** Runs the example in `EXAMPLE_PROGRAM` inside an application that has a node and serves the shop. */
+/** Runs the example named by `EXAMPLE_PROGRAM` inside an application that embeds a node and serves the shop. */
 import assert from 'node:assert/strict';
 import { embeddedNode } from './embedded-node.ts';
 import { serveShop } from './shop-servers.ts';

@@ -1,4 +1,4 @@
-/** Generates awkward gRPC calls, sends each to the owner and to a forwarding node, and compares the responses. */
+/** Generates edge-case gRPC calls, sends each to the owner and to a forwarding node, and compares the responses. */
 import assert from 'node:assert/strict';
 import { type ClientHttp2Session, constants, type OutgoingHttpHeaders } from 'node:http2';
 import { gzipSync } from 'node:zlib';
@@ -17,12 +17,12 @@ export interface GrpcTargets {
 interface GrpcCase {
   readonly headers: OutgoingHttpHeaders;
   readonly body: Buffer;
-  /** Undefined: the caller waits for the status. */
+  /** The delay after which the call is canceled. If it is undefined, the caller waits for the status. */
   readonly cancelAfterMs: number | undefined;
 }
 
 interface GrpcOutcome {
-  /** Metadata and trailers; `grpc-status` is among the latter even if both came as one. */
+  /** The metadata and the trailers. `grpc-status` is in the trailers even if both arrived in one frame. */
   readonly fields: Record<string, unknown>[];
   readonly body: readonly unknown[];
   readonly status: string;
@@ -76,7 +76,7 @@ function exchange(session: ClientHttp2Session, { headers, body, cancelAfterMs }:
     .on('response', onFields)
     .on('trailers', onFields)
     .on('data', (chunk: Buffer) => chunks.push(chunk));
-  // A reset shows as a missing status.
+  // A reset shows up as a missing status.
   stream.on('error', () => undefined);
   if (cancelAfterMs === undefined) stream.end(body);
   else {
@@ -131,7 +131,7 @@ export async function compareGrpc(values: AwkwardValues, targets: GrpcTargets): 
   });
   for (const [name, value] of fields) headers[name] = [headers[name] ?? [], value].flat();
   const effect = effectOf(fields);
-  // grpc-js wraps a timeout of more than 24 days around, to any length.
+  // In grpc-js, a timeout of more than 24 days overflows to an arbitrary value.
   const isCancelled = effect === 'waits' || String(headers['grpc-timeout']) === '99999999H' || values.chance(0.1);
   const test = { headers, body, cancelAfterMs: isCancelled ? values.pick([0, 1, 10]) : undefined };
   const [direct, forwarded] = await Promise.all([exchange(targets.owner, test), exchange(targets.forwarder, test)]);
@@ -142,7 +142,7 @@ export async function compareGrpc(values: AwkwardValues, targets: GrpcTargets): 
       0,
       6_000,
     );
-  // Which of several faults ends a call, and what was sent before it, depends on timing.
+  // Timing determines which of several faults ends a call, and what was sent before it.
   const hasFault = messages.some((message) => message !== word) || word.length > 4 * 1024 * 1024;
   if (hasShortTimeout || hasFault) {
     assert.notEqual(forwarded.status, 'undefined', story);

@@ -1,4 +1,6 @@
-/** A gRPC application that answers as the text of each message says, and reports what it saw of the call. */
+/**
+ * A gRPC application that responds according to the plan in each message's text, and reports what it saw of the call.
+ */
 import { Metadata, type ServerUnaryCall, type status as Status } from '@grpc/grpc-js';
 import type { Echo, Word, WordServer } from '../../servers/routing/grpc-rig.ts';
 import type { Header } from '../awkward-values.ts';
@@ -9,10 +11,10 @@ export interface GrpcPlan {
   readonly details: string;
   readonly metadata: readonly Header[];
   readonly trailers: readonly Header[];
-  /** Bytes of each response after the report. */
+  /** The number of padding bytes after the report in each response. */
   readonly padding: number;
   readonly responses: number;
-  /** `silent`: responds only when the call has been cancelled or its deadline has passed. */
+  /** In `silent` mode, the application responds only after the call has been canceled or its deadline has passed. */
   readonly mode: 'answers' | 'throws' | 'silent';
 }
 

@@ -1,4 +1,4 @@
-/** Generates awkward HTTP requests, sends each to the owner and to a forwarding node, and compares the responses. */
+/** Generates edge-case HTTP requests, sends each to the owner and to a forwarding node, and compares the responses. */
 import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -10,7 +10,7 @@ export interface HttpTargets {
   readonly shard: number;
   readonly owner: () => Socket;
   readonly forwarder: () => Socket;
-  /** The forwarding node's `routing.fetch`. */
+  /** Connects to the forwarding node's `routing.fetch` server. */
   readonly fetchForwarder: () => Socket;
 }
 
@@ -60,11 +60,14 @@ interface HttpCase {
   readonly plan: HttpPlan;
   readonly headers: readonly Header[];
   readonly isUpgrade: boolean;
-  /** The framing is invalid, or the headers are near the server's limit. Any refusal is right. */
+  /**
+   * Whether the framing is invalid or the headers are near the server's limit, in which case any rejection is
+   * acceptable.
+   */
   readonly mayBeRefused: boolean;
 }
 
-/** What a router does with forged routing headers, where the owner would ignore them. */
+/** Predicts how a router reacts to forged routing headers, which the owner would ignore. */
 export function effectOf(headers: readonly Header[]): 'waits' | 'refuses' | 'none' {
   const values = (name: string): string[] =>
     headers.filter(([other]) => other === `funknode-${name}`).map(([, value]) => value);
@@ -143,7 +146,7 @@ function send(socket: Socket, { head, body, plan }: HttpCase): Promise<RawRespon
   return rawExchange(socket, Buffer.concat([Buffer.from(head, 'latin1'), body]), () => socket.write(tunnelled));
 }
 
-/** Sends a part of the request or all of it, and closes the connection without waiting for the end of the response. */
+/** Sends some or all of the request, and closes the connection without waiting for the response to finish. */
 async function abort(values: AwkwardValues, socket: Socket, { head, body }: HttpCase): Promise<void> {
   const bytes = Buffer.concat([Buffer.from(head, 'latin1'), body]);
   const sent = values.chance(0.5) ? bytes : bytes.subarray(0, head.length + values.below(body.length + 1));
@@ -163,7 +166,7 @@ function comparable(response: RawResponse, isOld: boolean): object {
     trailers,
     isComplete,
     headers: endToEndLines(response.headers).filter((line) => !/^funknode-(?:owner|epoch):/.test(line)),
-    // Node.js sends them even to HTTP/1.0, which a proxy must not do.
+    // Node.js sends interim responses even to HTTP/1.0 clients, which a proxy must not do.
     interim: isOld ? [] : interim,
     body: [body.subarray(0, 3_000).toString('latin1'), body.length, digest(body)],
   };

@@ -1,4 +1,4 @@
-/** An HTTP application that answers as the header `X-Plan` says, and reports what it saw of the request. */
+/** An HTTP application that responds according to the `X-Plan` header, and reports what it saw of the request. */
 import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -12,21 +12,21 @@ export interface HttpPlan {
   readonly headers: readonly Header[];
   readonly trailers: readonly Header[];
   readonly hasHints: boolean;
-  /** Bytes after the report. */
+  /** The number of padding bytes after the report. */
   readonly padding: number;
   readonly hasLength: boolean;
-  /** `early`: without reading the body. `breaks`: in the middle of the response. */
+  /** `early` responds without reading the body, and `breaks` fails in the middle of the response. */
   readonly mode: 'answers' | 'early' | 'throws' | 'rejects' | 'breaks';
 }
 
 /** The only error that the routers may report. */
 export class PlannedError extends Error {}
 
-/** Headers that belong to one connection or that a proxy may change (RFC 9110, 7.6), and the routers' own. */
+/** Matches hop-by-hop headers, headers that a proxy may change (RFC 9110, 7.6), and the routers' own headers. */
 const OF_HOP =
   /^(?:connection|keep-alive|proxy-(?:authenticate|authorization|connection)|te|trailer|transfer-encoding|upgrade|expect|date|x-forwarded-for|funknode-(?:shard|hops|map|redirect)):/;
 
-/** The lines that must be the same with and without a proxy. */
+/** Returns the header lines that must be identical with and without a proxy. */
 export function endToEndLines(lines: readonly string[]): string[] {
   const named = lines
     .filter((line) => line.startsWith('connection:'))
@@ -80,7 +80,10 @@ async function respond(plan: HttpPlan, request: IncomingMessage, response: Serve
   response.end(bytes);
 }
 
-/** After a 101 it sends the report, and then echoes until the caller ends. Any other status refuses the upgrade. */
+/**
+ * Handles an upgrade request. After a 101 response, it sends the report and then echoes data until the caller has
+ * finished. Any other status rejects the upgrade.
+ */
 export function followUpgradePlan(request: IncomingMessage, socket: Duplex, head: Buffer): void {
   const plan = readPlan(request);
   if (plan.mode === 'throws') throw new PlannedError();
@@ -89,7 +92,8 @@ export function followUpgradePlan(request: IncomingMessage, socket: Duplex, head
   socket.write(`${lines.join('\r\n')}\r\n\r\n`, 'latin1');
   socket.write(Buffer.concat([Buffer.from(describeRequest(request)), Buffer.alloc(plan.padding, '.')]));
   if (plan.status !== 101) return void socket.resume().end();
-  // The caller's last byte is a zero, because a TLS server of Node.js cannot send after the caller has ended.
+  // The caller ends its data with a zero byte, because a Node.js TLS server cannot send after the caller has closed its
+  // side.
   const echo = (chunk: Buffer): void => void (chunk.at(-1) === 0 ? socket.end(chunk) : socket.write(chunk));
   echo(head);
   socket.on('data', echo).on('end', () => socket.end());

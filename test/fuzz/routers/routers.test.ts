@@ -1,6 +1,7 @@
 /**
- * Differential fuzzer: two processes with real nodes and routers get the same awkward requests. Both must survive, report no unexpected error, leave
- * no request behind, and give the same answer whether they own the shard or forward the request.
+ * A differential fuzzer that sends the same edge-case requests to two processes with real nodes and routers. Both must
+ * survive, report no unexpected errors, leak no requests, and return the same response whether they own the shard or
+ * forward the request.
  */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
@@ -22,7 +23,7 @@ import { compareHttp } from './http-cases.ts';
 
 const PROGRAM = fileURLToPath(new URL('programs/routed-application.js', import.meta.url));
 const CASES_PER_SEED = 40;
-/** A case that takes longer hangs. */
+/** A case that takes longer than this is considered hung. */
 const CASE_MS_MAX = 90_000;
 
 interface Application {
@@ -30,7 +31,10 @@ interface Application {
   readonly gossip: string;
   readonly management: string;
   readonly ca: string[] | undefined;
-  /** Waits until it is idle. Rejects if the process has ended or reported an error; otherwise resolves with the shard that it owns. */
+  /**
+   * Waits until the application is idle, and resolves with the shard that it owns. Rejects if the process has exited or
+   * reported an error.
+   */
   check(): Promise<number>;
 }
 
@@ -48,7 +52,7 @@ async function start(
     child.kill('SIGKILL');
     return exited;
   });
-  // `check` reports the end of the process.
+  // `check` reports that the process has exited.
   child.stdin.on('error', () => undefined);
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   const nextLine = async (): Promise<unknown> => {
@@ -142,7 +146,7 @@ async function fuzz(context: TestContext, seeds: readonly number[], security: No
     assert.ok(kinds.has(kind), kind);
 }
 
-describe('routers under awkward requests', { timeout: 600_000 + 2_000 * fuzzSeconds() }, () => {
+describe('routers under fuzzed requests', { timeout: 600_000 + 2_000 * fuzzSeconds() }, () => {
   it('survive and agree with the owner in a plain cluster', (t) => fuzz(t, [1, 2, 3, 4, 17], {}));
   it('survive and agree with the owner in a secured cluster', (t) => fuzz(t, [7, 8, 107], { secure: true }));
 });

@@ -23,7 +23,7 @@ import { CLUSTER_NAME, exchange, PORTS, type Target } from './target.ts';
 import { encodeVaried, type Variation } from './variation.ts';
 
 const HOME: Uint8Array = Uint8Array.of(127, 0, 0, 9);
-/** Minimum, maximum and current version of memberlist's protocol, then of Serf's. */
+/** The minimum, maximum and current versions of memberlist's protocol, followed by those of Serf's. */
 const VERSIONS: readonly (readonly number[])[] = [
   [1, 5, 2, 2, 5, 4],
   [1, 5, 2, 2, 5, 5],
@@ -85,7 +85,7 @@ export async function fuzzGossip(target: Target, values: AwkwardValues, rounds: 
       const streams = [0, 1].map(() => guardStream(messages.stream(), guard, 'dialled', values.random));
       await Promise.all(streams.map((bytes) => exchange(connect(PORTS.gossip, host), bytes, 50)));
     }
-    // Rumours are passed on, and timers fire.
+    // Allow time for gossip to spread and for timers to fire.
     await sleep(500);
   } finally {
     socket.close();
@@ -102,7 +102,7 @@ export function sendDatagram(socket: Socket, bytes: Uint8Array, port: number, ho
 
 class GossipMessages {
   readonly #values: AwkwardValues;
-  /** The tags of a real node, which invented members imitate. */
+  /** The tags of a real node, which the fake members imitate. */
   readonly #tags: ReadonlyMap<string, string>;
   readonly #names: readonly string[];
   #time = 100;
@@ -161,7 +161,10 @@ class GossipMessages {
     return this.#encode(message, encodeDatagramMessage, message.kind === 'alive' ? [] : ['n1', 'n2']);
   }
 
-  /** Never under the name of a real node: of two members with one name, one rightly stops. */
+  /**
+   * Generates an alive message. It never uses the name of a real node, because one of two members with the same name is
+   * expected to stop.
+   */
   #alive(): Alive {
     const values = this.#values;
     const endpoint = values.pick([

@@ -1,4 +1,4 @@
-/** Fuzzes the HTTP port: metrics, health and the console. */
+/** Fuzzes the HTTP port, which serves metrics, health checks and the console. */
 import assert from 'node:assert/strict';
 import { type AwkwardValues, FRAMING_HEADER_SETS, type Header } from '../awkward-values.ts';
 import { isDestructive } from './management.ts';
@@ -18,11 +18,14 @@ const CONSOLE: readonly string[] = 'stream caller routing vitals own rooms keys 
 const PARAMETERS: readonly string[] = ['name', 'part', 'under', 'limit', 'since', 'after', 'plain'];
 const HEADERS: readonly string[] = ['host', 'accept', 'authorization', 'token', 'funk-user', 'origin', 'if-none-match'];
 const METHODS: readonly string[] = ['HEAD', 'POST', 'PUT', 'OPTIONS', 'CONNECT', 'TRACE', 'PRI'];
-/** Streams and long polls stay open; they are closed after this time without data. */
+/** Streams and long polls stay open, so they are closed after being idle for this long. */
 const IDLE_MS = 600;
 const AT_ONCE = 20;
 
-/** Each round opens several connections at once. Resolves with the number of connections by the status of their first response. */
+/**
+ * Opens several concurrent connections per round. Resolves with the number of connections, grouped by the status of
+ * their first response.
+ */
 export async function fuzzHttp(target: Target, values: AwkwardValues, rounds: number): Promise<Map<string, number>> {
   const tally = new Map<string, number>();
   const send = async (): Promise<void> => {
@@ -81,7 +84,7 @@ function generatePath(values: AwkwardValues): string {
   return query.length === 0 ? path : `${path}?${query.join('&')}`;
 }
 
-/** The body for `/console/ask`: a valid call in which some parts have the wrong JSON type. */
+/** Generates a body for `/console/ask`. It is a valid call in which some parts have the wrong JSON type. */
 function generateConsoleCall(values: AwkwardValues): string {
   const { name, request: type } = values.pick(PROTO_METHODS);
   const request = generateRequest(values, type);

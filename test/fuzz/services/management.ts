@@ -7,19 +7,19 @@ import type { AwkwardValues, Header } from '../awkward-values.ts';
 import { generateRequest, PROTO_METHODS, type ProtoMethod } from './proto-requests.ts';
 import { PORTS, type Target, type TargetNode } from './target.ts';
 
-/** Streams and drains do not end by themselves; they are cancelled after this time. */
+/** Streams and drains do not finish on their own, so they are canceled after this time. */
 const CANCEL_MS = 150;
 const LASTING = /Watch|Query|Exchange$|Drain|ManageKeys|Join/;
 const METADATA: readonly string[] = ['funk-hops', 'funk-user', 'token', 'grpc-timeout', 'grpc-encoding', 'x-bin'];
-/** Methods whose refusals do not depend on the node that is called. */
+/** Methods whose errors do not depend on which node is called. */
 const FORWARDED =
   /^funk\.v1\.(?:Kv\/(?:Range|Put|Delete|Txn)|Node\/(?:\w+Shards|AddNode|RemoveNode)|Operations\/(?:Pause|Resume)|Security\/(?:Change\w+|CreateToken|RevokeTokens))$/;
-/** Headers that the HTTP/2 client of Node.js refuses to send, or to repeat. */
+/** Headers that the Node.js HTTP/2 client refuses to send or to repeat. */
 const FORBIDDEN = /^(?:connection|upgrade|te|host|transfer-encoding|keep-alive)$/;
 const SINGLE = /^(?:authorization|content-type|content-encoding|range)$/;
 
 export interface GrpcResult {
-  /** Undefined if the call was cancelled or reset. */
+  /** The gRPC status, or undefined if the call was canceled or reset. */
   readonly status: string | undefined;
   readonly details: string;
 }
@@ -60,14 +60,14 @@ export function callGrpc(
   });
 }
 
-/** Requests that would rightly take the cluster apart, or lock the fuzzer out. */
+/** Returns whether a request would legitimately break up the cluster or lock the fuzzer out. */
 export function isDestructive(name: string, request: Readonly<Record<string, unknown>>): boolean {
   if (/RemoveNode$/.test(name)) return request['nodeId'] === 'n1' || request['nodeId'] === 'n2';
   if (/AddNode$/.test(name)) return request['nodeId'] === 'n2';
   return /ExchangeAuthority$/.test(name) && !request['exchange'];
 }
 
-/** Each round calls every method once. Resolves with the number of calls by gRPC status. */
+/** Calls every method once per round. Resolves with the number of calls, grouped by gRPC status. */
 export async function fuzzManagement(
   target: Target,
   values: AwkwardValues,
@@ -89,7 +89,7 @@ export async function fuzzManagement(
         ? compareNodes(target, sessions, call)
         : callGrpc(session, { ...call, headers }, LASTING.test(call.name) ? CANCEL_MS : PATIENCE_MS);
       const counted = result.then(({ status = 'none', details }) => {
-        // grpc-js also answers INTERNAL to metadata that it cannot parse.
+        // grpc-js also returns INTERNAL for metadata that it cannot parse.
         if (status === '13' && headers.length === 0) assert.fail(`${call.name} failed with INTERNAL: ${details}`);
         tally.set(status, (tally.get(status) ?? 0) + 1);
       });
@@ -106,7 +106,10 @@ export async function fuzzManagement(
   return tally;
 }
 
-/** What the leader refuses, the follower refuses in the same words. The comparison is repeated, because other calls change the state meanwhile. */
+/**
+ * Checks that the follower rejects a call with the same message as the leader. The comparison is retried, because other
+ * calls change the state in the meantime.
+ */
 async function compareNodes(
   target: Target,
   sessions: Sessions,
@@ -126,7 +129,7 @@ async function compareNodes(
   return direct;
 }
 
-/** Makes some ranges return more than the 4 MiB of a usual gRPC message. */
+/** Stores large values, so that some ranges exceed the usual 4 MiB limit on gRPC messages. */
 async function storeLargeValues(session: ClientHttp2Session): Promise<void> {
   const put = PROTO_METHODS.find(({ name }) => name === 'funk.v1.Kv/Put') ?? assert.fail('there is no Put');
   for (let at = 0; at < 6; at++) {
@@ -139,14 +142,14 @@ function encode({ request: type }: ProtoMethod, request: Record<string, unknown>
   return grpcMessage(type.encode(type.fromObject(request)).finish());
 }
 
-/** One of the string fields of `ServerReflectionRequest`, or deeply nested groups. */
+/** Generates a request with one of the string fields of `ServerReflectionRequest`, or with deeply nested groups. */
 function reflectionRequest(values: AwkwardValues): Buffer {
   if (values.chance(0.2)) return grpcMessage(Buffer.alloc(values.depth(), (15 << 3) | 3));
   const text = Buffer.from(values.string(30));
   return grpcMessage(Buffer.concat([Buffer.of((values.pick([3, 4, 6, 7]) << 3) | 2, text.length), text]));
 }
 
-/** One connection for each node and caller, replaced when the node has closed it. */
+/** Keeps one connection per node and caller, and replaces it when the node closes it. */
 class Sessions implements Disposable {
   readonly #target: Target;
   readonly #open: Map<string, ClientHttp2Session> = new Map();

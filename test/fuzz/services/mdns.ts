@@ -13,7 +13,7 @@ const TYPES = { a: 1, ptr: 12, txt: 16, aaaa: 28, srv: 33, opt: 41, nsec: 47, an
 const PACKETS_PER_ROUND = 20;
 
 export async function fuzzMdns(values: AwkwardValues, rounds: number): Promise<void> {
-  // Responses count only if they come from the mDNS port; a query from another port gets a unicast response.
+  // Responses are accepted only from the mDNS port. A query from another port gets a unicast response.
   const sockets = await Promise.all([MDNS_PORT, 0].map(openSocket));
   try {
     for (let round = 0; round < rounds; round++) {
@@ -89,7 +89,7 @@ function generatePacket(values: AwkwardValues): Buffer {
   return Buffer.concat([uint16s(number(), flags, questions.length, answers.length, 0, 0), ...questions, ...answers]);
 }
 
-/** The first label may hold any bytes, dots included. */
+/** Encodes a DNS name whose first label can contain any bytes, including dots. */
 function encodeName(label: Buffer | undefined, rest: string): Buffer {
   const labels = [label?.subarray(0, 63) ?? Buffer.alloc(0), ...rest.split('.').map((part) => Buffer.from(part))];
   return Buffer.concat([

@@ -1,4 +1,4 @@
-/** Variations of the messages between nodes, including the Raft, lease and key-value messages inside them. */
+/** Generates variations of the messages between nodes, including the Raft, lease and key-value messages inside them. */
 import { DecodeError } from '../../../src/base/errors.ts';
 import type { RaftMessage } from '../../../src/core/raft/messages.ts';
 import type { PeerMessage } from '../../../src/wire/peer/peer-message.ts';
@@ -9,7 +9,7 @@ import { mutate } from '../mutate.ts';
 import { kvItems } from '../state-seeds.ts';
 import { encodeVaried, type Variation } from './variation.ts';
 
-/** Groups samples, so that rare messages are picked as often as heartbeats. */
+/** Returns the key by which samples are grouped, so that rare messages are picked as often as heartbeats. */
 export function kindOf(message: PeerMessage): string {
   return message.kind === 'raft' || message.kind === 'lease'
     ? `${message.kind} ${message.bytes.subarray(0, 2).join()}`
@@ -24,7 +24,7 @@ export class PeerLies {
     this.#encodeRaft = encodeRaft;
   }
 
-  /** Encodes a variation of `sample`, or sometimes a mutated write to the store in its place. */
+  /** Encodes a variation of `sample`, or occasionally a mutated key-value write instead. */
   about(
     values: AwkwardValues,
     sample: PeerMessage,

@@ -1,4 +1,4 @@
-/** Fuzzes the port between nodes with variations of the frames that a simulated cluster sends. */
+/** Fuzzes the peer port with variations of the frames that a simulated cluster sends. */
 import type { ClusterId, MemberId, Term } from '../../../src/model/ids.ts';
 import { encodePeerBatch } from '../../../src/wire/peer/peer-batch.ts';
 import { decodePeerFrame, encodePeerFrame, type PeerMessage } from '../../../src/wire/peer/peer-message.ts';
@@ -64,7 +64,10 @@ export class PeerFuzzer {
   }
 }
 
-/** Raft trusts a leader, and a node rightly stops when its leader contradicts its log. `lying-peers.test.ts` covers such messages. */
+/**
+ * Encodes a message, using term 0 if it would come from a leader. Raft trusts the leader, so a node is expected to stop
+ * when its leader contradicts its log. `lying-peers.test.ts` covers such messages.
+ */
 function encodeWithoutLeading(message: RaftMessage): Uint8Array {
   const isOfLeader = message.kind === 'heartbeat' || message.kind === 'appendReq';
   return encodeRaftMessage(isOfLeader ? { ...message, term: 0 as Term } : message);

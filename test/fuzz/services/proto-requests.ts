@@ -1,11 +1,11 @@
-/** Requests for every method of the management port, generated from the protobuf definitions. */
+/** Generates requests for every method on the management port from the protobuf definitions. */
 import protobuf from 'protobufjs/light.js';
 import { DEFINITIONS } from '../../../src/gen/definitions.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
 import type { AwkwardValues } from '../awkward-values.ts';
 
 export interface ProtoMethod {
-  /** `package.Service/Method`. */
+  /** The full name, in the form `package.Service/Method`. */
   readonly name: string;
   readonly request: protobuf.Type;
 }
@@ -25,7 +25,10 @@ export const PROTO_METHODS: readonly ProtoMethod[] = [
   return { name, request: service.lookupType(service.methods[methodName]?.requestType ?? '') };
 });
 
-/** Values that pass the checks of a field, so that the code behind those checks is reached. Other fields get only awkward values. */
+/**
+ * Values that pass a field's validation, so that the fuzzer reaches the code behind it. Other fields get only edge-case
+ * values.
+ */
 const MEANINGFUL: ReadonlyMap<string, readonly string[]> = new Map(
   Object.entries({
     'nodeId without joined exclude include nodes name from to holder': 'n1 n2 n3 __proto__ constructor zone=a',
@@ -43,7 +46,10 @@ const MEANINGFUL: ReadonlyMap<string, readonly string[]> = new Map(
   }).flatMap(([fields, words]) => fields.split(' ').map((field) => [field, words.split(' ')] as const)),
 );
 
-/** A request as a plain object. About a third have many awkward fields; the others have few, and so get further. */
+/**
+ * Generates a request as a plain object. About a third of the requests have many edge-case fields. The others have few,
+ * and therefore reach deeper code.
+ */
 export function generateRequest(values: AwkwardValues, type: protobuf.Type): Record<string, unknown> {
   return generateMessage(values, type, values.pick([0.05, 0.2, 0.7]));
 }
@@ -56,7 +62,7 @@ function generateMessage(values: AwkwardValues, type: protobuf.Type, rate: numbe
       const one = (): unknown => generateValue(values, field.resolve() as protobuf.Field, rate);
       if (!field.repeated) return [field.name, one()];
       const items = Array.from({ length: 1 + values.below(3) }, one);
-      // A long list repeats a few items, and only small ones.
+      // A long list repeats a few items, which must be small.
       const isLong = values.chance(rate / 2) && JSON.stringify(items).length < 500;
       const length = isLong ? values.length(4_096) : items.length;
       return [field.name, Array.from({ length }, (_, at) => items[at % items.length])];

@@ -1,4 +1,4 @@
-/** Fuzzes the RPC of the Serf agent. */
+/** Fuzzes the Serf agent RPC. */
 import { connect } from 'node:net';
 import { MsgpackWriter } from '../../../src/wire/msgpack/writer.ts';
 import type { RpcBodies } from '../../../src/wire/serf/rpc-request.ts';
@@ -9,7 +9,9 @@ import { vary, type Variation } from './variation.ts';
 const KEY = { Key: 'vbitCcJNwNP4aEWHgofjMg==' };
 const PAYLOAD: Uint8Array = Uint8Array.of(1);
 
-/** One valid body for each command but `leave`, which rightly stops the node. The compiler names a command that is missing. */
+/**
+ * One valid body for each command except `leave`, which would stop the node. The compiler reports any missing command.
+ */
 const BODIES: { readonly [Command in Exclude<keyof RpcBodies, 'leave'>]: RpcBodies[Command] } = {
   handshake: { Version: 1 },
   auth: { AuthKey: RPC_KEY },
@@ -55,7 +57,7 @@ const WORDS: readonly string[] = [
 const IDLE_MS = 200;
 const AT_ONCE = 10;
 
-/** Each round opens several connections, each with a pipeline of requests. Resolves with the number of bytes that came back. */
+/** Opens several connections per round, each with pipelined requests. Resolves with the number of bytes received. */
 export async function fuzzSerfRpc(target: Target, values: AwkwardValues, rounds: number): Promise<number> {
   let answered = 0;
   const send = async (): Promise<void> => {
@@ -83,7 +85,7 @@ function encodeRequest(values: AwkwardValues, command: string, seq: number, how:
   writer.mapHeader(fields.length + Number(isNested));
   for (const [name, value] of fields)
     writeValue(writer.text(name), typeof value === 'number' && values.chance(how.rate / 2) ? values.integer() : value);
-  // An unknown field, which the node skips, with deeply nested arrays.
+  // Add an unknown field with deeply nested arrays, which the node skips.
   if (isNested) writer.text(values.string(40)).raw(Buffer.alloc(values.depth(), 0x91)).nil();
   return writer.finish();
 }

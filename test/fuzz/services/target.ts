@@ -1,4 +1,6 @@
-/** The cluster under test: two real nodes with every service on and event handlers configured. */
+/**
+ * The cluster under test, which consists of two real nodes with every service enabled and event handlers configured.
+ */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
@@ -14,7 +16,7 @@ import { until } from '../../support/until.ts';
 
 export const CLUSTER_NAME = 'fuzzed';
 export const RPC_KEY = 'key';
-/** The fuzzer has a network namespace to itself, so the ports are fixed. Each node has an address of its own. */
+/** The fuzzer has its own network namespace, so the ports are fixed. Each node has its own address. */
 export const PORTS = { gossip: 7946, peer: 7947, management: 7948, liveness: 7949, http: 7950, serfRpc: 7373 } as const;
 
 export interface TargetNode {
@@ -26,7 +28,7 @@ export interface TargetNode {
 export class Target {
   readonly leader: TargetNode;
   readonly follower: TargetNode;
-  /** Root's credential; undefined for a plain cluster. */
+  /** The root user's credential, or undefined for a plain cluster. */
   readonly #credential: Credential | undefined;
 
   private constructor(leader: TargetNode, follower: TargetNode, credential: Credential | undefined) {
@@ -63,7 +65,7 @@ export class Target {
     return connectTo(node, this.#credential);
   }
 
-  /** Uses TLS in a secured cluster, with root's certificate or with none. */
+  /** Opens a connection. In a secured cluster, it uses TLS with either root's certificate or no certificate. */
   open(at: Endpoint, protocol: 'h2' | 'http/1.1', as: 'root' | 'anonymous'): Socket {
     if (this.#credential === undefined) return connect(at);
     const { authorities } = this.#credential;
@@ -76,11 +78,11 @@ export class Target {
 
   session(at: Endpoint, as: 'root' | 'anonymous'): ClientHttp2Session {
     const options = { createConnection: () => this.open(at, 'h2', as), maxSendHeaderBlockLength: 1 << 20 };
-    // Errors of the session also end its streams, where they are seen.
+    // A session error also fails the session's streams, and is handled there.
     return connectHttp2(`http://${formatEndpoint(at)}`, options).on('error', () => undefined);
   }
 
-  /** Both processes run, answer, and have neither logged nor counted an internal error. */
+  /** Asserts that both processes are running and responsive, and have neither logged nor counted an internal error. */
   async assertUnharmed(): Promise<void> {
     for (const node of this.nodes) {
       let page = '';
@@ -104,12 +106,12 @@ export class Target {
   }
 }
 
-/** Sends bytes, and resolves with what arrived until the connection was closed or had been idle for `idleMs`. */
+/** Sends bytes, and resolves with everything received until the connection closes or is idle for `idleMs`. */
 export async function exchange(socket: Socket, bytes: Uint8Array | string, idleMs: number): Promise<Buffer> {
   const parts: Buffer[] = [];
   socket.on('data', (part: Buffer) => parts.push(part));
   socket.setTimeout(idleMs, () => socket.destroy()).write(bytes);
-  // A reset is one way to refuse a request.
+  // A reset is one way to reject a request.
   await once(socket, 'close').catch(() => undefined);
   return Buffer.concat(parts);
 }

@@ -1,15 +1,18 @@
-/** Varies valid messages, so that most of a message still passes the checks in front of the code that it is meant for. */
+/** Mutates valid messages so that most of each message still passes the validation in front of the targeted code. */
 import type { AwkwardValues } from '../awkward-values.ts';
 
 export interface Variation {
   /** The probability with which each value is replaced. */
   readonly rate: number;
-  /** Strings that mean something to the receiver. */
+  /** Strings that are meaningful to the receiver. */
   readonly words: readonly string[];
   readonly lengthMax: number;
 }
 
-/** A copy of the same shape with some awkward values. Fields named `kind` select the shape and are kept. */
+/**
+ * Returns a copy with the same shape and some edge-case values. Fields named `kind` determine the shape, and are
+ * preserved.
+ */
 export function vary<T>(values: AwkwardValues, message: T, how: Variation): T {
   return varyValue(values, message, how) as T;
 }
@@ -33,7 +36,7 @@ function varyValue(values: AwkwardValues, value: unknown, how: Variation): unkno
   return typeof value === 'boolean' ? !value : value;
 }
 
-/** Varies a message until its encoder accepts it; encoders refuse values that the format cannot hold. */
+/** Varies a message until its encoder accepts it. Encoders reject values that the format cannot represent. */
 export function encodeVaried<T>(
   values: AwkwardValues,
   message: T,
@@ -44,7 +47,7 @@ export function encodeVaried<T>(
     try {
       return encode(vary(values, message, how));
     } catch {
-      // The next variation may fit.
+      // The next variation may be accepted.
     }
   }
   return encode(message);

@@ -1,6 +1,7 @@
 /**
- * What the README's example does next in each environment, before it stops its node: a recipe, and each feature that once needed a file of the package,
- * a second thread or a shared clock. It is copied into the installed project, so it imports only the package and Node's own modules.
+ * The checks that run after the README's example in each environment, before the node stops. They exercise a recipe and
+ * each feature that could depend on a file in the package, a second thread or a shared clock. This file is copied into
+ * the installed project, so it imports only the package and Node.js built-in modules.
  */
 import * as assert from 'node:assert';
 import { readdirSync } from 'node:fs';
@@ -61,7 +62,10 @@ async function checkServers(node: FunkNode): Promise<void> {
   assert.match(await getText(`http://${address(node, 'http')}/console/page.css`), /color/);
 }
 
-/** When the shards have been divided, each has exactly one owner. The second node's thread starts long after the application's. */
+/**
+ * Checks that each shard has exactly one owner after the shards are divided with a second node, whose thread starts
+ * long after the application's.
+ */
 async function checkSecondNode(node: FunkNode): Promise<void> {
   const token = node.tls === undefined ? undefined : await createToken(node);
   const second = new FunkNode({ ...OPTIONS, secure: undefined, token, join: address(node, 'serf'), inMemory: true });
@@ -79,7 +83,7 @@ async function checkSecondNode(node: FunkNode): Promise<void> {
   assert.ok(shards.every((shard) => second.owns(shard) === undefined));
 }
 
-/** With the credential that the first node of a secured cluster saves for its user. */
+/** Creates a join token, using the credential that the first node of a secured cluster saves for its user. */
 async function createToken(node: FunkNode): Promise<string> {
   const directory = `${process.env['HOME']}/.config/funkctl`;
   const credentials = readCredential(`${directory}/${readdirSync(directory).find((name) => name.endsWith('.json'))}`);
@@ -102,7 +106,7 @@ function getText(url: string): Promise<string> {
   });
 }
 
-/** By gRPC server reflection. */
+/** Lists the services using gRPC server reflection. */
 function listServices(management: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const session = connect(`http://${management}`).on('error', reject);
@@ -112,7 +116,7 @@ function listServices(management: string): Promise<string> {
     let text = '';
     stream.on('data', (bytes: Buffer) => (text += bytes.toString('latin1')));
     stream.on('end', () => session.close(() => resolve(text)));
-    // A frame of two bytes, with an empty `list_services`.
+    // This frame holds a two-byte message with an empty `list_services` field.
     stream.end(Buffer.from([0, 0, 0, 0, 2, 0x3a, 0]));
   });
 }

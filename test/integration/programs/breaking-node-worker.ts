@@ -1,4 +1,7 @@
-/** The body of a node's thread, with an error that nobody catches, when the node gets a tag of the name `break`, and a turn that fails, when it is told of found nodes. */
+/**
+ * A node worker with two planted failures. It throws an uncaught error when the node gets a tag named `break`, and a
+ * turn fails when it is notified of discovered nodes.
+ */
 import { parentPort } from 'node:worker_threads';
 import { Peers } from '../../../src/core/cluster/peers/peers.ts';
 import type { RequestInput } from '../../../src/api/node-requests.ts';

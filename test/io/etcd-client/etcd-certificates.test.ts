@@ -9,14 +9,14 @@ import { tempDir } from '../../support/temp-dir.ts';
 
 const SILENT: Logger = { log: () => undefined, child: () => SILENT };
 
-describe('the certificates for an etcd', () => {
+describe('certificates for a standalone etcd', () => {
   const folder = tempDir('certificates');
   const fileWith = (name: string, content: string | Uint8Array): string => {
     writeFileSync(join(folder, name), content);
     return join(folder, name);
   };
 
-  it('are read as editors of Windows save them', async () => {
+  it('can be read in the encoding that Windows editors use', async () => {
     const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`, 'utf16le');
     const certFile = fileWith('cert.pem', utf16(NODE_CERTIFICATE));
     const keyFile = fileWith('key.pem', utf16(NODE_KEY));
@@ -24,7 +24,7 @@ describe('the certificates for an etcd', () => {
     assert.equal(certificates.user, 'nodes');
   });
 
-  it('are refused when a file holds none: TLS would believe nobody, and say nothing', async () => {
+  it('are rejected if a file contains no certificate, because TLS would silently trust no one', async () => {
     const caFile = fileWith('ca.pem', 'hallo\n');
     await assert.rejects(EtcdCertificates.open({ caFile }, SILENT), /ca\.pem does not contain a PEM certificate$/);
   });

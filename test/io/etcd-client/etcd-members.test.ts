@@ -9,7 +9,7 @@ const URLS = ['http://127.0.0.1:1', 'http://127.0.0.1:2', 'http://127.0.0.1:3'];
 const SILENT: Logger = { log: () => undefined, child: () => SILENT };
 const FAILURE: EtcdAnswer = { kind: 'failed', reason: 'gone', isRefused: false };
 
-it('members that are closed while one is asked: no other is asked, and its answer counts', async () => {
+it('closing the members during a request tries no other member, and still delivers the response', async () => {
   const members = new EtcdMembers(URLS, credentials.createInsecure(), { logger: SILENT, onMoved: () => undefined });
   const asked: ((answer: EtcdAnswer) => void)[] = [];
   const answers: EtcdAnswer[] = [];

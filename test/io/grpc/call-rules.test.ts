@@ -1,4 +1,4 @@
-/** The rules of gRPC for a single call: one request, its size and form, its deadline, its cancellation. */
+/** Tests gRPC's rules for a single call: the number, size and format of requests, deadlines, and cancellation. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ERROR, FLAG } from '../../../src/io/grpc/http2/protocol.ts';
@@ -17,7 +17,7 @@ function endOf(...frames: readonly Buffer[]): string {
 }
 
 describe('a call', () => {
-  it('of a unary method has exactly one message, and then the end', () => {
+  it('to a unary method must send exactly one message and then end its stream', () => {
     const two = Buffer.concat([message('a'), message('b')]);
     assert.match(endOf(headers(1, HOLD), frame('data', END, 1, two)), /^13 more than one message/);
     assert.match(endOf(headers(1, HOLD), frame('data', 0, 1, two)), /^13 more than one message/);
@@ -30,7 +30,7 @@ describe('a call', () => {
     assert.deepEqual(client.log, ['hold a']);
   });
 
-  it('that ends early makes the client stop sending', () => {
+  it('that fails early tells the client to stop sending', () => {
     const client = FrameClient.open();
     client.send(headers(1, SAY), frame('data', 0, 1, message('', 7)));
     assert.deepEqual(client.frames.at(-1)?.payload, numbers(ERROR.none));
@@ -39,7 +39,7 @@ describe('a call', () => {
     assert.equal(client.endOf(3), '0');
   });
 
-  it('is not larger than etcd allows, which its first bytes show', () => {
+  it("is rejected based on its length prefix if it exceeds etcd's size limit", () => {
     const prefix = (size: number): Buffer => Buffer.concat([Buffer.alloc(1), numbers(size), Buffer.alloc(100)]);
     const end = (size: number): string => endOf(headers(1, HOLD), frame('data', 0, 1, prefix(size)));
     assert.equal(end(1.5 * MIB + 1), '3 etcdserver: request is too large');
@@ -47,14 +47,14 @@ describe('a call', () => {
     assert.equal(end(0xffff_ffff), '8 grpc: received message larger than max (4294967295 vs. 2097152)');
   });
 
-  it('is not compressed', () => {
+  it('must not be compressed', () => {
     assert.match(endOf(headers(1, HOLD), frame('data', END, 1, message('', 1))), /^13 grpc: compressed flag set/);
     const compressed = headers(1, HOLD, { 'grpc-encoding': 'gzip' });
     assert.match(endOf(compressed), /^12 grpc: Decompressor is not installed for grpc-encoding "gzip"/);
     assert.equal(endOf(headers(1, SAY, { 'grpc-encoding': 'identity' }), frame('data', END, 1, message(''))), '0');
   });
 
-  it('has the type of gRPC, and a method that is there', () => {
+  it('must have the gRPC content type and name an existing method', () => {
     assert.equal(endOf(headers(1, SAY, { 'content-type': 'application/json' })), 'http 415');
     assert.equal(endOf(headers(1, SAY, { ':method': 'GET' })), 'http 405');
     assert.equal(endOf(call(1, '/test.Test/Sing', '')), '12 unknown method Sing for service test.Test');
@@ -62,7 +62,7 @@ describe('a call', () => {
     assert.equal(endOf(call(1, 'nonsense', '')), '12 malformed method name: "nonsense"');
   });
 
-  it('has well-formed headers, and any authority', () => {
+  it('must have well-formed headers, but may use any :authority', () => {
     for (const bad of [
       { te: 'gzip' },
       { connection: 'close' },
@@ -81,7 +81,7 @@ describe('a call', () => {
       assert.equal(endOf(headers(1, SAY, { te: 'trailers' }), frame('data', END, 1, message(''))), '0', authority);
   });
 
-  it('gives its metadata', () => {
+  it('exposes its metadata', () => {
     const client = FrameClient.open();
     client.send(headers(1, CHAT, { token: 'a.1', 'x-bin': 'AAE,Ag==', hasleader: 'true' }));
     const metadata = client.held[0]?.metadata;
@@ -92,7 +92,7 @@ describe('a call', () => {
     assert.deepEqual(metadata?.allBytes('x-bin'), [Uint8Array.of(0, 1), Uint8Array.of(2)]);
   });
 
-  it('ends at its deadline, which the client says in any unit', () => {
+  it('expires at its deadline, which the client may specify in any unit', () => {
     for (const [timeout, ms] of [
       ['250m', 250],
       ['2S', 2_000],
@@ -114,7 +114,7 @@ describe('a call', () => {
     assert.match(endOf(headers(1, HOLD, { 'grpc-timeout': '1 day' })), /^13 malformed grpc-timeout/);
   });
 
-  it('that the client cancels tells its method once, or never reaches it', () => {
+  it('that the client cancels either notifies its method once or never reaches it', () => {
     const client = FrameClient.open();
     const reset = (id: number): Buffer => frame('rstStream', 0, id, numbers(ERROR.cancel));
     client.send(headers(1, HOLD), frame('data', 0, 1, message('half')), reset(1), frame('data', END, 1));
@@ -128,7 +128,7 @@ describe('a call', () => {
     assert.deepEqual(client.log, ['hold whole', 'cancelled', 'cancelled']);
   });
 
-  it('has a status message of printable ASCII that fits into a frame', () => {
+  it('has a printable ASCII status message that fits in one frame', () => {
     assert.equal(encodeStatusMessage('a\n€ %'), 'a%0A%E2%82%AC %25');
     assert.equal(encodeStatusMessage('\ud800'), '%EF%BF%BD');
     const long = encodeStatusMessage('€'.repeat(10_000));

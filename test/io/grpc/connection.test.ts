@@ -1,4 +1,4 @@
-/** A connection by its frames: calls, windows, and the orderly end. */
+/** Tests a connection at the frame level: calls, flow control windows and graceful shutdown. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ERROR, FLAG, PREFACE, SETTING } from '../../../src/io/grpc/http2/protocol.ts';
@@ -27,7 +27,7 @@ function dataBytes(frames: readonly Frame[]): number {
 }
 
 describe('a gRPC connection', () => {
-  it('says its limits first, and answers settings and pings', () => {
+  it('announces its limits first, and acknowledges settings and pings', () => {
     const client = new FrameClient({ calls: 7 });
     const [settings, window] = client.send();
     assert.deepEqual(settings?.payload.subarray(0, 6), Buffer.from([0, SETTING.maxConcurrentStreams, 0, 0, 0, 7]));
@@ -37,7 +37,7 @@ describe('a gRPC connection', () => {
     assert.deepEqual([answers[1]?.flags, String(answers[1]?.payload)], [FLAG.ack, '12345678']);
   });
 
-  it('answers unary calls, however their bytes are cut, the later ones with 35 bytes around the message', () => {
+  it('responds to unary calls however their bytes are split, with 35 bytes of overhead on later calls', () => {
     const bytes = Buffer.concat([PREFACE, frame('settings', 0, 0), call(1, SAY, 'one'), call(3, SAY, 'two')]);
     for (const size of [1, 2, 7, 40, bytes.length]) {
       const client = new FrameClient();
@@ -51,7 +51,7 @@ describe('a gRPC connection', () => {
     }
   });
 
-  it('carries streams both ways at once', () => {
+  it('streams in both directions simultaneously', () => {
     const client = FrameClient.open();
     client.send(headers(1, CHAT), frame('data', 0, 1, Buffer.concat([message('a'), message('b')])));
     client.held[0]?.send(Buffer.from('from the server'));
@@ -60,7 +60,7 @@ describe('a gRPC connection', () => {
     assert.equal(client.connection.callCount, 0);
   });
 
-  it('sends further trailers, and a status message that is not ASCII', () => {
+  it('sends custom trailers and a non-ASCII status message', () => {
     const client = FrameClient.open();
     client.send(call(1, HOLD, ''));
     client.held[0]?.end({ code: 5, message: '100 % größer', trailers: { 'x-why': 'because' } });
@@ -69,7 +69,7 @@ describe('a gRPC connection', () => {
     assert.equal(client.endOf(1), '5 100 %25 gr%C3%B6%C3%9Fer');
   });
 
-  it('confirms a smaller header table, and does without one', () => {
+  it('acknowledges a smaller header table, and works without one', () => {
     for (const size of [0, 103, 104, 4_096, 65_536]) {
       const client = FrameClient.open();
       client.send(call(1, SAY, '1'), setting(SETTING.headerTableSize, size), call(3, SAY, '2'), call(5, SAY, '3'));
@@ -83,7 +83,7 @@ describe('a gRPC connection', () => {
     }
   });
 
-  it('sends as much as the windows of stream and connection allow, also after the setting has changed', () => {
+  it('respects the stream and connection windows, even after the initial window size changes', () => {
     const client = FrameClient.open();
     const large = Buffer.alloc(100_000, 'x');
     client.send(call(1, HOLD, ''), setting(SETTING.initialWindowSize, 10));
@@ -97,18 +97,18 @@ describe('a gRPC connection', () => {
     one.end();
     assert.equal(dataBytes(client.send()), 10);
     assert.equal(dataBytes(client.send(frame('windowUpdate', 0, 1, numbers(1_000)))), 1_000);
-    // 1,010 of them are used: a setting of 5 leaves less than nothing.
+    // 1,010 bytes have been sent, so an initial window size of 5 makes the window negative.
     assert.equal(dataBytes(client.send(setting(SETTING.initialWindowSize, 5))), 0);
     assert.equal(dataBytes(client.send(frame('windowUpdate', 0, 1, numbers(5)))), 0);
     assert.equal(dataBytes(client.send(frame('windowUpdate', 0, 1, numbers(3)))), 3);
-    // The connection has 65,535 in all.
+    // The connection window is 65,535 bytes in total.
     assert.equal(dataBytes(client.send(frame('windowUpdate', 0, 1, numbers(1_000_000)))), 65_535 - 1_013);
     assert.equal(dataBytes(client.send(frame('windowUpdate', 0, 0, numbers(1_000_000)))), 100_005 - 65_535);
     assert.equal(isWritable, false);
     assert.deepEqual(client.replies().get(1), { messages: [String(large)], end: '0', text: '' });
   });
 
-  it('sends large replies side by side, and small ones between', () => {
+  it('interleaves large replies, and sends small ones in between', () => {
     const client = FrameClient.open();
     client.send(setting(SETTING.initialWindowSize, 1_000_000), call(1, HOLD, ''), call(3, HOLD, ''), call(5, HOLD, ''));
     const large = Buffer.alloc(150_000, 'x');
@@ -129,7 +129,7 @@ describe('a gRPC connection', () => {
     );
   });
 
-  it('opens the window for a large message when it begins, and for the next one when there is room', () => {
+  it('opens the window for a large message when it starts, and for the next one when memory is available', () => {
     const client = FrameClient.open({ largeRequestBytes: 1_000_000 });
     const large = message(Buffer.alloc(900_000, 'x'));
     const granted = (frames: readonly Frame[], id: number): number =>
@@ -151,7 +151,7 @@ describe('a gRPC connection', () => {
     assert.equal(client.connection.callCount, 1);
   });
 
-  it('opens no window while a stream is paused, and then delivers everything', () => {
+  it('keeps the window closed while a stream is paused, and delivers everything after it resumes', () => {
     const client = FrameClient.open();
     client.send(headers(1, CHAT));
     client.held[0]?.pause();
@@ -163,13 +163,13 @@ describe('a gRPC connection', () => {
     assert.deepEqual(client.replies().get(1)?.messages.length, 6);
   });
 
-  it('ends in two steps, and finishes what runs', () => {
+  it('shuts down in two steps, and completes the calls in progress', () => {
     const client = FrameClient.open();
     client.send(call(1, HOLD, ''));
     client.connection.leave(client.now);
     const [goaway, ping] = client.read();
     assert.deepEqual([goaway?.type, goaway?.payload.readUInt32BE(0)], ['goaway', 0x7fff_ffff]);
-    // Sent before the client knew.
+    // The client sent this call before it received the GOAWAY.
     client.send(call(3, SAY, 'late'));
     assert.deepEqual(client.replies().get(3)?.messages, ['late']);
     const [last] = client.send(frame('ping', FLAG.ack, 0, ping?.payload));
@@ -183,7 +183,7 @@ describe('a gRPC connection', () => {
     assert.equal(client.connection.isClosed, true);
   });
 
-  it('does not wait for a client that does not answer its last ping', () => {
+  it('does not wait for a client that fails to acknowledge the final ping', () => {
     const client = FrameClient.open();
     client.connection.leave(client.now);
     client.wait(2_500);

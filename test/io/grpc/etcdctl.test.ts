@@ -1,4 +1,7 @@
-/** Stock `etcdctl` against a store of a few lines: above all its requests with a URL in `:authority`, which `node:http2` resets. */
+/**
+ * Runs the stock `etcdctl` against a minimal store. The main case is requests with a URL in `:authority`, which
+ * `node:http2` resets.
+ */
 // Command: npm run test:real
 // Command: npm run test:real
 import assert from 'node:assert/strict';
@@ -47,7 +50,7 @@ function store(): [string, GrpcMethod][] {
 }
 
 describe('etcdctl', { skip: skipWithout('etcdctl') }, () => {
-  it('puts, gets and asks for the status, by address and by URL', async () => {
+  it('runs put, get and endpoint status, with an address or a URL as the endpoint', async () => {
     await using server = await TestServer.start({ methods: store() });
     for (const endpoint of [server.address, `http://${server.address}`]) {
       const run = (...words: readonly string[]): Promise<string> =>
@@ -61,7 +64,7 @@ describe('etcdctl', { skip: skipWithout('etcdctl') }, () => {
     }
   });
 
-  it('puts a megabyte, and is told what is too much', async () => {
+  it('puts a megabyte, and gets an error for a value that is too large', async () => {
     await using server = await TestServer.start({ methods: store() });
     const put = (bytes: number): Promise<string> => {
       const value = `head -c ${bytes} /dev/zero | tr '\\0' x`;

@@ -1,4 +1,4 @@
-/** The first bytes of a connection that come while the server stands still. */
+/** Tests a connection whose first bytes arrive while the server is stalled. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -7,7 +7,7 @@ import { readFirstBytes } from '../../../src/io/grpc/first-bytes.ts';
 
 const LIMIT_MS = 50;
 
-it('a client is not late when the server stood still', async () => {
+it('a client does not time out because the server was stalled', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
@@ -16,7 +16,7 @@ it('a client is not late when the server stood still', async () => {
     readFirstBytes(socket, LIMIT_MS, { onHttp2: () => resolve('HTTP/2'), onOther: () => resolve('another') });
     socket.once('close', () => resolve('closed'));
   });
-  // Timers come next in the event loop, and then what has arrived.
+  // From here, the event loop runs timers before it reads incoming data.
   await new Promise(setImmediate);
   client.write('GET');
   const end = performance.now() + 2 * LIMIT_MS;

@@ -1,4 +1,7 @@
-/** A client of HTTP/2 made of bytes, in front of a connection without a socket: tests say each frame, and see each frame that comes back. */
+/**
+ * A byte-level HTTP/2 client that drives a connection without a socket. Tests send individual frames and inspect every
+ * frame that is returned.
+ */
 import { Connection } from '../../../src/io/grpc/connection.ts';
 import type { GrpcCall, GrpcMethod } from '../../../src/io/grpc/grpc-call.ts';
 import { FrameReader } from '../../../src/io/grpc/http2/frame-reader.ts';
@@ -18,10 +21,10 @@ export interface Frame {
   readonly payload: Buffer;
 }
 
-/** How a call ended, as the client sees it. */
+/** The outcome of a call, as seen by the client. */
 export interface Reply {
   readonly messages: readonly string[];
-  /** `grpc-status`, or `:status` when that is not 200, or the code of RST_STREAM. */
+  /** The `grpc-status`, the `:status` if it is not 200, or the RST_STREAM error code. */
   readonly end: string | undefined;
   readonly text: string;
 }
@@ -55,7 +58,7 @@ export function setting(name: number, value: number): Buffer {
   return frame('settings', 0, 0, bytes);
 }
 
-/** Literal fields without any code: names and values below 127 bytes each. */
+/** Encodes a header block as uncompressed literal fields. Each name and value must be shorter than 127 bytes. */
 export function block(fields: Readonly<Record<string, string>>): Buffer {
   const text = (value: string): Buffer => Buffer.concat([Buffer.from([value.length]), Buffer.from(value, 'latin1')]);
   return Buffer.concat(Object.entries(fields).flatMap(([name, value]) => [Buffer.from([0]), text(name), text(value)]));
@@ -75,14 +78,17 @@ export function message(text: string | Uint8Array, flag = 0): Buffer {
   return Buffer.concat([Buffer.from([flag]), numbers(body.length), body]);
 }
 
-/** A whole unary call. */
+/** Encodes a complete unary call. */
 export function call(id: number, path: string, text: string): Buffer {
   return Buffer.concat([headers(id, path), frame('data', FLAG.endStream, id, message(text))]);
 }
 
 export class FrameClient {
   readonly connection: Connection;
-  /** Calls of {@link HOLD}, with their requests, and of {@link CHAT}; what became of each is added to `log`. */
+  /**
+   * The calls to {@link HOLD} and {@link CHAT}. The requests to `HOLD` and the outcome of each call are appended to
+   * `log`.
+   */
   readonly held: GrpcCall[] = [];
   readonly log: string[] = [];
   readonly frames: Frame[] = [];
@@ -106,7 +112,7 @@ export class FrameClient {
     });
   }
 
-  /** Preface and empty settings, and all that the server says at first is taken. */
+  /** Creates a client that has sent the preface and empty settings, and has discarded the server's initial frames. */
   static open(limits: Partial<GrpcLimits> = {}, methods: readonly (readonly [string, GrpcMethod])[] = []): FrameClient {
     const client = new FrameClient(limits, methods);
     client.send(PREFACE, frame('settings', 0, 0));
@@ -114,13 +120,13 @@ export class FrameClient {
     return client;
   }
 
-  /** The connection gets each buffer by itself. Answers the frames that came back. */
+  /** Passes each buffer to the connection separately, and returns the frames sent in response. */
   send(...pieces: readonly Buffer[]): Frame[] {
     for (const piece of pieces) this.connection.receive(piece, this.now);
     return this.read();
   }
 
-  /** Lets time pass, as the server's timer does. */
+  /** Advances time and ticks the connection as the server's timer would. */
   wait(ms: number): Frame[] {
     const end = this.now + ms;
     while (this.now < end) {
@@ -145,7 +151,10 @@ export class FrameClient {
     });
   }
 
-  /** Of all frames so far; each header block may be read once, in order. */
+  /**
+   * Consumes all frames received so far and returns the replies. Each header block can be decoded only once, and in
+   * order.
+   */
   replies(): Map<number, Reply> {
     const replies = new Map<number, { body: Buffer[]; end: string | undefined; text: string }>();
     for (const { type, flags, id, payload } of this.frames.splice(0)) {
@@ -165,13 +174,13 @@ export class FrameClient {
     );
   }
 
-  /** `grpc-status` and text of one call, or how else it ended. */
+  /** Returns the `grpc-status` and message of a call, or its HTTP status or reset code. */
   endOf(id: number): string {
     const reply = this.replies().get(id);
     return reply?.text ? `${reply.end} ${reply.text}` : String(reply?.end);
   }
 
-  /** The reason by which the server ended the connection; undefined while it is open. */
+  /** The reason why the server closed the connection, or undefined while it is open. */
   get fault(): string | undefined {
     const goaway = this.frames.findLast(({ type }) => type === 'goaway');
     if (goaway === undefined || !this.connection.isClosed) return undefined;
@@ -194,7 +203,7 @@ export class FrameClient {
   }
 }
 
-/** The messages in what DATA frames carried. */
+/** Splits the payload of DATA frames into messages. */
 export function textsOf(body: Buffer): string[] {
   const found: string[] = [];
   for (let at = 0; at + 5 <= body.length; ) {

@@ -1,4 +1,4 @@
-/** The client that most Node.js programs have, against the server. */
+/** Tests the server with grpc-js, the client that most Node.js programs use. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type CallOptions, Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
@@ -8,7 +8,7 @@ import { AUTHORITY } from '../../servers/routing/certificates.ts';
 import { CHAT, ECHO, HOLD, POUR, SUM, TestServer } from './test-server.ts';
 
 const PATIENCE_MS = 20_000;
-/** For hundreds of calls, Node.js's HTTP/2 client makes one write with that many buffers. */
+/** With hundreds of calls, Node.js's HTTP/2 client issues a single write with as many buffers. */
 const MANY_CALLS = { skip: skipUnderWine('socket writes of more than 1,024 buffers') };
 const same = (bytes: Buffer): Buffer => bytes;
 
@@ -35,8 +35,8 @@ function open(server: TestServer): Client & Disposable {
   return Object.assign(client, { [Symbol.dispose]: () => client.close() });
 }
 
-describe('grpc-js as client', () => {
-  it('makes unary calls of every size, and hundreds at once', MANY_CALLS, async () => {
+describe('a grpc-js client', () => {
+  it('makes unary calls of all sizes, and hundreds concurrently', MANY_CALLS, async () => {
     await using server = await TestServer.start();
     using client = open(server);
     for (const size of [0, 1, 8_192, 16_379, 16_380, 65_530, 65_531, 1_400_000]) {
@@ -51,7 +51,7 @@ describe('grpc-js as client', () => {
     assert.ok(many.every((reply) => reply.equals(large)));
   });
 
-  it('is refused in the words of etcd', async () => {
+  it("receives etcd's error messages for rejected calls", async () => {
     await using server = await TestServer.start();
     using client = open(server);
     const tooLarge = unary(client, ECHO, Buffer.alloc(1_600_000));
@@ -61,7 +61,7 @@ describe('grpc-js as client', () => {
     assert.equal(String(await unary(client, ECHO, Buffer.from('goes on'))), 'goes on');
   });
 
-  it('cancels calls, and gives them a deadline', MANY_CALLS, async () => {
+  it('cancels calls and sets deadlines', MANY_CALLS, async () => {
     await using server = await TestServer.start();
     using client = open(server);
     const late = unary(client, HOLD, Buffer.alloc(0), { deadline: Date.now() + 200 });
@@ -91,7 +91,7 @@ describe('grpc-js as client', () => {
     assert.equal(String(await unary(client, ECHO, Buffer.from('goes on'))), 'goes on');
   });
 
-  it('streams to the server, from it, and both ways', async () => {
+  it('makes client-streaming, server-streaming and bidirectional calls', async () => {
     await using server = await TestServer.start();
     using client = open(server);
     const sum = await new Promise<string>((resolve, reject) => {
@@ -117,7 +117,7 @@ describe('grpc-js as client', () => {
     assert.deepEqual(heard, texts);
   });
 
-  it('is told how its calls end when the server does', async () => {
+  it('receives a status for its open calls when the server closes', async () => {
     await using server = await TestServer.start();
     using client = open(server);
     const held = refusalOf(unary(client, HOLD, Buffer.alloc(0)));
@@ -132,7 +132,7 @@ describe('grpc-js as client', () => {
     assert.equal(server.grpc.connectionCount, 0);
   });
 
-  it('speaks TLS', async () => {
+  it('connects over TLS', async () => {
     await using server = await TestServer.start({ isTls: true });
     const client = new Client(server.address, credentials.createSsl(Buffer.from(AUTHORITY)), {
       'grpc.ssl_target_name_override': 'owner.test',

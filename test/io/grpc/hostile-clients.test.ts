@@ -1,4 +1,7 @@
-/** Clients that break the protocol, flood, or stand still: the server says why it ends, and its memory stays bounded. */
+/**
+ * Tests clients that violate the protocol, flood or stall. The server must report why it disconnects them, and its
+ * memory use must stay bounded.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ERROR, FLAG, PREFACE, SETTING } from '../../../src/io/grpc/http2/protocol.ts';
@@ -32,8 +35,8 @@ function times(count: number, one: (at: number) => Buffer): Buffer[] {
   return Array.from({ length: count }, (_, at) => one(at));
 }
 
-describe('a connection ends', () => {
-  it('when it does not begin as HTTP/2 does', () => {
+describe('a connection', () => {
+  it('is closed if it does not start with the HTTP/2 preface and SETTINGS', () => {
     const client = new FrameClient();
     client.send(Buffer.from('PRI * HTTP/2.0\r\n\r\nXX'));
     assert.equal(client.fault, 'protocol: missing HTTP/2 preface');
@@ -42,7 +45,7 @@ describe('a connection ends', () => {
     assert.equal(eager.fault, 'protocol: the first frame is not SETTINGS');
   });
 
-  it('at frames that cannot be', () => {
+  it('is closed on invalid frames', () => {
     const wrong: readonly (readonly [string, ...Buffer[]])[] = [
       ['protocol: client stream ids must be odd', headers(2, SAY)],
       ['protocol: DATA for a stream that is not open', frame('data', 0, 1)],
@@ -68,7 +71,7 @@ describe('a connection ends', () => {
     for (const [expected, ...frames] of wrong) assert.equal(faultOf(frames), expected);
   });
 
-  it('at header blocks that are broken, too large, or have no end', () => {
+  it('is closed on malformed, oversized or unterminated header blocks', () => {
     const open = frame('headers', 0, 1, head(SAY));
     assert.equal(faultOf([open, frame('ping', 0, 0)]), 'protocol: a header block is not continued');
     assert.equal(faultOf([open, frame('continuation', 0, 3)]), 'protocol: a header block is not continued');
@@ -79,14 +82,14 @@ describe('a connection ends', () => {
     assert.equal(faultOf([open, more, more]), 'enhanceYourCalm: the header block is too large');
     const empty = times(6_000, () => frame('continuation', 0, 1));
     assert.equal(faultOf([open, ...empty]), 'enhanceYourCalm: too many empty frames');
-    // 100 fields of 100 bytes, each one byte long after the first.
+    // The block repeats a 100-byte field, and each repetition after the first takes only one byte on the wire.
     const kept = block({ x: 'y'.repeat(100) });
     kept[0] = 0x40;
     const bomb = Buffer.concat([kept, Buffer.alloc(200, 0xbe)]);
     assert.match(faultOf([frame('headers', FLAG.endHeaders, 1, bomb)]) ?? '', /^enhanceYourCalm: the header list/);
   });
 
-  it('at windows that overflow, and at more than was allowed', () => {
+  it('is closed on window overflows and other flow control violations', () => {
     const much = numbers(0x7fff_ffff);
     assert.match(faultOf([frame('windowUpdate', 0, 0, much)]) ?? '', /^flowControl: /);
     assert.match(faultOf([setting(SETTING.initialWindowSize, 0x8000_0000)]) ?? '', /^flowControl: /);
@@ -97,7 +100,7 @@ describe('a connection ends', () => {
     assert.equal(client.endOf(1), `reset ${ERROR.flowControl}`);
   });
 
-  it('at floods', () => {
+  it('is closed on floods', () => {
     const flood = 'enhanceYourCalm: too many empty frames';
     const ping = frame('ping', 0, 0, Buffer.alloc(8));
     assert.equal(faultOf(times(6_000, () => ping)), flood);
@@ -115,7 +118,7 @@ describe('a connection ends', () => {
     assert.equal(faultOf([...byBytes, ...tiny]), flood);
   });
 
-  it('never at the cancelled calls of a client that has waited for them', () => {
+  it('stays open when a client cancels calls after waiting for them', () => {
     const client = FrameClient.open();
     for (let id = 1; id < 10_000; id += 2) {
       client.send(call(id, HOLD, ''));
@@ -125,7 +128,7 @@ describe('a connection ends', () => {
     assert.equal(client.connection.isClosed, false);
   });
 
-  it('never at a ping for each reply, nor at the pings of a client that waits', () => {
+  it('stays open when a client pings after each reply or while it waits', () => {
     const client = FrameClient.open();
     for (let id = 1; id < 20_000; id += 2) client.send(call(id, SAY, ''), frame('ping', 0, 0, Buffer.alloc(8)));
     client.send(headers(20_001, CHAT));
@@ -136,7 +139,7 @@ describe('a connection ends', () => {
     assert.equal(client.connection.isClosed, false);
   });
 
-  it('when its preface or its headers do not come in time, or nothing for long', () => {
+  it('is closed if the preface or headers time out, or after a long idle period', () => {
     const silent = new FrameClient();
     silent.send(PREFACE.subarray(0, 10));
     silent.wait(4_900);
@@ -157,8 +160,8 @@ describe('a connection ends', () => {
   });
 });
 
-describe('a call ends', () => {
-  it('when there are too many, to be tried again', () => {
+describe('a call', () => {
+  it('is refused with a retryable error when there are too many calls', () => {
     const client = FrameClient.open({ calls: 2 });
     client.send(call(1, HOLD, ''), call(3, HOLD, ''), call(5, HOLD, ''));
     assert.equal(client.endOf(5), `reset ${ERROR.refusedStream}`);
@@ -167,7 +170,7 @@ describe('a call ends', () => {
     assert.equal(client.endOf(7), '0');
   });
 
-  it('when more comes than its window allows, padding included', () => {
+  it('fails when it exceeds its window, including padding', () => {
     const client = FrameClient.open();
     client.send(headers(1, CHAT), headers(3, CHAT));
     client.held[0]?.pause();
@@ -180,7 +183,7 @@ describe('a call ends', () => {
     assert.equal(client.endOf(1), `reset ${ERROR.flowControl}`);
   });
 
-  it('when frames follow its end', () => {
+  it('fails when frames follow the end of its stream', () => {
     const client = FrameClient.open();
     client.send(call(1, HOLD, ''), frame('data', 0, 1, message('more')));
     assert.equal(client.endOf(1), `reset ${ERROR.streamClosed}`);
@@ -191,7 +194,7 @@ describe('a call ends', () => {
     assert.deepEqual(client.log, ['hold ', 'cancelled', 'hold ', 'cancelled', 'cancelled']);
   });
 
-  it('when the rest of its message does not come', () => {
+  it('fails when the rest of its message does not arrive', () => {
     const client = FrameClient.open();
     client.send(
       headers(1, SAY),
@@ -209,7 +212,7 @@ describe('a call ends', () => {
     assert.equal(client.connection.callCount, 1);
   });
 
-  it('when its client does not read', () => {
+  it('fails when its client does not read responses', () => {
     const client = FrameClient.open({ unreadBytes: 100_000 });
     client.send(setting(SETTING.initialWindowSize, 0), headers(1, CHAT));
     const large = Buffer.alloc(60_000);

@@ -1,4 +1,4 @@
-/** The clients of Node.js itself: HTTP/2, HTTP/1.1 on the same port, and sockets that do not behave. */
+/** Tests the server with Node.js's built-in clients: HTTP/2, HTTP/1.1 on the same port, and misbehaving sockets. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect as connectHttp2, type IncomingHttpHeaders } from 'node:http2';
@@ -30,8 +30,8 @@ async function ask(
   return { body: Buffer.concat(pieces), ends };
 }
 
-describe('clients of Node.js', () => {
-  it('call methods by node:http2', async () => {
+describe('Node.js clients', () => {
+  it('call methods with node:http2', async () => {
     await using server = await TestServer.start();
     const session = connectHttp2(`http://${server.address}`);
     const one = message('x'.repeat(100_000));
@@ -52,7 +52,7 @@ describe('clients of Node.js', () => {
     session.close();
   });
 
-  it('read slowly, and get all of it', async () => {
+  it('receive all data when they read slowly', async () => {
     await using server = await TestServer.start();
     const session = connectHttp2(`http://${server.address}`, { settings: { initialWindowSize: 1_000_000 } });
     const stream = session.request({ ...HEADERS, ':path': CHAT });
@@ -68,7 +68,7 @@ describe('clients of Node.js', () => {
     session.close();
   });
 
-  it('get HTTP/1.1 on the same port, with keep-alive, from the first byte on', async () => {
+  it('can use HTTP/1.1 with keep-alive on the same port, even when sending one byte at a time', async () => {
     await using server = await TestServer.start();
     const answer = await fetch(`http://${server.address}/v3/kv/put`, { method: 'POST', body: 'x'.repeat(200_000) });
     assert.equal(await answer.text(), 'POST /v3/kv/put 200000');
@@ -93,7 +93,7 @@ describe('clients of Node.js', () => {
     assert.match(heard, /^HTTP\/1.1 408 /);
   });
 
-  it('are closed when they say nothing, when they are too many, and when they are no clients', async () => {
+  it('are disconnected if they send nothing, exceed the connection limit or violate the protocol', async () => {
     await using server = await TestServer.start({ limits: { headersMs: 50, connections: 1 } });
     const port = Number(server.address.split(':')[1]);
     const silent = connect(port, '127.0.0.1').resume();
@@ -107,7 +107,7 @@ describe('clients of Node.js', () => {
     await until('the first is gone', () => server.grpc.connectionCount === 0 || 'no', PATIENCE_MS);
   });
 
-  it('are not late when it was the server that stood still', async () => {
+  it('do not time out because the server was stalled', async () => {
     let hasBegun = false;
     const open = (one: GrpcCall): void => {
       one.onMessage = (text) => one.reply(text);
@@ -121,7 +121,7 @@ describe('clients of Node.js', () => {
       Buffer.concat([PREFACE, frame('settings', 0, 0), headers(1, SAY), frame('data', 0, 1, text.subarray(0, 9))]),
     );
     await until('the call has begun', () => hasBegun || 'no', PATIENCE_MS);
-    // Timers come next in the event loop, and then what has arrived.
+    // From here, the event loop runs timers before it reads incoming data.
     await new Promise(setImmediate);
     socket.write(frame('data', 1, 1, text.subarray(9)));
     const end = performance.now() + 1_500;
@@ -134,8 +134,8 @@ describe('clients of Node.js', () => {
     assert.match(heard, /two parts/);
   });
 
-  it('that do not read are cut off, and hold little memory', async () => {
-    /** Takes the first write and never ends it. */
+  it('that do not read are disconnected, and use little memory', async () => {
+    /** A stream that accepts the first write but never completes it. */
     class Stuck extends Duplex {
       override _read(): void {}
       override _write(): void {}

@@ -1,4 +1,7 @@
-/** Random frames, well-formed and not, cut anywhere: nothing is thrown, memory is bounded, and no method sees half a request. */
+/**
+ * Sends random valid and invalid frames, split at arbitrary points. Nothing may throw, memory must stay bounded, and no
+ * method may see a partial request.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -10,12 +13,12 @@ import { call, CHAT, frame, FrameClient, headers, message, numbers, SAY, setting
 
 const RUNS: number = budget({ quick: 1_000, full: 5_000, long: 1_000_000 });
 const COUNT = '/test.Test/Count';
-/** Takes one message at each step. */
+/** A method that consumes one message per step. */
 const STEPWISE = '/test.Test/Stepwise';
 const LIMITS = { calls: 5, unreadBytes: 20_000, requestBytes: 30_000, largeRequestBytes: 40_000 } as const;
 const TYPES: readonly (keyof typeof FRAME)[] = Object.keys(FRAME) as (keyof typeof FRAME)[];
 
-/** What a client does, in numbers: `at` counts back from its newest stream. */
+/** A client action. `at` selects a stream by counting back from the newest one. */
 interface Act {
   readonly what: 'call' | 'open' | 'data' | 'half' | 'window' | 'reset' | 'setting' | 'garbage' | 'wait';
   readonly path: string;
@@ -43,7 +46,7 @@ const garbage: fc.Arbitrary<Buffer> = fc
   )
   .map(([type, flags, id, bytes]) => frame(type, flags, id, bytes));
 
-/** `newest`: the highest stream that the client has opened. */
+/** Encodes an action as frames. `newest` is the highest stream ID that the client has opened. */
 function bytesOf({ what, path, at, size, isEnd }: Act, newest: number, broken: Buffer): Buffer {
   const id = Math.max(1, newest - at * 2);
   const text = message('x'.repeat(size));
@@ -70,7 +73,7 @@ function bytesOf({ what, path, at, size, isEnd }: Act, newest: number, broken: B
 }
 
 describe('random frames', () => {
-  it('end each call that has begun exactly once, and never begin half a one', () => {
+  it('end each started call exactly once, and never deliver a partial request', () => {
     const seen = { replies: 0, messages: 0, cancels: 0, faults: 0 };
     fc.assert(
       fc.property(
@@ -79,10 +82,10 @@ describe('random frames', () => {
         fc.integer({ min: 1, max: 30_000 }),
         (acts, broken, cut) => {
           let newest = 1;
-          /** By stream, all that was sent in DATA frames. */
+          /** The bytes sent in DATA frames, by stream ID. */
           const sent = new Map<number, Buffer>();
           const received = new Map<GrpcCall, number>();
-          /** Each call gets the messages of its stream, whole and in order. */
+          /** Checks that each call receives the messages of its stream, complete and in order. */
           const check = (one: GrpcCall, text: Uint8Array): void => {
             const count = received.get(one) ?? 0;
             received.set(one, count + 1);
@@ -154,7 +157,7 @@ describe('random frames', () => {
     assert.ok(Math.min(...Object.values(seen)) > RUNS / 100, JSON.stringify(seen));
   });
 
-  it('may be any bytes', () => {
+  it('can consist of arbitrary bytes without causing an exception', () => {
     const bytes = fc.uint8Array({ maxLength: 200 });
     fc.assert(
       fc.property(fc.array(bytes, { maxLength: 10 }), fc.boolean(), (pieces, isOpen) => {

@@ -15,8 +15,8 @@ async function connected(t: TestContext): Promise<[Socket, Socket]> {
   return [near, far];
 }
 
-describe('shortcuts of a socket', () => {
-  it('keep all bytes in order while the kernel is full and the reader pauses', async (t) => {
+describe('direct socket reads and writes', () => {
+  it('keep all bytes in order while the kernel buffer is full and the reader pauses', async (t) => {
     const [near, far] = await connected(t);
     const [sent, received]: [Buffer[], Buffer[]] = [[], []];
     let queued = 0;
@@ -28,7 +28,7 @@ describe('shortcuts of a socket', () => {
         queued += 1;
       }
     }
-    // Sockets have no descriptor on Windows, so every write takes the usual way there.
+    // Sockets have no file descriptor on Windows, so all writes use the normal path there.
     assert.equal(sent.length > queued, process.platform !== 'win32', 'some were written directly');
     near.end();
     readDirectly(far, (bytes) => {
@@ -41,7 +41,7 @@ describe('shortcuts of a socket', () => {
     assert.ok(Buffer.concat(received).equals(Buffer.concat(sent)));
   });
 
-  it('write nothing past TLS, or to a socket that was closed', async (t) => {
+  it('never bypass TLS or write to a closed socket', async (t) => {
     const [near, far] = await connected(t);
     const pieces = [Buffer.from('secret')];
     const secured = new TLSSocket(near).on('error', () => undefined);

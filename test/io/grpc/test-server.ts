@@ -1,4 +1,4 @@
-/** A gRPC server on loopback, with a method of each kind. */
+/** A gRPC server on loopback, with one method of each kind. */
 import { createServer as createHttpServer, type Server as HttpServer } from 'node:http';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
@@ -10,13 +10,13 @@ import { failTest } from '../../fake-failures.ts';
 import type { ReportFailure } from '../../../src/model/contained-failures.ts';
 
 export const ECHO = '/test.Test/Echo';
-/** Never answers; what becomes of it is in {@link TestServer.log}. */
+/** A method that never responds. The outcome of each call is recorded in {@link TestServer.log}. */
 export const HOLD = '/test.Test/Hold';
-/** Answers how many bytes all messages of the client have. */
+/** A method that responds with the total size of the client's messages in bytes. */
 export const SUM = '/test.Test/Sum';
-/** Answers with as many messages of 10,000 bytes as the request says. */
+/** A method that responds with the requested number of 10,000-byte messages. */
 export const POUR = '/test.Test/Pour';
-/** Answers each message with itself. */
+/** A method that echoes each message. */
 export const CHAT = '/test.Test/Chat';
 
 export interface TestServerOptions {
@@ -81,7 +81,7 @@ function sum(call: GrpcCall): void {
   call.onEnd = () => call.reply(Buffer.from(String(size)));
 }
 
-/** Gives each message back in two parts, as replies to watches are given. */
+/** Echoes each message in two parts, in the same way as watch responses are sent. */
 function chat(call: GrpcCall): void {
   call.onMessage = (message) => {
     if (!call.send(message.subarray(2), message.subarray(0, 2))) call.pause();

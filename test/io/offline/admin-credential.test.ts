@@ -24,8 +24,8 @@ function refused(folder: string, text: RegExp): void {
   );
 }
 
-describe('a new credential for the user root', () => {
-  it('is signed with the key of the authority that a voter keeps', () => {
+describe('a new credential for the root user', () => {
+  it('is signed with the CA key that a voter stores', () => {
     const { user, certificate, authorities, domain, clusterName } = adminCredential(dataOf('n1', ours.authority));
     assert.deepEqual([user, domain, clusterName], ['root', ours.domain, ours.domain]);
     assert.deepEqual(identityOf(certificate), { kind: 'user', domain: ours.domain, user: 'root' });
@@ -33,7 +33,7 @@ describe('a new credential for the user root', () => {
     assert.ok(new X509Certificate(certificate).verify(new X509Certificate(authority).publicKey));
   });
 
-  it('needs a voter of a secured cluster', () => {
+  it('requires a voter of a secured cluster', () => {
     refused(dataOf('n2', undefined), /only voters have/);
     refused(base, /not the data directory of a node in a secured cluster/);
   });

@@ -1,4 +1,7 @@
-/** Counters of a restored or forced cluster start above all that earlier clusters issued. raft.md I-29. */
+/**
+ * Tests that the counters of a restored or forced cluster start above every value that earlier clusters issued. See
+ * raft.md I-29.
+ */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -68,7 +71,7 @@ async function restored(backup: BackupFile, options: RestoreOptions = {}): Promi
   return folder;
 }
 
-/** `later` is above what `earlier` reaches in an hour at the documented rates. */
+/** Asserts that `later` exceeds the values that `earlier` would reach in an hour at the documented rates. */
 function assertAnHourAbove(later: ReplicatedState, earlier: ReplicatedState): void {
   assert.ok(later.kv.revision - earlier.kv.revision >= 3_600 * 999_000, 'revision');
   assert.ok(later.appliedIndex - earlier.appliedIndex >= 3_600 * 39_000, 'index');
@@ -76,7 +79,7 @@ function assertAnHourAbove(later: ReplicatedState, earlier: ReplicatedState): vo
 }
 
 describe('the counters of a restored cluster', () => {
-  it('rise when the same backup is restored twice, and when an older one follows a newer one', async (t) => {
+  it('increase when the same backup is restored twice, and when an older backup is restored after a newer one', async (t) => {
     const setClock = mockClock(t);
     const older = backupWith([PUT, ADD_USER]);
     setClock(TAKEN_AT + HOUR_MS);
@@ -92,7 +95,7 @@ describe('the counters of a restored cluster', () => {
     }
   });
 
-  it('rise when an old copy of a data directory is forced', async (t) => {
+  it('increase when a new cluster is forced from an old copy of a data directory', async (t) => {
     const setClock = mockClock(t);
     setClock(TAKEN_AT);
     const copy = await restored(backupWith([PUT]));
@@ -103,7 +106,7 @@ describe('the counters of a restored cluster', () => {
     assertAnHourAbove(stateIn(copy), lost);
   });
 
-  it('rise on the first of several peers, without whose vote no other one is elected', async (t) => {
+  it('increase on the first of several peers, whose vote every other peer needs to be elected', async (t) => {
     const setClock = mockClock(t);
     const [backup, peers] = [backupWith([PUT]), ['n2', 'n1', 'n3'] as NodeId[]];
     setClock(TAKEN_AT);
@@ -133,7 +136,7 @@ describe('the counters of a restored cluster', () => {
       );
     });
 
-  it('stay safe integers up to the last floor, and so do the ids of sessions', async () => {
+  it('remain safe integers up to the highest floor, as do session IDs', async () => {
     const state = stateIn(await restored(backupWith([PUT]), { tokenFloor: new Date(Date.UTC(2200, 0)) }));
     const last = { index: state.appliedIndex, term: state.appliedTerm };
     const applied = state.apply(entryAfter(last, [{ kind: 'openSession' }, { kind: 'openSession' }, PUT]));
@@ -147,7 +150,7 @@ describe('the counters of a restored cluster', () => {
   });
 });
 
-describe('a restore with a wrong clock', () => {
+describe('a restore with an incorrect clock', () => {
   const refusal = (message: RegExp): object => ({ code: 'FUNK_TOKEN_FLOOR', exitCode: 78, message });
 
   for (const [nowMs, message] of [
@@ -155,7 +158,7 @@ describe('a restore with a wrong clock', () => {
     [TAKEN_AT - HOUR_MS, /before the backup was taken \(2027-01-31T12:00:00.000Z\)/],
     [TAKEN_AT + 11 * YEAR_MS, /more than ten years after/],
   ] as const)
-    it(`is refused at ${new Date(nowMs).toISOString()}, unless the time is given`, async (t) => {
+    it(`is rejected at ${new Date(nowMs).toISOString()}, unless the time is given explicitly`, async (t) => {
       const setClock = mockClock(t);
       setClock(TAKEN_AT);
       const lost = stateIn(await restored(backupWith([PUT])));
@@ -167,7 +170,7 @@ describe('a restore with a wrong clock', () => {
       assertAnHourAbove(stateIn(folder), lost);
     });
 
-  it('is refused after an earlier restore whose clock was ahead, and names the time to give', async (t) => {
+  it('is rejected after an earlier restore whose clock was ahead, with the time to specify', async (t) => {
     const setClock = mockClock(t);
     setClock(TAKEN_AT + YEAR_MS);
     const folder = await restored(backupWith([PUT]));
@@ -176,14 +179,14 @@ describe('a restore with a wrong clock', () => {
     const needed = /already issued the fencing tokens of 2028-01-31T12:00:00.001Z/;
     await assert.rejects(forceNewCluster(folder), refusal(needed));
     await assert.rejects(forceNewCluster(folder, undefined, { tokenFloor: new Date(TAKEN_AT) }), refusal(needed));
-    // The backup does not show it, but the data that was set aside does.
+    // The backup does not reveal the earlier restore, but the data that was set aside does.
     await setAside(folder);
     await assert.rejects(restoreBackup(folder, backupWith([PUT])), refusal(needed));
     await restoreBackup(folder, backupWith([PUT]), { tokenFloor: new Date(TAKEN_AT + YEAR_MS + HOUR_MS) });
     assertAnHourAbove(stateIn(folder), ahead);
   });
 
-  it('refuses a floor that is out of range or not a time', async () => {
+  it('rejects a floor that is out of range or not a valid time', async () => {
     for (const tokenFloor of [new Date(0), new Date(Date.UTC(2300, 0))])
       await assert.rejects(restored(backupWith([]), { tokenFloor }), refusal(/must be between 2025/));
     await assert.rejects(restored(backupWith([]), { tokenFloor: new Date('soon') }), /tokenFloor.*valid Date/);

@@ -1,4 +1,7 @@
-/** The lock of a data directory on Linux, with and without the program `flock`, between containers, and against released versions. */
+/**
+ * Tests the data directory lock on Linux with and without the `flock` program, across containers, and against released
+ * versions.
+ */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
@@ -31,7 +34,7 @@ const children: ChildProcess[] = [];
 const newDirectory = (): string => tempDir('data', root);
 
 interface Started {
-  /** The line that says whether the process holds the directory. */
+  /** The output line that reports whether the process holds the lock. */
   readonly line: string;
   readonly child: ChildProcess;
   kill(): Promise<void>;
@@ -61,7 +64,10 @@ function hold(directory: string, PATH: string): Promise<Started> {
   return start([process.execPath, HOLD, directory], PATH);
 }
 
-/** Runs a command in its own PID, network and mount namespaces, with the directory mounted at a new path, which replaces `$DIR`. */
+/**
+ * Runs a command in its own PID, network and mount namespaces, with the directory mounted at a new path, which replaces
+ * `$DIR`.
+ */
 function inContainer(directory: string, command: readonly string[], options = 'bind'): readonly string[] {
   const volume = newDirectory();
   const script = `${programPath('mount')} -o ${options} "$0" "$1" && ${programPath('ip')} link set lo up && shift && exec "$@"`;
@@ -86,7 +92,7 @@ async function withoutFlock<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-describe('the lock of a data directory on Linux', { skip: process.platform !== 'linux' && 'requires Linux' }, () => {
+describe('the data directory lock on Linux', { skip: process.platform !== 'linux' && 'requires Linux' }, () => {
   after(() => {
     for (const child of children) child.kill('SIGKILL');
   });
@@ -96,7 +102,7 @@ describe('the lock of a data directory on Linux', { skip: process.platform !== '
     ['without', WITHOUT_FLOCK, 'with', WITH_FLOCK],
     ['with', WITH_FLOCK, 'without', WITHOUT_FLOCK],
   ] as const) {
-    it(`held ${holder} flock excludes a process ${other} flock until kill -9`, async () => {
+    it(`excludes a process ${other} flock when it is held ${holder} flock, until kill -9`, async () => {
       const directory = newDirectory();
       const first = await hold(directory, holderPath);
       assert.match(first.line, HOLDS);
@@ -108,7 +114,9 @@ describe('the lock of a data directory on Linux', { skip: process.platform !== '
       assert.match((await hold(directory, otherPath)).line, /"isNew":false/);
     });
 
-    it(`does so between containers, ${holder} and ${other} flock`, { skip: skipWithoutNamespaces() }, async () => {
+    it(`works across containers, with the holder ${holder} flock and the contender ${other} flock`, {
+      skip: skipWithoutNamespaces(),
+    }, async () => {
       const directory = newDirectory();
       const command = [process.execPath, HOLD, '$DIR'];
       const first = await start(inContainer(directory, command), holderPath);
@@ -125,7 +133,7 @@ describe('the lock of a data directory on Linux', { skip: process.platform !== '
       ['with', WITH_FLOCK],
       ['without', WITHOUT_FLOCK],
     ] as const)
-      it(`${name} flock excludes ${release} in both directions`, { skip: skipWithoutNamespaces() }, async (test) => {
+      it(`excludes ${release} in both directions, ${name} flock`, { skip: skipWithoutNamespaces() }, async (test) => {
         const build = releasedBuildOrSkip(test, release);
         if (build === undefined) return;
         const directory = newDirectory();
@@ -153,7 +161,7 @@ describe('the lock of a data directory on Linux', { skip: process.platform !== '
     ['four processes without flock', [WITHOUT_FLOCK, WITHOUT_FLOCK, WITHOUT_FLOCK, WITHOUT_FLOCK]],
     ['two processes with flock and two without', [WITH_FLOCK, WITH_FLOCK, WITHOUT_FLOCK, WITHOUT_FLOCK]],
   ] as const)
-    it(`admits one at a time of ${name}`, async () => {
+    it(`admits one holder at a time among ${name}`, async () => {
       const directory = newDirectory();
       const rounds = String(budget({ full: 60, long: 1_000 }));
       const args = [RIVAL, join(directory, 'LOCK'), rounds];
@@ -198,7 +206,7 @@ describe('the lock of a data directory on Linux', { skip: process.platform !== '
     assert.deepEqual(readdirSync(directory), []);
   });
 
-  it('ends without flock when its worker thread is terminated', async () => {
+  it('is released without flock when its worker thread is terminated', async () => {
     const directory = newDirectory();
     const script = `import('${LOCK_MODULE}').then(async ({ DirectoryLock }) => {
       const { parentPort, workerData } = await import('node:worker_threads');
@@ -221,7 +229,7 @@ describe('the lock of a data directory on Linux', { skip: process.platform !== '
     assert.match((await start(command, WITHOUT_FLOCK)).line, HOLDS);
   });
 
-  it('never executes a lock file that contains more than a pid', async () => {
+  it('never executes a lock file that contains more than a PID', async () => {
     const directory = newDirectory();
     writeFileSync(join(directory, 'LOCK'), `: > ${directory}/ran\n`);
     await assert.rejects(

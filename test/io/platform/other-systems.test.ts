@@ -1,4 +1,7 @@
-/** The code paths of macOS and Windows, with `process.platform` replaced and system calls that behave as libuv documents them. */
+/**
+ * Tests the macOS and Windows code paths by replacing `process.platform` and mocking system calls to behave as libuv
+ * documents.
+ */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import childProcess from 'node:child_process';
@@ -46,7 +49,7 @@ function fail(code: string): never {
   throw Object.assign(new Error(code), { code });
 }
 
-/** `open` with these flags takes a lock that `close` releases, and fails with `conflict` while the lock is held. */
+/** Makes `open` with `lockFlags` take a lock that `close` releases, and fail with `conflict` while the lock is held. */
 function simulateExclusiveOpen(lockFlags: number, conflict: string): void {
   const holders = new Map<number, string>();
   replace(fs, 'openSync', (path: string, flags: number | string, mode?: number) => {
@@ -71,7 +74,7 @@ afterEach(() => {
   syncBuiltinESMExports();
 });
 
-describe('the lock of a data directory', () => {
+describe('the data directory lock', () => {
   for (const [platform, flags, conflict] of [
     ['darwin', 0x20 | 0x4, 'EAGAIN'],
     ['win32', 0x1000_0000, 'EBUSY'],
@@ -91,7 +94,7 @@ describe('the lock of a data directory', () => {
       assert.equal(await runningProcess(directory), undefined);
     });
 
-  it('is refused if the runtime ignores the flag', async () => {
+  it('fails if the runtime ignores the flag', async () => {
     const path = join(newDirectory(), 'LOCK');
     process.env = { PATH: '' };
     simulate('darwin');
@@ -99,7 +102,7 @@ describe('the lock of a data directory', () => {
     await assert.rejects(DirectoryLock.take(path), { code: 'FUNK_FLOCK_UNUSABLE', message: /cannot lock files/ });
   });
 
-  it('is refused on NFS without flock, where a socket would not exclude other machines', async () => {
+  it('fails on NFS without flock, where a socket would not exclude other machines', async () => {
     const path = join(newDirectory(), 'LOCK');
     process.env = { PATH: '' };
     simulate('linux');
@@ -108,7 +111,7 @@ describe('the lock of a data directory', () => {
   });
 });
 
-describe('files on Windows', () => {
+describe('file handling on Windows', () => {
   it('opens a directory for writing to sync it, and continues if that is not permitted', () => {
     const directory = newDirectory();
     simulate('win32');
@@ -136,7 +139,7 @@ describe('files on Windows', () => {
     assert.equal(calls[0]?.[2], 'junction');
   });
 
-  it('does not take the mode 0666 for a leaked key', () => {
+  it('does not treat mode 0666 as a leaked key', () => {
     replace(fs, 'statSync', () => ({ mode: 0o100666 }));
     simulate('win32');
     assert.equal(isAccessibleToOthers('node.pem'), false);
@@ -145,7 +148,7 @@ describe('files on Windows', () => {
   });
 });
 
-describe('processes on Windows', () => {
+describe('process handling on Windows', () => {
   it('runs commands with cmd.exe, and kills them with their children', () => {
     simulate('win32');
     const kill = mock.fn();
@@ -167,7 +170,7 @@ describe('processes on Windows', () => {
       assert.equal(await stop, argument ?? event);
     });
 
-  it('takes another port if the default one is reserved', async () => {
+  it('falls back to another port if the default one is reserved', async () => {
     const wanted = { bind: { host: '127.0.0.1', port: 7946 }, isPortSet: false };
     const open = async ({ port }: { readonly port: number }): Promise<number> => (port === 0 ? 50_000 : fail('EACCES'));
     simulate('win32');
@@ -177,8 +180,8 @@ describe('processes on Windows', () => {
   });
 });
 
-describe('processes on macOS', () => {
-  it('fails a check that times out, without a crash, if its process group cannot be killed', async () => {
+describe('process handling on macOS', () => {
+  it('fails a check that times out, and does not crash if the process group cannot be killed', async () => {
     simulate('darwin');
     replace(childProcess, 'spawn', () => Object.assign(new EventEmitter(), { pid: 4711 }));
     const kills = replace(process, 'kill', () => fail('EPERM'));
@@ -188,14 +191,14 @@ describe('processes on macOS', () => {
   });
 });
 
-describe('defaults', () => {
+describe('the default configuration', () => {
   const hostWith = (addresses: Readonly<Record<string, string>>, routed: string): Host => {
     const entry = { family: 'IPv4', internal: false, netmask: '255.255.255.0', mac: '', cidr: null } as const;
     const interfaces = Object.entries(addresses).map(([name, address]) => [name, [{ ...entry, address }]]);
     return { interfaces: Object.fromEntries(interfaces), routes: '', routedAddresses: [routed], stateHome: '' };
   };
 
-  it('chooses the interface of the default route without /proc, unless it is a VPN', () => {
+  it('chooses the default route’s interface without /proc, unless it is a VPN', () => {
     const mac = { bridge100: '192.168.64.1', en5: '10.5.0.2', en0: '10.0.0.2', utun3: '100.64.0.2' };
     const windows = { 'vEthernet (WSL)': '172.20.0.1', Tailscale: '100.64.0.2', 'Wi-Fi': '10.0.0.2' };
     assert.deepEqual(chooseInterface(undefined, hostWith(mac, '10.0.0.2')), {
@@ -218,7 +221,7 @@ describe('defaults', () => {
     assert.equal(stateDirectory({}), join(os.homedir(), '.local', 'state'));
   });
 
-  it('works for a uid with no passwd entry and no HOME', () => {
+  it('works for a UID with no passwd entry and no HOME', () => {
     process.env = {};
     replace(os, 'homedir', () => fail('ERR_SYSTEM_ERROR'));
     replace(os, 'userInfo', () => fail('ERR_SYSTEM_ERROR'));

@@ -1,4 +1,7 @@
-/** Backups: files that prove themselves, never overwrite, and are restored where nothing is. raft.md 14, R-4, R-5. */
+/**
+ * Tests that backup files are self-verifying, never overwrite a file, and are restored only into an empty directory.
+ * See raft.md 14, R-4 and R-5.
+ */
 import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -39,7 +42,7 @@ function newPath(): string {
 const N1 = 'n1' as NodeId;
 const CLUSTER = 'OOOOOOOOOOOOOOOOOOOOOA' as ClusterId;
 
-/** Of a cluster whose clients have asked for these things. */
+/** Returns the backup of a cluster whose clients have made the given requests. */
 function sample(asked: readonly KvItem[] = []): Backup {
   const creation = { clusterName: 'demo', createdMs: 1_700_000_000_000, shardCount: 64 };
   const log = logOfNewCluster(memberId(N1, '0123456789abcdef' as DataId), creation);
@@ -64,13 +67,13 @@ async function stored(): Promise<{ path: string; backup: BackupFile }> {
 }
 
 describe('a backup file', () => {
-  it('says again what it was made of', () => {
+  it('decodes to the backup that it was encoded from', () => {
     const { sha256, ...read } = decodeBackup(bytesOf(sample())) as BackupFile;
     assert.deepEqual(read, sample());
     assert.equal(sha256.length, 32);
   });
 
-  it('notices any flipped bit, any cut and anything added, also in the form for clients of etcd', () => {
+  it('detects any flipped bit, truncation or trailing data, including in the format for etcd clients', () => {
     for (const whole of [bytesOf(sample()), concatBytes([...encodePaddedBackup(sample()).pieces])]) {
       for (let at = 0; at < whole.length; at++) {
         const harmed = whole.slice();
@@ -83,7 +86,7 @@ describe('a backup file', () => {
     }
   });
 
-  it('is stored whole or not at all, and over nothing', async () => {
+  it('is stored atomically, and never overwrites a file', async () => {
     const { path } = await stored();
     const before = readFileSync(path);
     await assert.rejects(storeBackup(path, encodeBackup(sample())), BackupExistsError);
@@ -101,7 +104,7 @@ describe('a backup file', () => {
     );
   });
 
-  it('is refused when its state cannot be read, though its checksums are right', async () => {
+  it('is rejected if its state cannot be decoded, even with valid checksums', async () => {
     const path = newPath();
     writeFileSync(path, bytesOf({ ...sample(), image: new Uint8Array([9, 9]) }));
     await assert.rejects(verifyBackup(path), BadBackupError);
@@ -111,7 +114,7 @@ describe('a backup file', () => {
 });
 
 describe('a restore', () => {
-  it('R-5: begins a new cluster above the old, with one voter of a new data id', async () => {
+  it('R-5: starts a new cluster above the old one’s log index, with one voter that has a new data ID', async () => {
     const { backup } = await stored();
     const folder = newPath();
     const outcome = await restoreBackup(folder, backup);
@@ -127,7 +130,7 @@ describe('a restore', () => {
     assert.equal(found.uncertain, 0);
   });
 
-  it('R-5: brings back what clients of etcd wrote: keys with their revisions and leases, and users', async () => {
+  it('R-5: recovers what etcd clients wrote, including keys with their revisions and leases, and users', async () => {
     const write = { kind: 'put', key: utf8('a'), value: utf8('1'), prevKv: false } as const;
     const wanted = sample([
       { kind: 'grantLease', id: '7', ttlSeconds: 600 },
@@ -151,7 +154,7 @@ describe('a restore', () => {
     assert.deepEqual(kv.auth.users, [{ name: 'ann', passwordHash: '', roles: [], since: 2 }]);
   });
 
-  it('refuses a directory that holds anything, and makes nothing in it', async () => {
+  it('rejects a non-empty directory, and creates nothing in it', async () => {
     const { backup } = await stored();
     const folder = newPath();
     await restoreBackup(folder, backup);
@@ -169,7 +172,7 @@ describe('a restore', () => {
     assert.ok(readdirSync(folder).includes('tls'), 'the certificates of the node go on');
   });
 
-  it('of several together makes one cluster of them, from the same list in any order', async () => {
+  it('produces one cluster when several nodes use the same peer list in any order', async () => {
     const { backup } = await stored();
     const begun = await Promise.all(
       [
@@ -195,7 +198,7 @@ describe('a restore', () => {
 });
 
 describe('a forced cluster', () => {
-  it('R-4: says how many of its entries the old cluster may never have committed', async () => {
+  it('R-4: reports how many of its entries the old cluster may never have committed', async () => {
     const { backup } = await stored();
     const folder = newPath();
     await restoreBackup(folder, { ...backup, uncertain: 1 });
@@ -205,7 +208,7 @@ describe('a forced cluster', () => {
     assert.ok(sure.kind === 'begun' && sure.uncertain === 0, 'what was restored is certain from then on');
   });
 
-  it('R-4: of several survivors begins on each from the same copy, once', async () => {
+  it('R-4: starts once on each of several survivors, from the same copy', async () => {
     const { backup } = await stored();
     const folders = await Promise.all(
       ['n1', 'n2'].map(async (id) => {
@@ -227,11 +230,12 @@ describe('a forced cluster', () => {
     await assert.rejects(forceNewCluster(folders[0] as string, shared), NothingToRecoverError);
   });
 
-  it('whose command was interrupted after its decision is finished by giving it again', async () => {
+  it('is completed by rerunning a command that was interrupted after its commit point', async () => {
     const { backup } = await stored();
     const folder = newPath();
     await restoreBackup(folder, backup);
-    // The note of the decision is the last thing that the crash let through: new data is prepared, and the old still in its place.
+    // Simulate a crash right after the decision was recorded, when the new data is prepared and the old data is still
+    // in place.
     const other = newPath();
     await restoreBackup(other, backup, { nodeId: N1 });
     const wanted = inspectDirectory(other).clusterId;

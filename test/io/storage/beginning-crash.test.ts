@@ -1,4 +1,7 @@
-/** New data in the place of old: whatever the power does, a directory holds the one or the other, whole. raft.md 14, R-1, R-4, R-5. */
+/**
+ * Tests that replacing a directory's data is atomic. After any power failure, the directory holds either the complete
+ * old data or the complete new data. See raft.md 14, R-1, R-4 and R-5.
+ */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -58,7 +61,10 @@ function oldDisk(): SimulatedDisk {
   return disk.afterCrash(LOSE_ALL);
 }
 
-/** The cluster that the folder's whole data is of; undefined when there is none. Throws when it is damaged. */
+/**
+ * Returns the cluster that the directory's data belongs to, or undefined if there is no data. Throws if the data is
+ * corrupt.
+ */
 function clusterIn(disk: SimulatedDisk, folder = FOLDER): ClusterId | undefined {
   const { identity, clusterId, log } = readDirectory(folder, disk);
   if (identity === undefined) {
@@ -79,7 +85,7 @@ interface Change {
   readonly to: ClusterId | undefined;
 }
 
-/** Cuts the power before every operation of the change, and again before every one of the start that follows. */
+/** Cuts the power before each operation of the change, and again before each operation of the following startup. */
 function cutEverywhere({ before, make, from, to }: Change): number {
   const random = new SeededRandom(5);
   let recoveries = 0;
@@ -98,7 +104,7 @@ function cutEverywhere({ before, make, from, to }: Change): number {
         [],
         `${where}: nothing is left over`,
       );
-      // Whoever gives the command again gets what was asked for.
+      // Rerunning the command must complete the change.
       if (cluster !== to) {
         make(found);
         assert.equal(clusterIn(found), to, where);
@@ -133,18 +139,18 @@ function survives(work: () => void): boolean {
   }
 }
 
-describe('a data directory that a command changes as a whole', () => {
-  it('R-4: a forced cluster is there or the old one is, and the old data is never lost', () => {
+describe('a data directory that a command replaces', () => {
+  it('R-4: holds either the forced cluster or the old one, and never loses the old data', () => {
     const make = (disk: SimulatedDisk): void => begin(disk, NEW, NEW_DATA_ID, 'then');
     assert.ok(cutEverywhere({ before: oldDisk, make, from: OLD, to: NEW }) > 500);
   });
 
-  it('R-5: a restored cluster is there whole, or nothing is', () => {
+  it('R-5: holds either the complete restored cluster or nothing', () => {
     const make = (disk: SimulatedDisk): void => begin(disk, NEW, NEW_DATA_ID, undefined);
     assert.ok(cutEverywhere({ before: emptyDisk, make, from: undefined, to: NEW }) > 300);
   });
 
-  it('R-1: data that is set aside is in quarantine/ whole, or where it was', () => {
+  it('R-1: keeps data that is set aside complete, either in quarantine/ or in its original place', () => {
     const make = (disk: SimulatedDisk): void => {
       moveDataAside(disk, FOLDER, 'then');
     };

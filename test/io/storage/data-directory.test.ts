@@ -41,7 +41,9 @@ function newPath(): string {
   return join(root, String(folders));
 }
 
-/** A member of a cluster with three entries, the first of them the configuration that names it. */
+/**
+ * Writes the data of a cluster member with `count` log entries, the first of which is the configuration that lists it.
+ */
 async function writeMember(path: string, count = 3): Promise<DataDirectory> {
   const directory = await openDataDirectory(path, { nodeId: 'n1' as NodeId, segmentBytes: 64 * 1024 });
   await directory.log.identify(CLUSTER);
@@ -92,7 +94,7 @@ afterEach(() => {
 });
 
 describe('a data directory', () => {
-  it('keeps the node, its data id, its cluster, its vote and its log', async () => {
+  it('stores the node ID, data ID, cluster ID, vote and log', async () => {
     const path = newPath();
     const first = await writeMember(path);
     assert.equal(first.isNew, true);
@@ -110,7 +112,7 @@ describe('a data directory', () => {
     await second.release();
   });
 
-  it('mints a name of 16 hex digits, and keeps it', async () => {
+  it('generates a node ID of 16 hex digits, and keeps it', async () => {
     const path = newPath();
     const first = await openDataDirectory(path);
     assert.match(first.nodeId, /^[0-9a-f]{16}$/);
@@ -120,7 +122,7 @@ describe('a data directory', () => {
     await second.release();
   });
 
-  it('resolves batches in order, and installs and saves snapshots across the thread', async () => {
+  it('resolves batches in order, and installs and saves snapshots through the disk thread', async () => {
     const path = newPath();
     const { log, release, stats } = await writeMember(path);
     const order: number[] = [];
@@ -150,7 +152,7 @@ describe('a data directory', () => {
       [901],
     );
     assert.deepEqual(third.log.recovered.snapshot?.meta, snapshotMeta(900, 1));
-    // What was agreed in a term that this member never heard of: it has no vote in it.
+    // The snapshot is from a term that this member has never seen, so it has cast no vote in that term.
     await third.log.installSnapshot(snapshotMeta(1_000, 7), state);
     await third.release();
     const fourth = await openDataDirectory(path);
@@ -158,14 +160,14 @@ describe('a data directory', () => {
     await fourth.release();
   });
 
-  it('belongs to one cluster for good', async () => {
+  it('belongs to one cluster permanently', async () => {
     const { log, release } = await writeMember(newPath());
     await log.identify(CLUSTER);
     await refusal(log.identify('BBBBBBBBBBBBBBBBBBBBBB' as typeof CLUSTER), StoreRefusedError);
     await release();
   });
 
-  it('answers every call after its end', async () => {
+  it('settles every call after it has been released', async () => {
     const { log, release } = await writeMember(newPath());
     const last = log.persist({ batchSeq: 2, underTerm: term, entries: [entry(4, 1)] });
     await release();
@@ -174,7 +176,7 @@ describe('a data directory', () => {
     await release();
   });
 
-  it('of another node is refused with 78, and stays as it was', async () => {
+  it('is rejected with 78 and left unchanged if it belongs to another node', async () => {
     const path = newPath();
     await (await writeMember(path)).release();
     const error = await refusal(openDataDirectory(path, { nodeId: 'n2' as NodeId }), IdentityMismatchError);
@@ -183,7 +185,7 @@ describe('a data directory', () => {
     await (await openDataDirectory(path, { nodeId: 'n1' as NodeId })).release();
   });
 
-  it('R-1: whose log is gone is refused with 65 each time, and the message says what to do', async () => {
+  it('R-1: is rejected with 65 on every start if its log is missing, with a message that explains what to do', async () => {
     const path = newPath();
     await (await writeMember(path)).release();
     rmSync(join(path, 'wal'), { recursive: true });
@@ -194,7 +196,7 @@ describe('a data directory', () => {
     }
   });
 
-  it('that belonged to no cluster yet and lost its log is a new member under the same name', async () => {
+  it('becomes a new member with the same name if it loses its log before joining a cluster', async () => {
     const path = newPath();
     const first = await openDataDirectory(path);
     await first.release();
@@ -205,7 +207,7 @@ describe('a data directory', () => {
     await second.release();
   });
 
-  it('R-2: with a flipped byte in the middle of the log is refused with 65, file and offset, each time', async () => {
+  it('R-2: is rejected with 65, the file and the offset on every start if a byte in the middle of the log is flipped', async () => {
     const path = newPath();
     const { log, release } = await writeMember(path);
     for (let i = 0; i < 4; i++) await log.persist({ batchSeq: i + 2, underTerm: term, entries: [entry(i + 4, 1)] });
@@ -221,14 +223,15 @@ describe('a data directory', () => {
     }
   });
 
-  it('with a torn last record starts, and says what was torn', async () => {
+  it('opens with a torn last record, and reports what was torn', async () => {
     const path = newPath();
     const { log, release } = await writeMember(path);
     await log.persist({ batchSeq: 2, underTerm: term, entries: entries(4, 8, 1, 1500) });
     await release();
     const segment = join(path, 'wal', readdirSync(join(path, 'wal'))[0] ?? '');
     const bytes = readFileSync(segment);
-    // The batch of three slots is followed by the seal of the orderly stop: the power went before either was whole.
+    // The three-slot batch is followed by the seal from the graceful stop. Simulate a power failure before either was
+    // complete.
     const seal = bytes.lastIndexOf(Buffer.from('FNBT'));
     bytes.fill(0, seal - 4096);
     writeFileSync(segment, bytes);
@@ -238,7 +241,7 @@ describe('a data directory', () => {
     await again.release();
   });
 
-  it('with a damaged or newer identity is refused, by name', async () => {
+  it('is rejected, naming the file, if its identity is corrupt or from a newer version', async () => {
     const path = newPath();
     const { nodeId, dataId, release } = await writeMember(path);
     await release();
@@ -252,7 +255,7 @@ describe('a data directory', () => {
     await (await openDataDirectory(path)).release();
   });
 
-  it('starts over as a new member, the old data moved aside, also when a crash comes in between', async () => {
+  it('starts over as a new member with the old data moved aside, even after a crash partway through', async () => {
     const path = newPath();
     const old = await writeMember(path);
     const fresh = await old.startOver();
@@ -265,14 +268,14 @@ describe('a data directory', () => {
     await fresh.log.identify(CLUSTER);
     await fresh.release();
     writeFileSync(join(path, 'ASIDE'), 'later\n');
-    rmSync(join(path, 'IDENTITY')); // The crash came after the first of the moves.
+    rmSync(join(path, 'IDENTITY')); // Simulate a crash after the first move.
     const third = await openDataDirectory(path, { nodeId: 'n3' as NodeId });
     assert.deepEqual([third.nodeId, third.isNew], ['n3', true]);
     assert.equal(existsSync(join(path, 'ASIDE')), false);
     await third.release();
   });
 
-  it('can be looked into without being changed', async () => {
+  it('can be inspected without being modified', async () => {
     const path = newPath();
     const { release } = await writeMember(path);
     await release();
@@ -291,13 +294,13 @@ describe('a data directory', () => {
     assert.deepEqual(readFileSync(file), bytes);
   });
 
-  it('that cannot be made is refused with 78', async () => {
+  it('is rejected with 78 if it cannot be created', async () => {
     const path = newPath();
     writeFileSync(path, 'a file');
     assert.equal((await refusal(openDataDirectory(path), DirectoryUnusableError)).exitCode, 78);
   });
 
-  it('P-62: of a running node is refused with 78, and free as soon as that node is killed', async () => {
+  it('P-62: is rejected with 78 while its node is running, and is free as soon as that node is killed', async () => {
     const path = newPath();
     const held = await hold(path);
     const error = await refusal(openDataDirectory(path), DirectoryLockedError);
@@ -313,7 +316,7 @@ describe('a data directory', () => {
     assert.ok(existsSync(join(path, 'LOCK')), 'the lock file stays');
   });
 
-  it('is locked against a second opening in the same process too', async () => {
+  it('cannot be opened twice in the same process either', async () => {
     const path = newPath();
     const first = await openDataDirectory(path);
     await refusal(openDataDirectory(path), DirectoryLockedError);
@@ -321,7 +324,7 @@ describe('a data directory', () => {
     await (await openDataDirectory(path)).release();
   });
 
-  it('I-6: loses nothing acknowledged when its process is killed under load, again and again', async () => {
+  it('I-6: loses no acknowledged write when its process is repeatedly killed under load', async () => {
     const path = newPath();
     let floor = 0;
     for (let round = 0; round < 4; round++) {
@@ -349,8 +352,8 @@ describe('a data directory', () => {
   });
 });
 
-describe('default slots', () => {
-  it('three nodes started at once take three, and the same three when taken down and up again', async () => {
+describe('default slot selection', () => {
+  it('gives three nodes that start together three slots, and the same three after a restart', async () => {
     const base = newPath();
     const startThree = (): Promise<Held[]> => Promise.all([1, 2, 3].map(() => hold('--slot', base, 'demo')));
     const paths = (held: readonly Held[]): unknown[] => held.map(({ said }) => said['path']).sort();
@@ -371,7 +374,7 @@ describe('default slots', () => {
     assert.deepEqual(readdirSync(join(base, 'funknode', 'demo')).sort(), ['.slots', '1', '2', '3']);
   });
 
-  it('a slot whose node still has a vote comes before one without', async () => {
+  it('prefers a slot whose node is still a voter', async () => {
     const base = newPath();
     const folder = join(base, 'funknode', 'demo');
     await (await openDataDirectory(join(folder, '1'))).release();
@@ -385,7 +388,7 @@ describe('default slots', () => {
     for (const { lock } of [choice, next, fresh]) lock.release();
   });
 
-  it('of several that may vote, the one whose log goes furthest comes first', async () => {
+  it('prefers the slot with the most up-to-date log among several voters', async () => {
     const base = newPath();
     const folder = join(base, 'funknode', 'demo');
     for (const slot of ['1', '2', '3']) {
@@ -399,7 +402,7 @@ describe('default slots', () => {
     for (const { lock } of choices) lock.release();
   });
 
-  it('a node that was named takes its own slot, and none of another name', async () => {
+  it('gives a named node its own slot, and never another node’s', async () => {
     const base = newPath();
     const folder = join(base, 'funknode', 'demo');
     await (await writeMember(join(folder, '1'))).release();
@@ -410,7 +413,7 @@ describe('default slots', () => {
     for (const { lock } of [own, stranger]) lock.release();
   });
 
-  it('a slot with damage is not passed over in silence', async () => {
+  it('does not silently skip a corrupt slot', async () => {
     const base = newPath();
     const folder = join(base, 'funknode', 'demo');
     await (await writeMember(join(folder, '1'))).release();
@@ -423,7 +426,7 @@ describe('default slots', () => {
     assert.equal(await held.letGo(), 65);
   });
 
-  it('a cluster name never leaves the base folder', async () => {
+  it('never lets a cluster name escape the base directory', async () => {
     const base = newPath();
     for (const name of ['..', 'a/../../b', '.', '']) {
       const { path, lock } = await chooseSlot(base, name);
@@ -434,8 +437,8 @@ describe('default slots', () => {
   });
 });
 
-describe('storage in memory', () => {
-  it('keeps nothing, and is another member at each start', async () => {
+describe('in-memory storage', () => {
+  it('persists nothing, and is a new member on each start', async () => {
     const first = openMemoryStorage({ nodeId: 'n1' as NodeId });
     await first.log.identify(CLUSTER);
     await first.log.persist({ batchSeq: 1, underTerm: term, hardState: { term, vote: null } });

@@ -12,8 +12,8 @@ function entry(data: Uint8Array, kind: EntryKind = 'command'): Entry {
   return { index: 7 as LogIndex, term: 2 as Term, kind, data };
 }
 
-describe('what an entry means', () => {
-  it('keys and values: as text, cut, or in hexadecimal', () => {
+describe('the description of a log entry', () => {
+  it('shows keys and values as text, truncated text or hexadecimal', () => {
     const put = { kind: 'put', key: utf8('a/b'), value: utf8('x'.repeat(60)), prevKv: false } as const;
     const remove = { kind: 'delete', key: Uint8Array.of(1, 255), rangeEnd: EMPTY_BYTES, prevKv: false } as const;
     const compare = { key: utf8('a/b'), target: 'version', relation: 'equal', operand: 0 } as const;
@@ -39,7 +39,7 @@ describe('what an entry means', () => {
     });
   });
 
-  it('a map: who has how many shards', () => {
+  it('shows how many shards each owner has in a map', () => {
     const owners = ['a', 'b'].map((node, i) => ({ node: node as NodeId, boot: (i + 1) as Boot, workerId: i + 2 }));
     const bytes = encodeShardCommand({
       kind: 'shardPropose',
@@ -59,7 +59,7 @@ describe('what an entry means', () => {
     });
   });
 
-  it('nothing, and what cannot be read', () => {
+  it('is undefined for a no-op, and reports an entry that cannot be decoded', () => {
     assert.equal(describeEntry(entry(EMPTY_BYTES, 'noop')), undefined);
     assert.match(String(describeEntry(entry(Uint8Array.of(99)))), /99/);
   });

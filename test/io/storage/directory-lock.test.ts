@@ -1,4 +1,4 @@
-/** BusyBox has a `flock` of its own, which knows fewer options than that of util-linux. */
+/** BusyBox has its own `flock`, which supports fewer options than the util-linux version. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,10 @@ import { refusal } from './refusal.ts';
 
 const root: string = tempDir('lock');
 
-/** A folder for PATH with a `flock` that takes the options of BusyBox's alone, and ends with 1 for others as for a lock of somebody else. */
+/**
+ * Creates a directory for PATH with a `flock` that accepts only BusyBox's options. It exits with 1 for any other
+ * option, which is the same code as for a held lock.
+ */
 function busyBoxFolder(then: string = 'exec "$real" "$@"'): string {
   const folder = tempDir('busybox', root);
   const script = `#!/bin/sh
@@ -28,7 +31,7 @@ ${then}
   return folder;
 }
 
-describe('a data directory with the flock of BusyBox, as on Alpine', {
+describe('a data directory with BusyBox’s flock, as on Alpine', {
   skip: process.platform !== 'linux' && 'requires Linux',
 }, () => {
   const { PATH } = process.env;
@@ -36,7 +39,7 @@ describe('a data directory with the flock of BusyBox, as on Alpine', {
     process.env['PATH'] = PATH;
   });
 
-  it('locks, finds locked, and chooses among slots', async () => {
+  it('takes the lock, detects a held lock, and chooses among slots', async () => {
     process.env['PATH'] = `${busyBoxFolder()}:${PATH}`;
     const path = tempDir('data', root);
     const first = await openDataDirectory(path);
@@ -51,7 +54,7 @@ describe('a data directory with the flock of BusyBox, as on Alpine', {
     for (const { lock } of choices) lock.release();
   });
 
-  it('takes no complaint for a lock of another', async () => {
+  it('does not mistake a flock error for a held lock', async () => {
     process.env['PATH'] = `${busyBoxFolder('echo "flock: bad address" >&2; exit 1')}:${PATH}`;
     const error = await refusal(openDataDirectory(tempDir('data', root)), FlockUnusableError);
     assert.match(error.message, /`flock` exited with 1: flock: bad address$/);

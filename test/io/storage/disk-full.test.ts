@@ -1,4 +1,7 @@
-/** A device without room: what does not fit waits, what is promised is kept, and all goes on when there is room. raft.md 11.6, R-7, P-63. */
+/**
+ * Tests a full device. Writes that do not fit wait, acknowledged writes are kept, and the log continues when space is
+ * freed. See raft.md 11.6, R-7 and P-63.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -25,7 +28,10 @@ import { explore, LOSE_ALL } from './simulated-disk.ts';
 import type { Chooser } from './simulated-disk.ts';
 
 const KIB = 1024;
-/** Sixteen slots of which one is the header, one is for the end, four are kept, and four more make it full. */
+/**
+ * A segment has 16 slots. One is the header, one is for the end marker, four are reserved, and it counts as full when
+ * only four more are left.
+ */
 const SEGMENT = { segmentBytes: 64 * KIB, firstSegmentBytes: 64 * KIB };
 const quiet: Operation = { kind: 'quiet' };
 const vote: Operation = { kind: 'persist', batch: { hardState: hardState(1, MEMBER) } };
@@ -56,7 +62,7 @@ function stateAfter(operations: readonly Operation[]): LogState {
   return operations.reduce(after, EMPTY_STATE);
 }
 
-/** One entry per batch until one waits; what was acknowledged. */
+/** Appends one entry per batch until a batch has to wait, and returns the acknowledged operations. */
 function fillUp(log: DrivenLog, acknowledged: readonly Operation[] = [vote], first = 1): Operation[] {
   const done = [...acknowledged];
   for (let index = first; ; index++) {
@@ -69,7 +75,7 @@ function fillUp(log: DrivenLog, acknowledged: readonly Operation[] = [vote], fir
 }
 
 describe('the log on a full device', () => {
-  it('goes on in the segment it has, says that room is low, then that there is none, and holds what does not fit', () => {
+  it('continues in its current segment, reports low space and then no space, and holds back writes that do not fit', () => {
     const log = fullLog();
     const acknowledged = fillUp(log);
     assert.deepEqual(roomsTold(log), ['low', 'full']);
@@ -80,7 +86,7 @@ describe('the log on a full device', () => {
     assertState(new DrivenLog(log.disk.afterCrash(LOSE_ALL), SEGMENT).recovered, stateAfter(acknowledged));
   });
 
-  it('leaves the device to others: it makes nothing that would fill it up', () => {
+  it('leaves space for other programs by creating no file that would fill the device', () => {
     const log = fullLog();
     const before = log.disk.freeBytes();
     fillUp(log);
@@ -91,7 +97,7 @@ describe('the log on a full device', () => {
     );
   });
 
-  it('still writes terms and votes when it takes no entries', () => {
+  it('still writes terms and votes while it accepts no entries', () => {
     const log = fullLog();
     const acknowledged: Operation[] = [vote];
     for (let index = 1; roomsTold(log).at(-1) !== 'full'; index++) {
@@ -106,7 +112,7 @@ describe('the log on a full device', () => {
     assertState(new DrivenLog(log.disk.afterCrash(LOSE_ALL), SEGMENT).recovered, stateAfter(acknowledged));
   });
 
-  it('R-7: writes what it held, in order, as soon as there is room, and asks nobody', () => {
+  it('R-7: automatically writes the held batches in order as soon as there is space', () => {
     const log = fullLog();
     const acknowledged = fillUp(log);
     const next = acknowledged.length;
@@ -126,7 +132,7 @@ describe('the log on a full device', () => {
     );
   });
 
-  it('closes without waiting for room', () => {
+  it('closes without waiting for space', () => {
     const log = fullLog();
     const acknowledged = fillUp(log);
     log.close();
@@ -135,12 +141,12 @@ describe('the log on a full device', () => {
     assertState(new DrivenLog(log.disk.afterCrash(LOSE_ALL), SEGMENT).recovered, stateAfter(acknowledged));
   });
 
-  it('makes room by itself when a snapshot lets segments go', () => {
+  it('frees space automatically when a snapshot makes segments obsolete', () => {
     const log = new DrivenLog(newDisk(), SEGMENT);
     const many = [1, 2, 3, 4, 5, 6].map((part) => append(part * 6 - 5, 6, 2000));
     log.run([vote, ...many]);
     assert.ok(log.disk.list(`${FOLDER}/wal`).length >= 2);
-    log.disk.capacityBytes = (log.disk.freeBytes() ?? 0) + 1; // Nothing more than what is there.
+    log.disk.capacityBytes = (log.disk.freeBytes() ?? 0) + 1; // Leave no space beyond what is already in use.
     const acknowledged = fillUp(log, [vote, ...many], 37);
     const used = log.disk.files();
     log.disk.capacityBytes = [...used.values()].reduce((sum, bytes) => sum + bytes.length, 0) + 8 * KIB;
@@ -156,7 +162,7 @@ describe('the log on a full device', () => {
     assert.equal(roomsTold(log).at(-1), 'enough');
   });
 
-  it('refuses a snapshot of the leader, changes nothing, and keeps no part of it', () => {
+  it('rejects a snapshot from the leader without changing anything or keeping part of it', () => {
     const log = fullLog();
     log.run([append(1, 2)]);
     log.submit([{ kind: 'install', meta: snapshotMeta(90, 1), bytes: new Uint8Array(300) }]);
@@ -170,7 +176,7 @@ describe('the log on a full device', () => {
     );
   });
 
-  it('P-53: a sync that finds no room is as final as any failed sync', () => {
+  it('P-53: treats a sync that runs out of space as fatal, like any failed sync', () => {
     for (const path of ['.wal', '.tmp']) {
       const log = new DrivenLog(newDisk(), SEGMENT);
       log.run([vote]);
@@ -182,7 +188,7 @@ describe('the log on a full device', () => {
     }
   });
 
-  it('a start that finds no room says so, and takes none away', () => {
+  it('reports a lack of space at startup, and uses up no more', () => {
     const log = fullLog();
     log.run([append(1, 3)]);
     const disk = log.disk.afterKill();
@@ -196,7 +202,7 @@ describe('the log on a full device', () => {
     assertState(new DrivenLog(disk, SEGMENT).recovered, stateAfter([vote, append(1, 3)]));
   });
 
-  it('I-25, I-26: after a power cut at any operation, before, while and after it is full, holds what was acknowledged', () => {
+  it('I-25, I-26: keeps acknowledged writes through a power failure at any operation before, while and after the device is full', () => {
     const random = new SeededRandom(3);
     const wanted: Operation[] = [vote, ...Array.from({ length: 16 }, (_, i) => append(i + 1))];
     const states = wanted.map((_, i) => stateAfter(wanted.slice(0, i + 1)));
@@ -232,7 +238,7 @@ describe('the log on a full device', () => {
     }
   });
 
-  it('loses nothing acknowledged, whenever room goes and comes and the power fails', () => {
+  it('loses no acknowledged write, however free space changes and whenever the power fails', () => {
     fc.assert(fc.property(fc.array(step, { minLength: 1, maxLength: 60 }), fc.nat(), runSteps), {
       numRuns: budget({ quick: 30, full: 150, long: 3_000 }),
     });
@@ -265,7 +271,10 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('crash' as const), cut: fc.nat(8) }) },
 );
 
-/** Operations that were asked for are a list of which those that were acknowledged are the beginning: in between is what recovery finds. */
+/**
+ * Runs random steps. The acknowledged operations are a prefix of the submitted ones, and recovery must find a state
+ * between the two.
+ */
 function runSteps(steps: readonly Step[], seed: number): void {
   const random = new SeededRandom(seed);
   const chooser: Chooser = { pick: (options) => Math.floor(random.next() * options) };

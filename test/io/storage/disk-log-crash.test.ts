@@ -30,7 +30,7 @@ const CRASHES_PER_POINT = budget({ full: 12, long: 512 });
 const MODEL_STEPS = budget({ full: 1_500, long: 1_000_000 });
 const MODEL_RUNS = budget({ full: 75, long: 500 });
 const CUTS_APART = budget({ full: 3, long: 1 });
-/** Room for a dozen batches in a segment. */
+/** Segments that are large enough for a dozen batches. */
 const ROOMY = { segmentBytes: 64 * 1024, firstSegmentBytes: 64 * 1024 };
 const quiet: Operation = { kind: 'quiet' };
 
@@ -84,7 +84,7 @@ const SEQUENCES: Readonly<Record<string, readonly Operation[]>> = {
     install(90, 4),
     append(91, 1, 5),
   ],
-  // A first block, one between, and a last one that is not full.
+  // The snapshot has a first block, a middle block, and a partial last block.
   'a snapshot of several blocks': [vote, append(1, 3), save(3, 1, 4, 150_000), append(4, 1)],
 };
 
@@ -94,7 +94,10 @@ function statesOf(operations: readonly Operation[]): LogState[] {
   return states;
 }
 
-/** I-25, I-26: what is found is what some prefix made, and every acknowledged operation is in that prefix. */
+/**
+ * Asserts I-25 and I-26. The recovered state must be the result of some prefix of the operations, and that prefix must
+ * include every acknowledged operation.
+ */
 function assertPrefix(log: DrivenLog, states: readonly LogState[], acknowledged: number, context: string): number {
   for (let count = states.length - 1; count >= acknowledged; count--) {
     if (sameState(log.recovered, states[count] as LogState)) return count;
@@ -103,7 +106,10 @@ function assertPrefix(log: DrivenLog, states: readonly LogState[], acknowledged:
   return assert.fail(context);
 }
 
-/** A torn write may claim more than is there, and says so; nothing else is forgiven. */
+/**
+ * Recovers the log and continues writing to it. A torn write may claim more entries than are present if it is reported
+ * as torn, but no other deviation is allowed.
+ */
 function recoverAndGoOn(disk: SimulatedDisk, states: readonly LogState[], acknowledged: number, context: string): void {
   const log = new DrivenLog(disk);
   const count = assertPrefix(log, states, acknowledged, context);
@@ -134,14 +140,14 @@ function enumerate(operations: readonly Operation[], seed: number): number {
   return recoveries;
 }
 
-describe('the log after a power cut', () => {
+describe('the log after a power failure', () => {
   for (const [name, operations] of Object.entries(SEQUENCES)) {
-    it(`I-25, I-26: holds every acknowledged batch, and the rest whole or not at all: ${name}`, () => {
+    it(`I-25, I-26: keeps every acknowledged batch, and each other batch completely or not at all: ${name}`, () => {
       assert.ok(enumerate(operations, 1) > operations.length);
     });
   }
 
-  it('survives a second power cut while it recovers, at every operation', () => {
+  it('survives a second power failure at any operation during recovery', () => {
     const operations = SEQUENCES['an install over a log'] as readonly Operation[];
     const states = statesOf(operations);
     const whole = new DrivenLog(newDisk());
@@ -162,7 +168,7 @@ describe('the log after a power cut', () => {
     }
   });
 
-  it('survives a power cut during the very first start', () => {
+  it('survives a power failure during the very first start', () => {
     for (let cut = 0; ; cut++) {
       const disk = newDisk();
       disk.cutPowerAfter(cut);
@@ -173,7 +179,7 @@ describe('the log after a power cut', () => {
     }
   });
 
-  it(`P-60: equals an array after ${MODEL_STEPS} random appends, truncations, snapshots, installs and crashes`, (t) => {
+  it(`P-60: matches an array model after ${MODEL_STEPS} random appends, truncations, snapshots, installs and crashes`, (t) => {
     const run = (steps: readonly Step[], seed: number): void => {
       taken += steps.length;
       runSteps(steps, seed);
@@ -227,7 +233,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('crash' as const), cut: fc.nat(12) }) },
 );
 
-/** Turns a step into an operation that a Raft core could ask for in this state. */
+/** Converts a step into an operation that a Raft core could request in this state. */
 function operationOf(wanted: Step, state: LogState): Operation | undefined {
   const term = Math.max(1, state.hardState.term);
   const known = state.hardState.term >= 1 ? {} : { hardState: hardState(1) };
@@ -292,8 +298,8 @@ function runSteps(steps: readonly Step[], seed: number): void {
   }
 }
 
-describe('the log when the disk fails', () => {
-  it('P-53: a sync that fails once is final, though the next would succeed', () => {
+describe('the log on a failing disk', () => {
+  it('P-53: treats a single failed sync as fatal, even if the next one would succeed', () => {
     const log = new DrivenLog(newDisk(), ROOMY);
     log.run([vote, append(1, 2)]);
     log.disk.failOnce('sync', 'EIO');
@@ -307,18 +313,18 @@ describe('the log when the disk fails', () => {
     assert.equal(log.disk.operations, operations, 'nothing is tried again');
   });
 
-  it('P-54: what a restart reads after a failed sync is made durable before it is believed', () => {
+  it('P-54: makes the data that it reads after a failed sync and a restart durable before trusting it', () => {
     const log = new DrivenLog(newDisk(), ROOMY);
     log.run([vote, append(1, 2)]);
     log.disk.failOnce('sync', 'EIO');
     log.run([append(3, 1)]);
-    // The process restarts and sees the bytes of entry 3 in the page cache, though they never reached the platter.
+    // The restarted process sees the bytes of entry 3 in the page cache, although they never reached the disk.
     const again = new DrivenLog(log.disk.afterKill());
     assert.equal(again.recovered.entries.length, 3);
     assert.equal(new DrivenLog(again.disk.afterCrash(LOSE_ALL)).recovered.entries.length, 3);
   });
 
-  it('P-59: a short or failed write, of a batch, a header or a name, is final', () => {
+  it('P-59: treats a short or failed write of a batch, a header or a directory entry as fatal', () => {
     for (const [operation, errno] of [
       ['write', 'EIO'],
       ['sync', 'EIO'],
@@ -347,7 +353,7 @@ describe('the log when the disk fails', () => {
     }
   });
 
-  it('a batch of which only a part was written is final', () => {
+  it('treats a partially written batch as fatal', () => {
     const log = new DrivenLog(newDisk(), ROOMY);
     log.run([vote, append(1, 2)]);
     log.disk.failOnce('shortWrite', '', '.wal');
@@ -356,11 +362,11 @@ describe('the log when the disk fails', () => {
     assert.deepEqual(log.done, [1, 2]);
   });
 
-  it('P-63: goes on without a snapshot, and without a spare segment, when the device is full', () => {
+  it('P-63: continues without a snapshot or a spare segment when the device is full', () => {
     const log = new DrivenLog(newDisk(), ROOMY);
     const operations = [vote, append(1, 4)];
     log.run(operations);
-    // The last room on a device is filled before the next write says that it is full.
+    // A short write uses up the remaining space before the next write reports that the device is full.
     log.disk.failOnce('shortWrite', '', '/snap/');
     log.disk.failOnce('write', 'ENOSPC', '/snap/', 1);
     log.submit([save(2, 1, 1)]);
@@ -384,7 +390,7 @@ describe('the log when the disk fails', () => {
   it('P-56: a torn write leaves nothing behind that a later start could read', () => {
     const log = new DrivenLog(newDisk(), ROOMY);
     log.run([vote, append(1, 2)]);
-    log.disk.cutPowerAfter(1); // The write takes place, its sync does not.
+    log.disk.cutPowerAfter(1); // The write happens, but its sync does not.
     log.run([append(3, 6, 1, 1500)]);
     const random = new SeededRandom(5);
     explore(
@@ -401,7 +407,7 @@ describe('the log when the disk fails', () => {
     );
   });
 
-  it('I-8, I-10: refuses for good a batch that breaks the log, rather than write it', () => {
+  it('I-8, I-10: fails permanently rather than write a batch that would corrupt the log', () => {
     const wrong: Operation[] = [
       append(5, 1),
       append(3, 1, 2),
@@ -418,7 +424,7 @@ describe('the log when the disk fails', () => {
     }
   });
 
-  it('takes a commit index that is ahead of the entries for what it is: a hint', () => {
+  it('treats a commit index that is ahead of the entries as only a hint', () => {
     const operations = [vote, persist({ entries: entries(1, 2, 1), commitHint: 40 as LogIndex }), append(3, 1)];
     const log = new DrivenLog(newDisk());
     log.run(operations);
@@ -427,7 +433,7 @@ describe('the log when the disk fails', () => {
     assertState(again.recovered, statesOf(operations).at(-1) as LogState);
   });
 
-  it('closes every file it opened', () => {
+  it('closes every file that it opened', () => {
     const log = new DrivenLog(newDisk());
     log.run([vote, ...bigAppends, quiet, save(16, 1, 12), install(40, 1), append(41, 2)]);
     log.close();
@@ -436,7 +442,7 @@ describe('the log when the disk fails', () => {
 });
 
 describe('group commit', () => {
-  it('merges the batches that wait into one write and acknowledges them in order', () => {
+  it('merges queued batches into one write and acknowledges them in order', () => {
     const log = new DrivenLog(newDisk(), ROOMY);
     const before = log.disk.operations;
     log.submit([
@@ -460,7 +466,7 @@ describe('group commit', () => {
     );
   });
 
-  it('writes what was asked for before an install before it, and what came after it after', () => {
+  it('preserves the order of batches that are submitted before and after a snapshot install', () => {
     const log = new DrivenLog(newDisk());
     const operations = [vote, append(1, 2), install(20, 1), append(21, 1)];
     log.submit(operations);
@@ -468,7 +474,7 @@ describe('group commit', () => {
     assertState(new DrivenLog(log.disk.afterCrash(LOSE_ALL)).recovered, statesOf(operations).at(-1) as LogState);
   });
 
-  it('seals a batch after quiet, once', () => {
+  it('seals a batch once after an idle period', () => {
     const log = new DrivenLog(newDisk(), ROOMY);
     log.run([vote]);
     assert.equal(log.actor.wantsSeal, true);
@@ -479,7 +485,7 @@ describe('group commit', () => {
     assert.equal(log.disk.operations, operations);
   });
 
-  it('keeps two snapshots, and the segments that hold what is kept', () => {
+  it('keeps two snapshots, and the segments that contain retained entries', () => {
     const log = new DrivenLog(newDisk());
     log.run([vote, ...bigAppends, save(4, 1, 1), save(8, 1, 5), save(16, 1, 13)]);
     assert.equal(log.disk.list(`${FOLDER}/snap`).length, 2);

@@ -17,7 +17,10 @@ import type { Operation } from './log-model.ts';
 import { KEEP_ALL } from './simulated-disk.ts';
 import type { SimulatedDisk } from './simulated-disk.ts';
 
-/** From one damaged byte to the next: in the first bytes of a place, in the rest of it, and in a snapshot. */
+/**
+ * The distance between corrupted bytes, for the first bytes of a batch or header, for the rest of it, and for a
+ * snapshot.
+ */
 const STEPS: { readonly first: number; readonly rest: number; readonly snapshot: number } = budget({
   quick: { first: 7, rest: 97, snapshot: 9_973 },
   full: { first: 1, rest: 23, snapshot: 997 },
@@ -46,7 +49,7 @@ const save = (index: number, keepFrom: number): Operation => ({
   keepFrom,
 });
 
-/** Four segments, two snapshots, a last batch of two slots. */
+/** Returns a disk with four segments, two snapshots, and a last batch that spans two slots. */
 function writtenDisk(keepFrom = 1): SimulatedDisk {
   const log = new DrivenLog(newDisk());
   const operations: Operation[] = [
@@ -68,7 +71,7 @@ interface Place {
   readonly end: number;
 }
 
-/** Every batch there is, in the order of writing. */
+/** Returns the locations of all batches in the order in which they were written. */
 function batchesOf(files: Files): Place[] {
   const found: Place[] = [];
   for (const path of walPaths(files)) {
@@ -121,20 +124,20 @@ function assertDamage(verdict: RecoveredLog | DamagedLogError, path: string, fro
   assert.ok(verdict.message.includes(path) && verdict.message.includes(String(verdict.offset)));
 }
 
-describe('the log with damage', () => {
+describe('a corrupt log', () => {
   const files = writtenDisk().files();
   const whole = recover(files) as RecoveredLog;
   const batches = batchesOf(files);
   const last = batches[batches.length - 1] as Place;
 
-  it('reads back what was written', () => {
+  it('reads back what was written before any corruption is injected', () => {
     assert.deepEqual(indexes(whole), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
     assert.equal(whole.snapshot?.meta.lastLog.index, 5);
     assert.equal(whole.tornTail, undefined);
     assert.ok(walPaths(files).length >= 3 && last.end - last.start > 4096);
   });
 
-  it('P-55: any flipped byte of a synced batch is damage with file and offset, never a shorter log', () => {
+  it('P-55: reports any flipped byte in a synced batch with its file and offset, and never as a shorter log', () => {
     for (const { path, start, end } of batches.slice(0, -1)) {
       for (let at = start; at < end; at += at < start + 160 ? STEPS.first : STEPS.rest) {
         assertDamage(recover(flipped(files, path, at, 1 << (at % 8))), path, start, end);
@@ -142,7 +145,7 @@ describe('the log with damage', () => {
     }
   });
 
-  it('P-55: so is a flipped byte of a segment header', () => {
+  it('P-55: reports a flipped byte in a segment header in the same way', () => {
     for (const path of walPaths(files)) {
       for (let at = 0; at < SEGMENT_HEADER_BYTES; at += at < 160 ? STEPS.first : STEPS.rest) {
         assertDamage(recover(flipped(files, path, at)), path, 0, SEGMENT_HEADER_BYTES);
@@ -150,16 +153,17 @@ describe('the log with damage', () => {
     }
   });
 
-  it('a flipped byte of the very last batch loses that batch at most, and says what it claimed', () => {
+  it('loses at most the last batch if one of its bytes is flipped, and reports what the batch claimed', () => {
     for (let at = last.start; at < last.end; at += at < last.start + 160 ? STEPS.first : STEPS.rest) {
       const verdict = recover(flipped(files, last.path, at));
-      if (verdict instanceof DamagedLogError) continue; // A damaged header with more behind it: whose it was is unknown.
+      // If a corrupt header has more data after it, the log cannot tell which batch that data belongs to.
+      if (verdict instanceof DamagedLogError) continue;
       assert.deepEqual(indexes(verdict), [1, 2, 3, 4, 5, 6, 7]);
       assert.ok((verdict.tornTail?.index ?? 0) > 7);
     }
   });
 
-  it('a seal after it makes the last batch as safe as the others', () => {
+  it('protects the last batch like all others once it is followed by a seal', () => {
     const log = new DrivenLog(newDisk().withFiles(files));
     log.run([{ kind: 'quiet' }]);
     const sealed = log.disk.files();
@@ -168,7 +172,7 @@ describe('the log with damage', () => {
     }
   });
 
-  it('a bit in room that nothing was written to changes nothing that is kept', () => {
+  it('ignores a flipped bit in unwritten space', () => {
     for (const path of walPaths(files)) {
       const size = (files.get(path) as Uint8Array).length;
       const end = Math.max(...batches.filter((batch) => batch.path === path).map((batch) => batch.end));
@@ -180,7 +184,7 @@ describe('the log with damage', () => {
     }
   });
 
-  it('sectors that were zeroed, doubled or swapped are refused, or make no difference', () => {
+  it('is either rejected or unaffected when sectors are zeroed, duplicated or swapped', () => {
     const random = new SeededRandom(11);
     const durable = batches.slice(0, -1);
     for (let i = 0; i < DAMAGES; i++) {
@@ -206,7 +210,7 @@ describe('the log with damage', () => {
     }
   });
 
-  it('a segment that is missing, doubled, swapped or of another node is refused', () => {
+  it('is rejected if a segment is missing, duplicated, swapped or from another node', () => {
     const paths = walPaths(files);
     for (const path of paths) {
       const without = new Map(files);
@@ -231,7 +235,7 @@ describe('the log with damage', () => {
     assert.throws(() => recoverWal(newDisk().withFiles(files), stranger), IdentityMismatchError);
   });
 
-  it('a batch whose checksums are right and whose records are not is refused', () => {
+  it('is rejected if a batch has valid checksums but invalid records', () => {
     const payload = encodeRecords([{ kind: 'hardState', hardState: hardState(2) }]);
     payload[4] = 99;
     const header = readBatchHeader(files.get(last.path) as Uint8Array, last.start);
@@ -244,7 +248,7 @@ describe('the log with damage', () => {
     assertDamage(recover(harmed), last.path, last.start, last.end);
   });
 
-  it('a block that another once written for this place has replaced is noticed by the chain', () => {
+  it('uses the checksum chain to detect a block that was replaced by another block written for the same position', () => {
     const [, first, second] = batches as [Place, Place, Place];
     assert.equal(first.path, second.path);
     const header = readBatchHeader(files.get(first.path) as Uint8Array, first.start);
@@ -256,7 +260,7 @@ describe('the log with damage', () => {
     assertDamage(recover(harmed), second.path, second.start, second.end);
   });
 
-  it('refuses each time and leaves the data where it is', () => {
+  it('is rejected on every start, and its data is left untouched', () => {
     const first = batches[1] as Place;
     const disk = newDisk().withFiles(flipped(files, first.path, first.start + 200));
     for (let i = 0; i < 3; i++) {
@@ -275,7 +279,7 @@ describe('a torn last batch', () => {
   const batches = batchesOf(files);
   const last = batches[batches.length - 1] as Place;
 
-  it('starts, whichever 512-byte boundary the write got to', () => {
+  it('does not prevent startup, whichever 512-byte boundary the write reached', () => {
     for (let at = last.start; at <= last.end; at += 512) {
       const disk = newDisk().withFiles(changed(files, last.path, (bytes) => bytes.fill(0, at, last.end)));
       const { recovered } = new DrivenLog(disk);
@@ -286,7 +290,7 @@ describe('a torn last batch', () => {
     }
   });
 
-  it('is told of again after a restart, until the log has caught up with what it claimed', () => {
+  it('is reported again after each restart, until the log reaches the index that it claimed', () => {
     const torn = newDisk().withFiles(changed(files, last.path, (bytes) => bytes.fill(0, last.start + 512, last.end)));
     const first = new DrivenLog(torn);
     assert.deepEqual(first.recovered.tornTail, { term: 1, index: 10 });
@@ -296,7 +300,7 @@ describe('a torn last batch', () => {
     assert.equal(new DrivenLog(second.disk.afterKill()).recovered.tornTail, undefined);
   });
 
-  it('whose first sector never arrived is dropped with a claim of one entry more', () => {
+  it('is dropped and assumed to hold one entry if its first sector was never written', () => {
     const harmed = changed(files, last.path, (bytes) => bytes.fill(0, last.start, last.start + 512));
     const verdict = recover(harmed) as RecoveredLog;
     assert.deepEqual(indexes(verdict), [1, 2, 3, 4, 5, 6, 7]);
@@ -304,8 +308,8 @@ describe('a torn last batch', () => {
   });
 });
 
-describe('snapshots with damage', () => {
-  it('an older snapshot serves when the log goes on from it', () => {
+describe('snapshot recovery', () => {
+  it('falls back to an older snapshot if the log continues from it', () => {
     const files = writtenDisk(1).files();
     const newest = [...files.keys()]
       .filter((path) => path.startsWith(SNAP))
@@ -319,7 +323,7 @@ describe('snapshots with damage', () => {
     }
   });
 
-  it('otherwise the damage names the snapshot, also when it is missing', () => {
+  it('otherwise reports the corrupt or missing snapshot by name', () => {
     const files = writtenDisk(5).files();
     const newest = [...files.keys()]
       .filter((path) => path.startsWith(SNAP))
@@ -333,7 +337,7 @@ describe('snapshots with damage', () => {
     assert.ok(!(recover(flipped(files, older, 500)) instanceof DamagedLogError), 'the older one is not needed');
   });
 
-  it('a whole snapshot that is not the one the log refers to, though of its name, is damage', () => {
+  it('rejects an intact snapshot that has the right name but is not the one that the log refers to', () => {
     const files = writtenDisk(5).files();
     const newest = [...files.keys()]
       .filter((path) => path.startsWith(SNAP))
@@ -343,7 +347,7 @@ describe('snapshots with damage', () => {
     assertDamage(recover(new Map(files).set(newest, other)), newest, 0, 1);
   });
 
-  it('a snapshot that nothing refers to is moved aside, not deleted', () => {
+  it('moves an unreferenced snapshot aside instead of deleting it', () => {
     const files = writtenDisk().files();
     const newest = [...files.keys()]
       .filter((path) => path.startsWith(SNAP))

@@ -1,4 +1,4 @@
-/** What the log gives to the thread that writes is its own to give. */
+/** Tests the log's link to the disk thread, including that it transfers only memory that it owns. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Term } from '../../../src/model/ids.ts';
@@ -6,7 +6,7 @@ import type { SnapshotMeta } from '../../../src/model/log.ts';
 import { DiskLog, type LogLink } from '../../../src/io/storage/disk-log.ts';
 import type { LogReply, LogRequest } from '../../../src/io/storage/disk-log-messages.ts';
 
-/** Keeps what is posted, and answers with success. */
+/** A link that records posted requests and responds with success. */
 class KeptLink implements LogLink {
   readonly posted: { readonly request: LogRequest; readonly transfer: readonly ArrayBuffer[] }[] = [];
   #listener: (reply: LogReply) => void = () => undefined;
@@ -35,7 +35,7 @@ class KeptLink implements LogLink {
   }
 }
 
-/** The last answer and the end of the thread are heard in one turn, as on a busy machine. */
+/** A link that delivers the last response and the thread's exit in the same turn, as can happen on a busy machine. */
 class BusyLink extends KeptLink {
   override post(request: LogRequest, transfer: readonly ArrayBuffer[]): void {
     setImmediate(() => {
@@ -45,8 +45,8 @@ class BusyLink extends KeptLink {
   }
 }
 
-describe('the log’s thread', () => {
-  it('tells that it has failed, once, also when nobody waits for it; and not that it was ended', async () => {
+describe('the disk thread', () => {
+  it('reports a failure once, even if no call is pending, and does not report a requested shutdown', async () => {
     const [told, link] = [[] as string[], new KeptLink()];
     const log = await DiskLog.openWith(link, undefined);
     log.onFailure(({ message }) => told.push(message));
@@ -64,7 +64,7 @@ describe('the log’s thread', () => {
     assert.equal(told.length, 2);
   });
 
-  it('ends by itself when it is closed, which is no failure; but is one before it has answered', async () => {
+  it('exits on close without reporting a failure, unless it exits before responding', async () => {
     const told: string[] = [];
     const closed = await DiskLog.openWith(new BusyLink(), undefined);
     closed.onFailure(({ message }) => told.push(message));
@@ -79,10 +79,11 @@ describe('the log’s thread', () => {
     assert.deepEqual(told, ['the thread has ended']);
   });
 
-  it('is given snapshots in memory of their own, also when they came in a Buffer of Node’s pool', async () => {
+  it('receives snapshots in their own memory, even if they arrived in a pooled Buffer', async () => {
     const link = new KeptLink();
     const log = await DiskLog.openWith(link, undefined);
-    // A small Buffer is a part of a pool that no thread may be given: versions of Node from 21 on throw.
+    // A small Buffer is a slice of a pool that must not be transferred to another thread. Node.js 21 and later throw if
+    // it is.
     const pooled = Buffer.from('the state of the cluster');
     assert.ok(pooled.buffer.byteLength > pooled.length);
     const meta = {} as SnapshotMeta;

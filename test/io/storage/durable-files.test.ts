@@ -1,4 +1,7 @@
-/** The small files of a node and of funkctl survive a power failure: each content and each name is synced. */
+/**
+ * Tests that the small files of a node and of funkctl survive a power failure, which requires syncing both their
+ * contents and their directory entries.
+ */
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
@@ -38,7 +41,10 @@ function replacing<Name extends 'fsyncSync' | 'renameSync'>(name: Name, by: (typ
   }
 }
 
-/** Every path below `directory`, with its inode and what a sync of it makes durable: a file's content, or a directory's entries. */
+/**
+ * Returns every path under `directory`, with its inode and the state that a sync makes durable, which is a file's
+ * content or a directory's entries.
+ */
 function treeAt(directory: string): Map<string, { readonly inode: number; readonly state: string }> {
   const tree = new Map<string, { inode: number; state: string }>();
   const visit = (path: string): number => {
@@ -54,7 +60,7 @@ function treeAt(directory: string): Map<string, { readonly inode: number; readon
   return tree;
 }
 
-/** The files and directories whose state after `work` is not the one at their last fsync. */
+/** Returns the files and directories whose state after `work` differs from their state at the last fsync. */
 function unsyncedAfter(directory: string, work: () => void): string[] {
   const durable = new Map([...treeAt(directory).values()].map(({ inode, state }) => [inode, state]));
   const sync = (fd: number): void => {
@@ -67,7 +73,7 @@ function unsyncedAfter(directory: string, work: () => void): string[] {
     .map(([path]) => path);
 }
 
-describe('a power failure loses nothing of', () => {
+describe('a power failure preserves', () => {
   const { material, authority } = newIdentity();
   const credential = { ...material, clusterName: 'shop', user: 'ann', endpoints: [] };
   const cases: Readonly<Record<string, (base: string) => void>> = {
@@ -86,7 +92,7 @@ describe('a power failure loses nothing of', () => {
       );
     });
 
-  it('a change in tls/', () => {
+  it('a change to tls/', () => {
     const base = tempDir('case', root);
     const folder = new IdentityFolder(base);
     folder.create({ material, authority }, [], { isUnfinished: true });
@@ -126,7 +132,7 @@ describe('replacing tls/', () => {
   });
 });
 
-it('a data directory works below a parent that may be entered but not read', {
+it('a data directory works under a parent that can be entered but not read', {
   skip: skipOnWindows('file modes'),
 }, () => {
   const folder = join(root, 'closed/data');

@@ -1,4 +1,7 @@
-/** The log on file systems of each kind that can be mounted here, in mount namespaces of their own. testing.md 5. */
+/**
+ * Tests the log on every type of file system that can be mounted on this machine, each in its own mount namespace. See
+ * testing.md 5.
+ */
 // Command: npm run test:real
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, truncateSync, writeFileSync } from 'node:fs';
@@ -25,7 +28,7 @@ function skipWithoutImages(kind: string): string | false {
   return existsSync('/dev/loop-control') ? false : 'there are no loop devices';
 }
 
-describe('the log on a file system', { skip: skipWithoutMounts() }, () => {
+describe('the log on a real file system', { skip: skipWithoutMounts() }, () => {
   const root = tempDir('mounts');
 
   async function drive(kind: string, mount: string): Promise<string> {
@@ -35,12 +38,12 @@ describe('the log on a file system', { skip: skipWithoutMounts() }, () => {
     return await runProgram('unshare', ['-m', 'sh', '-c', script, folder, process.execPath, PROGRAM], 600_000);
   }
 
-  it('tmpfs: holds what arrays hold', async (t) => {
+  it('matches the array model on tmpfs', async (t) => {
     t.diagnostic(await drive('tmpfs', 'mount -t tmpfs -o size=64m tmpfs'));
   });
 
   for (const [kind, [maker = '', ...words]] of Object.entries(MAKERS))
-    it(`${kind}: holds what arrays hold`, { skip: skipWithoutImages(kind) }, async (t) => {
+    it(`matches the array model on ${kind}`, { skip: skipWithoutImages(kind) }, async (t) => {
       const image = join(root, `${kind}.img`);
       writeFileSync(image, '');
       truncateSync(image, IMAGE_BYTES);

@@ -27,7 +27,7 @@ import {
 } from '../../../src/wire/raft/snapshot-file.ts';
 import { CLUSTER, CONFIGURATION, MEMBER, snapshotMeta } from './log-model.ts';
 
-/** A plain record: what is read back has the usual prototype. */
+/** Generates records with the normal prototype, because decoded values have it too. */
 function object<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
   return fc.record(model, { noNullPrototype: true }) as fc.Arbitrary<T>;
 }
@@ -81,8 +81,8 @@ function snapshotBytes(bytes: Uint8Array): Uint8Array {
   return Buffer.concat([...encodeSnapshotFile(snapshotMeta(7, 3), bytes)]);
 }
 
-describe('formats of the log', () => {
-  it('reads back every record it writes', () => {
+describe('the log format', () => {
+  it('round-trips every record', () => {
     fc.assert(
       fc.property(fc.array(record, { maxLength: 20 }), (records) => {
         assert.deepEqual(decodeRecords(encodeRecords(records), records.length), records);
@@ -90,7 +90,7 @@ describe('formats of the log', () => {
     );
   });
 
-  it('refuses records that are cut off, left over, or of an unknown type', () => {
+  it('rejects truncated records, trailing data and unknown record types', () => {
     const bytes = encodeRecords([{ kind: 'commit', index: 5 as LogIndex }, { kind: 'seal' }]);
     assert.ok(decodeRecords(bytes.subarray(0, -1), 2) instanceof FormatFault);
     assert.ok(decodeRecords(bytes, 1) instanceof FormatFault);
@@ -98,7 +98,7 @@ describe('formats of the log', () => {
     assert.ok(decodeRecords(Uint8Array.of(0, 0, 0, 0, 99, 0, 0, 0), 1) instanceof FormatFault);
   });
 
-  it('reads back a batch, and notices any flipped bit of it', () => {
+  it('round-trips a batch, and detects any flipped bit in it', () => {
     fc.assert(
       fc.property(fields, fc.uint8Array({ maxLength: 6000 }), fc.nat(), fc.nat(7), (wanted, payload, where, bit) => {
         const bytes = new Uint8Array(batchSize(payload.length));
@@ -116,7 +116,7 @@ describe('formats of the log', () => {
     );
   });
 
-  it('links each batch to the one before it', () => {
+  it('chains each batch to the previous one', () => {
     const wanted = {
       sequence: 1,
       segment: 1,
@@ -128,7 +128,7 @@ describe('formats of the log', () => {
     assert.notEqual(chains[0], chains[1]);
   });
 
-  it('reads back a segment header, and refuses one of a newer version', () => {
+  it('round-trips a segment header, and rejects one from a newer version', () => {
     fc.assert(
       fc.property(segmentHeader, (header) => {
         assert.deepEqual(decodeSegmentHeader(encodeSegmentHeader(header)), header);
@@ -136,7 +136,7 @@ describe('formats of the log', () => {
     );
   });
 
-  it('names segments and snapshots so that they sort as they were written', () => {
+  it('names segments and snapshots so that they sort in write order', () => {
     fc.assert(
       fc.property(index, index, (a, b) => {
         assert.deepEqual(parseSegmentFileName(segmentFileName(a, b)), { segment: a, firstIndex: b });
@@ -152,7 +152,7 @@ describe('formats of the log', () => {
     }
   });
 
-  it('reads back a snapshot, and notices any flipped bit of it', () => {
+  it('round-trips a snapshot, and detects any flipped bit in it', () => {
     for (const size of [0, 1, 65_535, 65_536, 65_537, 200_000]) {
       const bytes = new Uint8Array(size).map((_, i) => i & 0xff);
       const file = snapshotBytes(bytes);
@@ -170,7 +170,7 @@ describe('formats of the log', () => {
     }
   });
 
-  it('reads back whose directory it is, and notices a changed letter', () => {
+  it('round-trips the identity and cluster files, and detects a changed character', () => {
     const identity = { nodeId: 'node-1' as NodeId, dataId: '0123456789abcdef' as DataId, createdAt: 1_700_000_000_000 };
     const bytes = encodeIdentity(identity);
     assert.deepEqual(decodeIdentity(bytes), identity);
@@ -183,7 +183,7 @@ describe('formats of the log', () => {
     assert.ok(decodeClusterFile(encodeClusterFile('short' as ClusterId)) instanceof FormatFault);
   });
 
-  it('answers any bytes at all with a value', () => {
+  it('decodes arbitrary bytes without throwing', () => {
     const records = encodeRecords([
       { kind: 'entry', entry: { index: 1 as LogIndex, term: 1 as Term, kind: 'command', data: new Uint8Array(9) } },
       { kind: 'hardState', hardState: { term: 1 as Term, vote: MEMBER } },

@@ -8,7 +8,7 @@ import type { ClusterId } from '../../../src/model/ids.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { skipUnderWine } from '../../tools/platform-needs.ts';
 
-test('the log of a new node is in the folder of --wal-dir, where it stays, and is missed when that is not mounted', {
+test('a new node keeps its log in the --wal-dir directory, and detects when that directory is not mounted', {
   skip: skipUnderWine('junctions'),
 }, async () => {
   const root = tempDir('wal');

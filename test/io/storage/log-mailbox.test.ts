@@ -18,8 +18,8 @@ function append(id: number, size = 100, more: Partial<PersistBatch> = {}): LogRe
   };
 }
 
-describe('the mailbox of the log', () => {
-  it('keeps the order of requests, also of those that no slot takes', () => {
+describe('the log mailbox', () => {
+  it('preserves the order of requests, including those that do not fit in a slot', () => {
     const node = new LogMailbox();
     const thread = new LogMailbox(node.memory);
     const requests: LogRequest[] = [
@@ -46,7 +46,7 @@ describe('the mailbox of the log', () => {
     assert.equal(thread.wait(0), false);
   });
 
-  it('uses a slot again when its request is answered, alone or with others', () => {
+  it('reuses a slot once its request is answered, individually or with others', () => {
     const node = new LogMailbox();
     const thread = new LogMailbox(node.memory);
     for (const ids of [[1], [2, 3], [4], [5, 6, 7, 8], [9]]) {

@@ -1,4 +1,4 @@
-/** What a log should hold, as arrays, and a log actor over a simulated disk to compare it with. */
+/** An array-based model of what a log should contain, and a log actor on a simulated disk to compare it with. */
 import assert from 'node:assert/strict';
 import { EMPTY_BYTES } from '../../../src/base/bytes.ts';
 import type { ClusterId, LogIndex, MemberId, Term } from '../../../src/model/ids.ts';
@@ -27,14 +27,14 @@ export const CONFIGURATION: Configuration = {
   autoLeave: false,
 };
 export const FOLDER = '/data';
-/** A header and three slots: rotation comes soon. */
+/** A segment with a header and three slots, so that rotation happens early. */
 const SMALL_SEGMENT: number = 16 * 1024;
 
 export type Operation =
   | { readonly kind: 'persist'; readonly batch: Omit<PersistBatch, 'batchSeq' | 'underTerm'> }
   | { readonly kind: 'save'; readonly meta: SnapshotMeta; readonly bytes: Uint8Array; readonly keepFrom: number }
   | { readonly kind: 'install'; readonly meta: SnapshotMeta; readonly bytes: Uint8Array }
-  /** Five quiet milliseconds. */
+  /** Five milliseconds pass without a write. */
   | { readonly kind: 'quiet' };
 
 export interface LogState {
@@ -73,7 +73,7 @@ export function snapshotMeta(index: number, term: number): SnapshotMeta {
   return { clusterId: CLUSTER, lastLog, configuration: CONFIGURATION, configurationIndex: 1 as LogIndex };
 }
 
-/** What an operation makes of the log. */
+/** Returns the model's state after an operation. */
 export function after(state: LogState, operation: Operation): LogState {
   switch (operation.kind) {
     case 'quiet':
@@ -123,12 +123,12 @@ export function assertState(recovered: RecoveredLog, state: LogState): void {
   );
 }
 
-/** A log over a disk, driven by hand. */
+/** A log on a disk that the test drives manually. */
 export class DrivenLog<Disk extends DiskPort = SimulatedDisk> {
   readonly disk: Disk;
   readonly actor: LogActor;
   readonly replies: LogReply[] = [];
-  /** How many operations were acknowledged, in order. */
+  /** The number of operations that have been acknowledged in order. */
   acknowledged = 0;
   #nextId = 1;
 
@@ -152,7 +152,7 @@ export class DrivenLog<Disk extends DiskPort = SimulatedDisk> {
     return (first as Extract<LogReply, { kind: 'opened' }>).recovered;
   }
 
-  /** Everything that is asked for at once is merged as a busy node's batches are. */
+  /** Submits operations together, so that they are merged like the batches of a busy node. */
   submit(operations: readonly Operation[]): void {
     for (const operation of operations) {
       const id = this.#nextId++;
@@ -178,7 +178,7 @@ export class DrivenLog<Disk extends DiskPort = SimulatedDisk> {
     while (this.actor.step());
   }
 
-  /** One by one; false when the power failed or the disk did. */
+  /** Submits operations one at a time. Returns false if the power or the disk failed. */
   run(operations: readonly Operation[]): boolean {
     for (const operation of operations) {
       this.submit([operation]);
@@ -193,7 +193,7 @@ export class DrivenLog<Disk extends DiskPort = SimulatedDisk> {
     return failed?.kind === 'failed' ? errorOf(failed.failure) : undefined;
   }
 
-  /** Ids that were answered as durable. */
+  /** The IDs of the operations that were acknowledged as durable. */
   get done(): number[] {
     return this.replies.flatMap((reply) => (reply.kind === 'done' ? reply.ids : []));
   }
@@ -211,7 +211,7 @@ export function newDisk(): SimulatedDisk {
   return disk;
 }
 
-/** Opens a log that may lose power while it recovers; undefined when it did. */
+/** Opens a log that may lose power during recovery, and returns undefined if it does. */
 export function tryOpen(disk: SimulatedDisk): DrivenLog | undefined {
   try {
     return new DrivenLog(disk);

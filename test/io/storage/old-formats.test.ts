@@ -1,7 +1,10 @@
 /**
- * What programs of every release have left on disks, kept as bytes: it must open, and say what it said. As long as the format is that of
- * the newest one, the bytes of today are the same ones too, so that none changes unnoticed. A release that changes them adds a file:
- * `FUNKNODE_WRITE_FORMAT=2 node dist/test/run.js old-formats`. testing.md 5.
+ * Tests that the on-disk data of every release, stored as byte fixtures, still opens with the same contents. While the
+ * current format is that of the newest fixture, the current code must also write identical bytes, so that no change
+ * goes unnoticed.
+ *
+ * A release that changes the bytes adds a fixture with `FUNKNODE_WRITE_FORMAT=2 node dist/test/run.js old-formats`. See
+ * testing.md 5.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -36,7 +39,7 @@ import {
 import { type LogState, type Operation, snapshotMeta } from './log-model.ts';
 import { KEEP_ALL } from './simulated-disk.ts';
 
-/** Files of a data directory by name, and values that stand in others. */
+/** The files of a data directory by name, and encoded values that are stored in other files. */
 interface KeptFormat {
   readonly files: Readonly<Record<string, string>>;
   readonly identity: string;
@@ -54,7 +57,10 @@ function persist(batch: Extract<Operation, { kind: 'persist' }>['batch']): Opera
   return { kind: 'persist', batch };
 }
 
-/** Votes, a truncation, rotations, two snapshots, one of them of two blocks, and a last batch without a seal. */
+/**
+ * These operations produce votes, a truncation, rotations, two snapshots (one with two blocks), and an unsealed last
+ * batch.
+ */
 const OPERATIONS: readonly Operation[] = [
   persist({ hardState: hardState(1, MEMBER) }),
   persist({ entries: entries(1, 4, 1, 900) }),
@@ -145,24 +151,24 @@ function writeFormat(version: string): void {
 const wanted = process.env['FUNKNODE_WRITE_FORMAT'];
 if (wanted !== undefined && !existsSync(`${FOLDER}/${wanted}.json`)) writeFormat(wanted);
 
-describe('formats of the past', () => {
+describe('on-disk format', () => {
   const versions = readdirSync(FOLDER).map((name) => name.replace('.json', ''));
   const expected = OPERATIONS.reduce((state: LogState, operation) => after(state, operation), EMPTY_STATE);
 
   for (const version of versions) {
-    it(`${version}: a log opens, and says what was written to it`, () => {
+    it(`${version} opens as a log with its original contents`, () => {
       const files = new Map(Object.entries(read(version).files).map(([path, text]) => [path, unpacked(text)]));
       const disk = newDisk().withFiles(files);
       assertState(new DrivenLog(disk).recovered, expected);
     });
 
-    it(`${version}: whose directory it is, and of which cluster`, () => {
+    it(`${version} yields the original identity and cluster ID`, () => {
       const { identity, cluster } = read(version);
       assert.deepEqual(decodeIdentity(unpacked(identity)), IDENTITY);
       assert.equal(decodeClusterFile(unpacked(cluster)), CLUSTER);
     });
 
-    it(`${version}: keys and values, in a log and in a snapshot`, () => {
+    it(`${version} yields the original keys and values from a log and from a snapshot`, () => {
       const { kvBatch: batch, kvImage } = read(version);
       assert.deepEqual(decodeKvBatch(unpacked(batch)).items.length, KV_ITEMS.length);
       const restored = new Kv();
@@ -172,7 +178,7 @@ describe('formats of the past', () => {
     });
   }
 
-  it(`${NEWEST} is written today, byte for byte`, () => {
+  it(`${NEWEST} matches the current output byte for byte`, () => {
     const kept = read(String(NEWEST));
     const today = filesOfToday();
     assert.deepEqual([...today.keys()].sort(), Object.keys(kept.files).sort());
@@ -184,12 +190,12 @@ describe('formats of the past', () => {
     assert.ok(equalBytes(imageOf(appliedKv(kvBatch())), unpacked(kept.kvImage)));
   });
 
-  it('of the future are refused: a log of a newer version stays as it is', () => {
+  it('from a newer version is rejected, and its log is left unchanged', () => {
     const files = new Map([...filesOfToday()].map(([path, bytes]) => [path, bytes.slice()]));
     for (const [path, bytes] of files) {
       if (!path.endsWith('.wal')) continue;
       const view = new DataView(bytes.buffer);
-      // Where the version stands, whatever the byte order: it is 1 in either.
+      // Increment the version field. Its value is 1, so this works for either byte order.
       for (let at = 4; at < 8; at++) if (bytes[at] === NEWEST) bytes[at] = NEWEST + 1;
       const checksum = crc32c(bytes.subarray(0, SEGMENT_HEADER_BYTES - 4));
       view.setUint32(SEGMENT_HEADER_BYTES - 4, checksum);

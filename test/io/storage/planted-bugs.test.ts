@@ -1,6 +1,6 @@
 /**
- * Bugs of the storage that the power cuts and the damage of this folder must find (testing.md 6): the built code is copied, one rule is
- * broken in the copy, and the tests run there.
+ * Plants storage bugs that the power failure and corruption tests in this directory must detect (testing.md 6). It
+ * copies the built code, breaks one rule in the copy, and runs the tests there.
  */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
@@ -12,7 +12,7 @@ import { STORAGE_BUGS } from './storage-bugs.ts';
 
 const TESTS: readonly string[] = ['io/storage/disk-log-crash', 'io/storage/disk-log-damage'];
 
-describe('storage: planted bugs', () => {
+describe('a planted storage bug', () => {
   let folder = '';
   before(() => {
     folder = copyBuilt(['src', 'test/io/storage']);
@@ -20,7 +20,7 @@ describe('storage: planted bugs', () => {
   after(removePlanted);
 
   for (const [name, pattern, change] of STORAGE_BUGS.filter((_, place) => isPlantedNow(place))) {
-    it(`is found: ${name}`, async (t) => {
+    it(`is detected: ${name}`, async (t) => {
       const mend = breakRule(folder, change);
       const failed = await failuresOf(folder, TESTS, pattern);
       mend();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { StorageError } from '../../../src/io/storage/disk-errors.ts';
 
-/** What the attempt is refused with; fails when it is anything else, or when the attempt succeeds. */
+/** Returns the error that `attempt` rejects with. Fails if the error has a different type or the attempt succeeds. */
 export async function refusal<T extends StorageError>(
   attempt: Promise<unknown>,
   type: abstract new (...args: never[]) => T,

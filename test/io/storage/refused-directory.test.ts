@@ -1,4 +1,7 @@
-/** Directories in which a part is gone, or that are another cluster's: refused, and what then. */
+/**
+ * Tests that a data directory is rejected if part of it is missing or it belongs to another cluster, and how it can be
+ * recovered.
+ */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +26,7 @@ function newPath(): string {
   return join(root, String(folders));
 }
 
-/** A member of a cluster that was created under that name. */
+/** Writes the data of a member of a cluster with the given name. */
 async function writeMember(path: string, clusterName: string): Promise<void> {
   const directory: DataDirectory = await openDataDirectory(path, { nodeId: 'n1' as NodeId, segmentBytes: 64 * 1024 });
   await directory.log.identify(CLUSTER);
@@ -47,7 +50,7 @@ describe('a data directory', () => {
     ['IDENTITY', 'garbage'],
     ['CLUSTER', 'gone'],
   ] as const) {
-    it(`R-1: whose ${part} is ${damage} is refused with 65 each time, changes nothing, and is a new member once set aside`, async () => {
+    it(`R-1: is rejected with 65 and left unchanged on every start if ${part} is ${damage}, and becomes a new member once set aside`, async () => {
       const path = newPath();
       await writeMember(path, 'a');
       if (damage === 'gone') rmSync(join(path, part));
@@ -74,7 +77,7 @@ describe('a data directory', () => {
     });
   }
 
-  it('of a cluster of another name is refused with 78, and stays as it was', async () => {
+  it('is rejected with 78 and left unchanged if it belongs to a cluster with a different name', async () => {
     const path = newPath();
     await writeMember(path, 'a');
     const settings = { inMemory: false, dataDir: path, dataRoot: root, nodeId: undefined, idPrefix: '' };

@@ -1,4 +1,4 @@
-/** A real log on a real disk, in a folder that goes away with it. For measurements. */
+/** A real log on a real disk for benchmarks, in a temporary directory that is removed with it. */
 import { rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import type { StorageStats } from '../../../src/model/node-stats.ts';
@@ -9,10 +9,10 @@ import { CLUSTER } from './log-model.ts';
 
 export interface ScratchLog {
   readonly log: LogStore;
-  /** How long opening took, lock and thread included. */
+  /** The time that opening took, including acquiring the lock and starting the thread. */
   readonly openMs: number;
   stats(): Readonly<StorageStats>;
-  /** Closes and opens again; how long the opening took. */
+  /** Closes and reopens the log. The result's `openMs` is the time that reopening took. */
   reopen(): Promise<ScratchLog>;
   remove(): Promise<void>;
 }

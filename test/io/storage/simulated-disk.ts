@@ -1,7 +1,9 @@
 /**
- * A disk that can lose what was not synced. Each file has what a process sees, what has reached the platter, and the writes in between;
- * names are objects of their own. At a power cut every pending write is kept, dropped or torn per 512-byte sector, every pending change
- * of a name kept or dropped, honouring nothing but completed syncs. testing.md 2.
+ * A simulated disk that can lose unsynced data. Each file has the content that a process sees, the durable content, and
+ * the pending writes in between. Directory entries are tracked separately.
+ *
+ * On a power failure, each pending write is kept, dropped or torn per 512-byte sector, and each pending change to a
+ * directory entry is kept or dropped. Only completed syncs are guaranteed. See testing.md 2.
  */
 import { present } from '../../../src/base/assert.ts';
 import type { DiskFile, DiskPort } from '../../../src/model/ports/disk-port.ts';
@@ -9,17 +11,17 @@ import { DiskFailedError } from '../../../src/io/storage/disk-errors.ts';
 
 const SECTOR_BYTES = 512;
 
-/** Answers every question of a crash: a number in [0, options). */
+/** Makes every nondeterministic choice in a crash by returning a number in [0, options). */
 export interface Chooser {
   pick(options: number): number;
 }
 
-/** Everything that is pending is lost; what was synced stays. */
+/** Loses all pending changes, and keeps only what was synced. */
 export const LOSE_ALL: Chooser = { pick: () => 0 };
-/** Everything that is pending had just reached the platter. */
+/** Keeps all pending changes, as if they had just reached the disk. */
 export const KEEP_ALL: Chooser = { pick: (options) => (options === 1 ? 0 : 1) };
 
-/** The machine lost power: thrown by the operation that never took place. */
+/** Signals a power failure. It is thrown by the first operation that does not take place. */
 export class PowerCut extends Error {}
 
 type Change = { readonly kind: 'write'; readonly at: number; readonly bytes: Uint8Array } | { readonly kind: 'empty' };
@@ -52,7 +54,8 @@ class Content {
   }
 
   /**
-   * ext4 and XFS: the pages are marked clean, the next sync reports success, and the data never reaches the platter, though whoever reads sees it.
+   * Models a failed sync on ext4 and XFS. The pages are marked clean and the next sync reports success, but the data
+   * never reaches the disk, even though reads still return it.
    */
   failSync(): void {
     this.pending = [];
@@ -76,7 +79,9 @@ class Content {
   }
 }
 
-/** `contentOf` is what stands for a content in a copy of the disk. */
+/**
+ * A pending change to a directory entry. `contentOf` maps a content object to its counterpart in a copy of the disk.
+ */
 type NameChange = {
   readonly folder: string;
   readonly apply: (names: Map<string, Content>, contentOf: (content: Content) => Content) => void;
@@ -91,32 +96,32 @@ export class SimulatedDisk implements DiskPort {
   #operations = 0;
   #cutAfter: number = Number.POSITIVE_INFINITY;
   #faults: { operation: FaultyOperation; errno: string; path: string; skip: number }[] = [];
-  /** What all files together may hold; a write beyond goes as far as there is room. */
+  /** The total capacity for all files. A write that exceeds it is cut short. */
   capacityBytes: number = Number.POSITIVE_INFINITY;
-  /** Files that are open; a log that is closed leaves none. */
+  /** The number of open files, which must be 0 after the log is closed. */
   openFiles = 0;
 
-  /** How many changing operations took place. */
+  /** The number of mutating operations so far. */
   get operations(): number {
     return this.#operations;
   }
 
-  /** The power fails when `count` more operations have taken place. */
+  /** Schedules a power failure after `count` more operations. */
   cutPowerAfter(count: number): void {
     this.#cutAfter = this.#operations + count;
   }
 
-  /** Lets an operation on a path that contains `path` fail once, after `skip` of them passed. */
+  /** Makes an operation on a path that contains `path` fail once, after `skip` such operations have succeeded. */
   failOnce(operation: FaultyOperation, errno: string, path = '', skip = 0): void {
     this.#faults.push({ operation, errno, path, skip });
   }
 
-  /** Failures that were to come do not. */
+  /** Cancels all scheduled failures. */
   clearFaults(): void {
     this.#faults = [];
   }
 
-  /** What lies at that byte goes bad: the bits of `mask` are flipped, or the whole sector reads as zeros. Nobody is told. */
+  /** Silently corrupts the byte at `at` by flipping the bits in `mask`. Without a mask, the whole sector is zeroed. */
   rot(path: string, at: number, mask: number | undefined): void {
     const content = this.#content(path);
     for (const image of ['visible', 'durable'] as const) {
@@ -128,7 +133,7 @@ export class SimulatedDisk implements DiskPort {
     }
   }
 
-  /** What another machine start finds: `chooser` decides what became of everything that was not synced. */
+  /** Returns the disk as it is after a reboot. `chooser` decides what happens to everything that was not synced. */
   afterCrash(chooser: Chooser): SimulatedDisk {
     const names = new Map(this.#durableNames);
     for (const change of this.#nameChanges) if (chooser.pick(2) === 1) change.apply(names, ITSELF);
@@ -136,7 +141,10 @@ export class SimulatedDisk implements DiskPort {
     return this.#next([...names].map(([path, content]) => [path, content.isFolder || content.settled(chooser)]));
   }
 
-  /** What a new process finds when only the old one died: the page cache, durable or not. */
+  /**
+   * Returns the disk as a new process sees it when only the old process has died, which includes the unsynced page
+   * cache.
+   */
   afterKill(): SimulatedDisk {
     const next = new SimulatedDisk();
     const copies = new Map<Content, Content>();
@@ -154,13 +162,13 @@ export class SimulatedDisk implements DiskPort {
     return next;
   }
 
-  /** Everything that can be seen, as plain bytes. */
+  /** Returns the visible content of every file. */
   files(): Map<string, Uint8Array> {
     const files = [...this.#names].filter(([, { isFolder }]) => !isFolder);
     return new Map(files.map(([path, { visible }]) => [path, visible]));
   }
 
-  /** A disk of our folders that holds just these files, durably. */
+  /** Returns a disk with the same directories that durably contains only the given files. */
   withFiles(files: ReadonlyMap<string, Uint8Array>): SimulatedDisk {
     const folders = [...this.#names].filter(([, { isFolder }]) => isFolder).map(([path]) => [path, true] as const);
     return this.#next([...folders, ...[...files].map(([path, bytes]) => [path, bytes.slice()] as const)]);
@@ -323,7 +331,7 @@ export class SimulatedDisk implements DiskPort {
     return fault;
   }
 
-  /** `true` stands for a folder. */
+  /** Creates a disk from `files`, in which the value `true` denotes a directory. */
   #next(files: readonly (readonly [string, Uint8Array | true])[]): SimulatedDisk {
     const disk = new SimulatedDisk();
     for (const [path, bytes] of files) {
@@ -337,8 +345,8 @@ export class SimulatedDisk implements DiskPort {
 }
 
 /**
- * Runs `run` with every sequence of answers, up to `limit` of them; beyond, with random ones. `random` gives numbers in [0, 1).
- * Returns how many runs there were.
+ * Calls `run` with every sequence of choices, up to `limit` sequences, and with random choices beyond that. `random`
+ * must return numbers in [0, 1). Returns the number of runs.
  */
 export function explore(limit: number, random: () => number, run: (chooser: Chooser) => void): number {
   let prefix: number[] = [];
@@ -383,7 +391,7 @@ function patched(before: Uint8Array, bytes: Uint8Array, at: number): Uint8Array 
   return after;
 }
 
-/** What lies in a folder whose own name was lost. */
+/** Removes the contents of directories whose own directory entry was lost. */
 function dropUnreachable(names: Map<string, Content>): void {
   for (;;) {
     const lost = [...names.keys()].filter((path) => folderOf(path) !== '' && !names.has(folderOf(path)));

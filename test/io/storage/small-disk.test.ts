@@ -1,4 +1,7 @@
-/** A small device, which the log alone could fill: it is cut while a snapshot still fits, so that it goes on once others have freed their space. raft.md 11.6, R-7. */
+/**
+ * Tests a device that is small enough for the log alone to fill it. The log is compacted while a snapshot still fits,
+ * so it can continue once other programs have freed their space. See raft.md 11.6 and R-7.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '../../../src/base/random.ts';
@@ -11,14 +14,20 @@ const KIB = 1024;
 const RUNS: number = budget({ quick: 2, full: 5, long: 200 });
 const SEGMENT = { segmentBytes: 64 * KIB, firstSegmentBytes: 64 * KIB };
 const ENTRY_BYTES = 2000;
-/** Between two snapshots when there is space; half of them stay in the log. */
+/** The number of entries between two snapshots when there is enough space. Half of them stay in the log. */
 const SNAPSHOT_ENTRIES = 50;
-/** More than a segment: what is left when no further one fits is too little for a snapshot. */
+/**
+ * The state is larger than a segment, so the space that remains when no further segment fits is too small for a
+ * snapshot.
+ */
 const STATE_BYTES_MAX: number = 200 * KIB;
-/** Two snapshots and six of the smaller segments: recovery.md says 8 MiB, of which other files take 2 MiB. */
+/**
+ * The device holds two snapshots and six of the smaller segments. recovery.md specifies 8 MiB, of which other files use
+ * 2 MiB.
+ */
 const DEVICE_BYTES: number = 2 * STATE_BYTES_MAX + 6 * SEGMENT.segmentBytes;
 
-/** A log, and the snapshots that a node makes when it is told that space is short. */
+/** A log, together with the snapshots that a node takes when it is notified of low space. */
 class SmallNode {
   log: DrivenLog;
   #last = 0;
@@ -39,7 +48,7 @@ class SmallNode {
     return this.log.actor.room;
   }
 
-  /** As a node does it: none that is `full` is given an entry. */
+  /** Appends entries, but stops when the log reports `full`, as a node does. */
   write(count: number): void {
     for (let i = 0; i < count && this.room !== 'full'; i++) {
       this.#last += 1;
@@ -49,7 +58,7 @@ class SmallNode {
     }
   }
 
-  /** A second passes. */
+  /** Simulates the check for free space that runs every second. */
   look(): void {
     this.log.actor.lookForRoom();
     this.#goOn();
@@ -81,7 +90,7 @@ class SmallNode {
 }
 
 describe('R-7: the log on a small device', () => {
-  it('is cut by a snapshot before it has taken the space for one', () => {
+  it('is compacted by a snapshot before it uses up the space that the snapshot needs', () => {
     const node = new SmallNode();
     for (let i = 0; i < 100; i++) {
       node.write(10);
@@ -90,7 +99,7 @@ describe('R-7: the log on a small device', () => {
     assert.ok(!node.log.replies.some(({ kind }) => kind === 'refused'));
   });
 
-  it('goes on by itself and can be opened after a kill, whenever another program has filled the device and freed it again', () => {
+  it('recovers automatically and can be opened after a kill, whenever another program fills the device and frees it again', () => {
     const random = new SeededRandom(1);
     for (let run = 0; run < RUNS; run++) {
       const node = new SmallNode();

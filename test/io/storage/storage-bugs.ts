@@ -1,4 +1,7 @@
-/** Rules of the storage, each broken once, with the beginnings of the names of tests that find them; others may too (testing.md 6). */
+/**
+ * The planted storage bugs. Each breaks one rule, and lists the title prefixes of tests that detect it, although other
+ * tests may detect it too (testing.md 6).
+ */
 import type { Change } from '../../sim/planting.ts';
 
 const [WAL, SEGMENTS] = ['src/io/storage/disk-log-wal.js', 'src/io/storage/disk-log-segments.js'];
@@ -49,12 +52,12 @@ export const STORAGE_BUGS: readonly (readonly [name: string, tests: string, chan
   ],
   [
     'damage in the middle of the log is taken for a torn end',
-    'a seal after it',
+    'protects the last batch',
     { file: SCAN, rule: 'throw new DamagedLogError(path, bad,', broken: 'new DamagedLogError(path, bad,' },
   ],
   [
     'a batch that does not follow the one before it is taken',
-    'a block that another',
+    'uses the checksum chain',
     { file: SCAN, rule: 'header.prevChain !== expected.chain', broken: 'false' },
   ],
   [
@@ -73,7 +76,7 @@ export const STORAGE_BUGS: readonly (readonly [name: string, tests: string, chan
   ],
   [
     'a snapshot is taken for another of its name',
-    'a whole snapshot that is not',
+    'rejects an intact snapshot',
     {
       file: SNAPSHOTS,
       rule: 'const isReferred = equalBytes(file.sha256, reference.sha256);',

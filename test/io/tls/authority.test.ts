@@ -12,7 +12,7 @@ import { TestAuthority } from './test-authority.ts';
 
 const ours = new TestAuthority();
 
-/** What the server makes of the client: the URI in its certificate, or the error. */
+/** Performs a TLS handshake, and returns the URI that the server sees in the client's certificate, or the error. */
 async function shake(server: TlsMaterial, client: TlsMaterial): Promise<string> {
   const listening = createServer({
     cert: server.certificate,
@@ -42,15 +42,15 @@ async function shake(server: TlsMaterial, client: TlsMaterial): Promise<string> 
   }
 }
 
-describe('certificates of a cluster', () => {
-  it('are accepted by TLS, and name their owner', async () => {
+describe('cluster certificates', () => {
+  it('are accepted by TLS, and identify their owner', async () => {
     const server = ours.node('n1').material;
     assert.equal(await shake(server, ours.user('root').material), `URI:spiffe://${ours.domain}/user/root`);
     const seen = await shake(server, ours.node('n2', 'non-voter').material);
     assert.ok(seen.startsWith(`URI:spiffe://${ours.domain}/node/non-voter/n2, DNS:localhost, IP Address:127.0.0.1`));
   });
 
-  it('are refused of another authority, and after their end', async () => {
+  it('are rejected if they are from another CA or have expired', async () => {
     const server = ours.node('n1').material;
     assert.match(
       await shake(server, { ...new TestAuthority(ours.domain).user('root').material, authorities: server.authorities }),
@@ -60,21 +60,21 @@ describe('certificates of a cluster', () => {
     await assert.rejects(shake(new TestAuthority().node('n1').material, ours.user('root').material), /certificate/);
   });
 
-  it('begin a day early and last 90 days, or as long as asked; years from 2050 on included', () => {
+  it('are backdated by one day and valid for 90 days or the requested time, including dates from 2050 on', () => {
     const now = Date.UTC(2049, 11, 1);
     const certificate = new X509Certificate(ours.node('n1', 'voter', { now }).material.certificate);
     assert.equal(Date.parse(certificate.validFrom), Date.UTC(2049, 10, 30));
     assert.equal(Date.parse(certificate.validTo), Date.UTC(2050, 2, 1));
   });
 
-  it('have the hosts at which clients reach the node', () => {
+  it('list the hosts at which clients reach the node', () => {
     const hosts = ['10.0.0.1', 'fd00::1', 'node-1.example.com'];
     const certificate = new X509Certificate(ours.node('n1', 'voter', { hosts }).material.certificate);
     assert.ok(certificate.checkIP('10.0.0.1') && certificate.checkIP('fd00::1') && certificate.checkIP('127.0.0.1'));
     assert.ok(certificate.checkHost('node-1.example.com') && certificate.checkHost('other') === undefined);
   });
 
-  it('are not made for what is no key or no host', () => {
+  it('are not issued for an invalid key or host', () => {
     const identity = { kind: 'node', domain: ours.domain, role: 'voter', nodeId: 'n1' as NodeId } as const;
     const request = { identity, publicKey: newKeyPair().publicKey, now: Date.now() };
     const refused = (change: object, text: RegExp): void =>

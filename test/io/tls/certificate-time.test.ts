@@ -9,9 +9,9 @@ import { TestAuthority } from './test-authority.ts';
 const DAY_MS = 86_400_000;
 const ours = new TestAuthority();
 
-it('a certificate is overdue when less than a quarter of its time is left', () => {
+it('a certificate is overdue when less than a quarter of its validity period is left', () => {
   const now = Date.UTC(2030, 0, 1);
-  // It begins a day early: 100 days together.
+  // The certificate is backdated by one day, so it is valid for 100 days in total.
   const { material } = ours.node('n1', 'voter', { now, lifeMs: 99 * DAY_MS });
   assert.deepEqual(certificateTime(material, now), {
     endsAt: now + 99 * DAY_MS,
@@ -23,7 +23,7 @@ it('a certificate is overdue when less than a quarter of its time is left', () =
   assert.deepEqual(certificateTime(material, now + 100 * DAY_MS).leftMs, -DAY_MS);
 });
 
-it('the status of a secured node tells how long its certificate lasts', () => {
+it('the status of a secured node reports how long its certificate remains valid', () => {
   const call = {
     request: {},
     caller: { address: '', identity: undefined, token: undefined },

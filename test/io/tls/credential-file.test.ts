@@ -26,8 +26,8 @@ const ROOT: Credential = {
   authorities: ['authority'],
 };
 
-describe('files of credentials', () => {
-  it('are read as they were written, by nobody else', () => {
+describe('credential files', () => {
+  it('round-trip, and are readable only by their owner', () => {
     const folder = join(base, 'one', 'funkctl');
     const path = storeCredential(ROOT, folder);
     assert.equal(path, join(folder, 'shop.json'));
@@ -36,7 +36,7 @@ describe('files of credentials', () => {
     assert.equal(statSync(folder).mode & 0o777, reportedMode(0o700));
   });
 
-  it('replace an older one of the same cluster, but never that of another cluster with the same name', () => {
+  it('replace an older file for the same cluster, but never one for another cluster with the same name', () => {
     const folder = join(base, 'two');
     const first = storeCredential(ROOT, folder);
     chmodSync(first, 0o644);
@@ -56,7 +56,7 @@ describe('files of credentials', () => {
     assert.deepEqual(readdirSync(folder), []);
   });
 
-  it('of another user of the same cluster are kept beside it', () => {
+  it('keep another user’s credential for the same cluster alongside the new one', () => {
     const folder = join(base, 'users');
     const path = storeCredential(ROOT, folder);
     assert.equal(storeCredential({ ...ROOT, user: 'ann' }, folder), path);
@@ -67,7 +67,7 @@ describe('files of credentials', () => {
     );
   });
 
-  it('are named when they are damaged, and the others still found', () => {
+  it('are reported if they are corrupt, without hiding the others', () => {
     const folder = join(base, 'three');
     storeCredential(ROOT, folder);
     writeFileSync(join(folder, 'broken.json'), '{"clusterName":');
@@ -83,14 +83,14 @@ describe('files of credentials', () => {
     );
   });
 
-  it('cannot leave their folder by the name of a cluster, and a missing folder has none', () => {
+  it('cannot escape their directory through a cluster name, and a missing directory yields none', () => {
     const folder = join(base, 'four');
     assert.deepEqual(readCredentials(folder), { credentials: [], damaged: [] });
     assert.equal(storeCredential({ ...ROOT, clusterName: '../../up' }, folder), join(folder, '..%2F..%2Fup.json'));
     assert.throws(() => readCredential(join(folder, 'none.json')), CredentialFileError);
   });
 
-  it('are where other programs have their settings', () => {
+  it('are stored in the standard configuration directory', () => {
     assert.equal(credentialsFolder({ XDG_CONFIG_HOME: '/etc/me' }), join('/etc/me', 'funkctl'));
     assert.ok(credentialsFolder({}).endsWith(join('.config', 'funkctl')));
   });

@@ -1,4 +1,4 @@
-/** What a TLS server sees when the product's gRPC clients dial it by address or by name. */
+/** Tests what a TLS server sees when funknode's gRPC clients dial it by address or by name. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createSecureServer } from 'node:http2';
@@ -10,7 +10,10 @@ import { EtcdMember } from '../../../src/io/etcd-client/etcd-members.ts';
 import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY } from '../../servers/routing/certificates.ts';
 import { skipWithoutLoopback } from '../../tools/platform-needs.ts';
 
-/** Calls a server on `host` whose certificate is for owner.test and 127.0.0.1. Every call that arrives ends with NOT_FOUND. */
+/**
+ * Calls a server on `host` whose certificate is for owner.test and 127.0.0.1. The server responds to every call with
+ * NOT_FOUND.
+ */
 async function callAt(host: string): Promise<{ readonly names: unknown[]; readonly error: ServiceError | null }> {
   const names: unknown[] = [];
   const server = createSecureServer({ cert: NODE_CERTIFICATE, key: NODE_KEY });
@@ -30,13 +33,13 @@ async function callAt(host: string): Promise<{ readonly names: unknown[]; readon
   return { names, error };
 }
 
-describe('a TLS connection to an etcd at an IP address', () => {
+describe('a TLS connection to etcd at an IP address', () => {
   it('sends no server name', async () => {
     const { names, error } = await callAt('127.0.0.1');
     assert.deepEqual([names, error?.code], [[false], status.NOT_FOUND]);
   });
 
-  it('rejects a certificate that is for another address', { skip: skipWithoutLoopback('127.0.0.2') }, async () => {
+  it('rejects a certificate for another address', { skip: skipWithoutLoopback('127.0.0.2') }, async () => {
     const { error } = await callAt('127.0.0.2');
     assert.match(error?.details ?? '', /127\.0\.0\.2 is not in the cert's list/);
   });

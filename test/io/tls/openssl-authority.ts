@@ -1,4 +1,4 @@
-/** CAs and certificates as an operator's own PKI issues them, created by the `openssl` program. */
+/** Creates CAs and certificates with the `openssl` program, as an operator's own PKI would issue them. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { programPath } from '../../peers/peer.ts';
@@ -9,11 +9,11 @@ export interface Issued {
 }
 
 export interface IssueOptions {
-  /** Self-signed unless given. */
+  /** The issuer. If it is omitted, the certificate is self-signed. */
   readonly by?: Issued;
   readonly extensions?: readonly string[];
   readonly subject?: string;
-  /** The argument of `-newkey`. Default: an elliptic curve. */
+  /** The argument for `-newkey`. The default is an elliptic curve key. */
   readonly key?: string;
 }
 
@@ -24,7 +24,7 @@ export function leafFor(usages: string): readonly string[] {
   return ['basicConstraints=CA:FALSE', `extendedKeyUsage=${usages}`, 'subjectAltName=IP:127.0.0.1,DNS:localhost'];
 }
 
-/** Writes `NAME.crt` and `NAME.key` into `directory`. By default the certificate is a node's. */
+/** Writes `NAME.crt` and `NAME.key` to `directory`. By default, it issues a node certificate. */
 export function issue(directory: string, name: string, options: IssueOptions = {}): Issued {
   const { by, extensions = leafFor('serverAuth,clientAuth'), subject = `/CN=${name}`, key } = options;
   const issued = { certFile: join(directory, `${name}.crt`), keyFile: join(directory, `${name}.key`) };

@@ -31,14 +31,14 @@ async function refused(text: RegExp): Promise<void> {
   });
 }
 
-describe('certificates of an own authority', () => {
-  it('are read again when their files change', async () => {
+describe('certificates from an external CA', () => {
+  it('are reloaded when their files change', async () => {
     const [first, second] = [ours.node('n1').material, ours.node('n1').material];
     write(first);
     using certificates = await OwnCertificates.open(files, options);
     const { identity } = certificates;
     assert.deepEqual(identity.material, { ...first, domain: undefined });
-    // Neither the watch nor its timer keeps a process alive.
+    // Neither the file watcher nor its timer keeps the process alive.
     const patience = setTimeout(() => assert.fail('the change was not noticed'), 5_000);
     const changed = new Promise<void>((resolve) => void identity.onChange(resolve));
     write(second);
@@ -47,7 +47,7 @@ describe('certificates of an own authority', () => {
     assert.equal(identity.material.certificate, second.certificate);
   });
 
-  it('stay when the other nodes would refuse the new one', async () => {
+  it('are kept when the other nodes would reject the new certificate', async () => {
     const first = ours.node('n1').material;
     write(first);
     using certificates = await OwnCertificates.open(files, options);
@@ -58,14 +58,14 @@ describe('certificates of an own authority', () => {
     write(ours.user('ann').material);
     assert.match((await certificates.readAgain()) ?? '', /tls\.crt is not valid for both server and client use/);
     assert.equal(certificates.identity.material.certificate, first.certificate);
-    // As while an authority is exchanged.
+    // Trust both CAs, as during a CA rotation.
     write(foreign);
     writeFileSync(caFile, ours.authority.certificate + theirs.authority.certificate);
     assert.equal(await certificates.readAgain(), undefined);
     assert.equal(certificates.identity.material.certificate, foreign.certificate);
   });
 
-  it('stay when a new file is truncated, and the failure is counted', async () => {
+  it('are kept when a new file is truncated, and the failure is counted', async () => {
     const first = ours.node('n1').material;
     write(first);
     let onReloadFailed = (): void => undefined;
@@ -82,7 +82,7 @@ describe('certificates of an own authority', () => {
     assert.equal(certificates.identity.material.certificate, first.certificate);
   });
 
-  it('are refused with the name of the file that does not fit', async () => {
+  it('are rejected with the name of the invalid file', async () => {
     await assert.rejects(
       OwnCertificates.open({ ...files, caFile: join(folder, 'none') }, options),
       /none cannot be read: ENOENT/,

@@ -1,4 +1,4 @@
-/** What both ends of a connection make of each other. */
+/** Tests how the two ends of a connection authenticate each other. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
@@ -17,7 +17,7 @@ const ours = new TestAuthority();
 const foreign = new TestAuthority(ours.domain);
 const n1 = ours.node('n1');
 
-/** Whom the server sees when `client` says something, or how the client fails. */
+/** Sends data from `client`, and returns the identity that the server sees or the client's error. */
 async function seen(
   server: TlsIdentity,
   client: ClientMaterial | undefined,
@@ -55,25 +55,25 @@ async function seen(
 }
 
 describe('a secured port', () => {
-  it('knows whom a certificate of its cluster names', async () => {
+  it('identifies the owner of a certificate from its cluster', async () => {
     assert.deepEqual(await seen(n1, ours.user('root').material), { kind: 'user', domain: ours.domain, user: 'root' });
     const n2 = await seen(n1, ours.node('n2', 'non-voter').material);
     assert.deepEqual(n2, { kind: 'node', domain: ours.domain, role: 'non-voter', nodeId: 'n2' });
   });
 
-  it('takes nobody for somebody by another certificate, or without one', async () => {
+  it('treats clients with a foreign, expired or missing certificate as anonymous', async () => {
     const { authorities, domain } = ours.user('root').material;
     const pretending = { ...foreign.user('root').material, authorities };
     const ended = ours.user('root', { lifeMs: -1_000 }).material;
     for (const client of [{ authorities, domain }, pretending, ended]) assert.equal(await seen(n1, client), null);
   });
 
-  it('closes a connection when the certificate of the client ends', async () => {
+  it('closes a connection when the client’s certificate expires', async () => {
     const closed = await seen(n1, ours.user('root', { lifeMs: 2_500 }).material, 'quiet');
     assert.equal(closed, '');
   });
 
-  it('ends the connections of a removed node, and of who has proven himself by an authority that counts no more', async () => {
+  it('closes the connections of a removed node, and of clients whose CA has been dropped', async () => {
     const next = new TestAuthority(ours.domain);
     const believed = [...n1.material.authorities, next.authority.certificate];
     const removed = { node: 'n2' as NodeId, before: 2, by: '' };
@@ -92,7 +92,7 @@ describe('a secured port', () => {
     assert.deepEqual(await seen(server, ours.user('n2').material), { kind: 'user', domain: ours.domain, user: 'n2' });
   });
 
-  it('is believed by who knows one of both authorities while one takes the place of the other', async () => {
+  it('is trusted by clients that know either CA during a rotation', async () => {
     const next = ours.next();
     const [former, later] = [ours, next].map((one) => one.authority.certificate);
     assert(former !== undefined && later !== undefined);
@@ -105,11 +105,11 @@ describe('a secured port', () => {
     }
   });
 
-  it('refuses connections without TLS', async () => {
+  it('rejects connections without TLS', async () => {
     assert.equal(await seen(n1, undefined), 'it does not use TLS');
   });
 
-  it('hears nothing from a client that does not believe it', async () => {
+  it('receives nothing from a client that does not trust it', async () => {
     const root = ours.user('root').material;
     assert.match(String(await seen(foreign.node('n1'), root)), /certificate/);
     assert.match(String(await seen(ours.node('n1', 'voter', { lifeMs: -1_000 }), root)), /expired/);
@@ -122,18 +122,18 @@ describe('names in certificates', () => {
     identityIn({ subject: {} as never, subjectaltname }, ours.domain);
   const root = `spiffe://${ours.domain}/user/root`;
 
-  it('count when there is one, of this cluster', () => {
+  it('are valid only if there is exactly one and it belongs to this cluster', () => {
     assert.equal(named(`DNS:localhost, URI:${root}, IP Address:127.0.0.1`)?.kind, 'user');
     assert.equal(named(`URI:${root}, URI:spiffe://${ours.domain}/user/ann`), undefined);
     assert.equal(named('URI:spiffe://0123456789abcdef/user/root'), undefined);
   });
 
-  it('are not found inside of others', () => {
+  it('are not matched inside other names', () => {
     assert.equal(named(`DNS:"localhost, URI:${root}"`), undefined);
     assert.equal(named(`DNS:"\\", URI:${root}, DNS:x"`), undefined);
   });
 
-  it('of an authority of the user: servers are nodes, and others users by their common name', async () => {
+  it('from an external CA identify servers as nodes, and others as users by their common name', async () => {
     const own = (identity: CurrentIdentity): CurrentIdentity =>
       new CurrentIdentity({ ...identity.material, domain: undefined });
     assert.deepEqual(await seen(own(n1), own(ours.user('ann')).material), { kind: 'user', domain: '', user: 'ann' });

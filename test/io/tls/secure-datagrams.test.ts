@@ -10,14 +10,14 @@ function by(plain: PlainConnections, ...keys: readonly Uint8Array[]): SecureData
   return new SecureDatagrams({ plain }, () => keys);
 }
 
-describe('datagrams of a secured cluster', () => {
-  it('arrive from whoever has one of its keys, also while these are exchanged', () => {
+describe('datagrams in a secured cluster', () => {
+  it('are accepted from anyone who has one of the cluster’s keys, including during a key rotation', () => {
     const sealed = by('refused', OLD, NEW).seal(PROBE);
     assert.equal(sealed.length, 32);
     assert.deepEqual(by('refused', NEW, OLD).open(sealed), PROBE);
   });
 
-  it('arrive empty from others, and when they were changed', () => {
+  it('are decoded as empty if they come from anyone else or were modified', () => {
     const ours = by('refused', NEW);
     const changed = Uint8Array.from(ours.seal(PROBE));
     changed[2] = 0;
@@ -25,7 +25,7 @@ describe('datagrams of a secured cluster', () => {
       assert.deepEqual(ours.open(bytes), new Uint8Array(0));
   });
 
-  it('are of both kinds while a plain cluster is secured', () => {
+  it('are accepted both plain and encrypted while a plain cluster is being secured', () => {
     assert.deepEqual(by('sent', NEW).seal(PROBE), PROBE);
     for (const plain of ['sent', 'accepted'] as const)
       for (const sender of [by('sent', NEW), by('accepted', NEW)])

@@ -1,4 +1,4 @@
-/** An authority for tests: gives a node or a user an identity in a millisecond or two. */
+/** A CA for tests, which issues an identity to a node or a user in a millisecond or two. */
 import {
   type Authority,
   createAuthority,
@@ -13,9 +13,12 @@ import type { NodeId } from '../../../src/model/ids.ts';
 import type { NodeKind } from '../../../src/model/node-state.ts';
 
 export interface TestCertificateOptions {
-  /** Milliseconds since 1970; the certificate begins a day before. Default: the clock. */
+  /**
+   * The time of issue in milliseconds since the Unix epoch, which defaults to the current time. The certificate is
+   * backdated by one day.
+   */
   readonly now?: number;
-  /** Default: 90 days. For one that has ended, -1,000. */
+  /** The validity period, which defaults to 90 days. Use -1,000 for an expired certificate. */
   readonly lifeMs?: number;
   readonly hosts?: readonly string[];
 }
@@ -24,13 +27,13 @@ export class TestAuthority {
   readonly domain: string;
   readonly authority: Authority;
 
-  /** Give the domain of another authority to try one that pretends. */
+  /** Pass another CA's domain to create a CA that impersonates it. */
   constructor(domain: string = newDomain(), former?: Authority) {
     this.domain = domain;
     this.authority = createAuthority(domain, Date.now(), former);
   }
 
-  /** The one that takes its place. */
+  /** Returns the CA that replaces this one in a rotation. */
   next(): TestAuthority {
     return new TestAuthority(this.domain, this.authority);
   }

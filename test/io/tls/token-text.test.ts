@@ -5,8 +5,8 @@ import { TestAuthority } from './test-authority.ts';
 
 const { certificate } = new TestAuthority().authority;
 
-describe('the text of a token', () => {
-  it('has the fingerprint of the authority, the id and the secret', () => {
+describe('a token string', () => {
+  it('contains the CA fingerprint, the ID and the secret', () => {
     for (let i = 0; i < 100; i++) {
       const { text, id, secretHash } = newToken(certificate);
       assert.equal(text.length, 70);
@@ -19,7 +19,7 @@ describe('the text of a token', () => {
     }
   });
 
-  it('is refused with the reason when it is something else, cut off or mistyped, and never quoted', () => {
+  it('is rejected with a reason that never quotes it if it is not a token, is truncated or is mistyped', () => {
     const { text } = newToken(certificate);
     assert.match(String(parseToken('hunter2')), /^is not a token/);
     assert.match(String(parseToken(text.slice(0, -1))), /^is truncated/);

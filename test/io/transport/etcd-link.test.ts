@@ -1,4 +1,4 @@
-/** Which member of a standalone etcd a node asks and watches, when one of them is no use. */
+/** Tests which member of a standalone etcd a node calls and watches when one of them is unusable. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { status } from '@grpc/grpc-js';
@@ -9,7 +9,7 @@ import { until } from '../../support/until.ts';
 import { FakeEtcdMember } from './fake-etcd-member.ts';
 
 const RANGE = { from: '/a/', to: '/a0' };
-/** Each link has an order of members of its own: among so many there is every order. */
+/** Each link orders the members differently, and this many links cover every order. */
 const LINKS = 8;
 
 class Asker implements Disposable {
@@ -55,7 +55,7 @@ class Asker implements Disposable {
 }
 
 describe('the link to a standalone etcd', () => {
-  it('asks another member in the place of a learner, and of one that is silent', async () => {
+  it('falls back to another member when one is a learner or does not respond', async () => {
     await using good = await FakeEtcdMember.start(1);
     await using bad = await FakeEtcdMember.start(1);
     const asked = async (links: number): Promise<void> => {
@@ -67,14 +67,14 @@ describe('the link to a standalone etcd', () => {
         assert.ok(tookMs < 3_500, `it took ${tookMs} ms`);
       }
     };
-    // As etcd 3.6 says it; older ones say that they are unavailable.
+    // This is the error from etcd 3.6. Older versions return UNAVAILABLE.
     bad.refusal = { code: status.FAILED_PRECONDITION, details: 'etcdserver: rpc not supported for learner' };
     await asked(LINKS);
     bad.isSilent = true;
     await asked(2);
   });
 
-  it('gives back what etcd refuses, and says who wanted what', async () => {
+  it('returns etcd’s rejection, and explains who needed which permission', async () => {
     await using member = await FakeEtcdMember.start(1);
     member.refusal = { code: status.PERMISSION_DENIED, details: 'etcdserver: permission denied' };
     using asker = await Asker.open([member]);
@@ -83,7 +83,7 @@ describe('the link to a standalone etcd', () => {
     assert.deepEqual(await asker.ask(), { kind: 'failed', reason, isRefused: true });
   });
 
-  it('asks nothing where the endpoints are of two etcds', async () => {
+  it('sends no requests if the endpoints belong to two etcd clusters', async () => {
     await using one = await FakeEtcdMember.start(1);
     await using other = await FakeEtcdMember.start(2);
     using asker = await Asker.open([one, other]);
@@ -93,7 +93,7 @@ describe('the link to a standalone etcd', () => {
     for (const { url } of [one, other]) assert.ok(answer.reason.includes(url));
   });
 
-  it('does not use what comes later and is another etcd; says so where nobody answers', async () => {
+  it('ignores a late endpoint from another etcd cluster, and reports that when no other member responds', async () => {
     await using good = await FakeEtcdMember.start(1);
     await using late = await FakeEtcdMember.start(2);
     late.isSilent = true;
@@ -112,7 +112,7 @@ describe('the link to a standalone etcd', () => {
     assert.equal((await alone.ask()).kind, 'range');
   });
 
-  it('goes on watching through another member, from where it was', async () => {
+  it('resumes a watch from the same revision on another member', async () => {
     const members = [await FakeEtcdMember.start(1), await FakeEtcdMember.start(1)];
     using asker = await Asker.open(members);
     await asker.ask();
@@ -124,7 +124,7 @@ describe('the link to a standalone etcd', () => {
     first.tell('/a/x', 8);
     const events = (): number => asker.told.filter(({ kind }) => kind === 'etcdEvents').length;
     await until('it has told', () => events() === 1 || 'nothing', 5_000);
-    // Neither an error nor an end: only what else it does not answer shows that it hangs.
+    // The watch neither fails nor closes. Only other unanswered requests reveal that the member has hung.
     first.isSilent = true;
     assert.equal((await asker.ask()).kind, 'range');
     await until('the other is watched', () => second.watchedFrom.length > 0 || 'it is not', 5_000);
@@ -135,7 +135,7 @@ describe('the link to a standalone etcd', () => {
     for (const member of members) await member[Symbol.asyncDispose]();
   });
 
-  it('watches another member at once when the first one stops, also right after the watch began', async () => {
+  it('immediately watches another member when the first one stops, even right after the watch started', async () => {
     for (let round = 0; round < 3; round++) {
       await using one = await FakeEtcdMember.start(1);
       await using other = await FakeEtcdMember.start(1);

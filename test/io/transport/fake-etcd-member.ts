@@ -1,4 +1,4 @@
-/** A member of an etcd that says what a test wants it to say: what no real one here can be made to do. */
+/** A fake etcd member that responds as a test dictates, including in ways that a real member cannot be made to here. */
 import {
   type sendUnaryData,
   Server,
@@ -19,11 +19,11 @@ interface WatchStream {
 
 export class FakeEtcdMember implements AsyncDisposable {
   url = '';
-  /** What it says to every question; undefined: nothing at all. */
+  /** The error that the member returns for every request, if any. */
   refusal: { readonly code: status; readonly details: string } | undefined;
   isSilent = false;
   readonly clusterId: number;
-  /** From which revisions it was asked to tell. */
+  /** The start revisions of the watches that it has received. */
   readonly watchedFrom: number[] = [];
   readonly #streams: WatchStream[] = [];
   readonly #server: Server = new Server();
@@ -60,7 +60,7 @@ export class FakeEtcdMember implements AsyncDisposable {
     return member;
   }
 
-  /** To whoever watches: this key was written at this revision. */
+  /** Notifies all watchers that `key` was written at `revision`. */
   tell(key: string, revision: number): void {
     const kv = { key: Buffer.from(key), value: Buffer.from('v'), createRevision: revision, modRevision: revision };
     for (const stream of this.#streams) stream.write({ events: [{ type: 'PUT', kv }] });

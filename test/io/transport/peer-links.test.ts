@@ -1,4 +1,4 @@
-/** Links between nodes by TLS, on real sockets. */
+/** Tests TLS links between nodes on real sockets. */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { connect } from 'node:net';
@@ -13,7 +13,10 @@ const ours = new TestAuthority();
 const N1 = 'n1@0000000000000001' as MemberId;
 const FRAME = Uint8Array.of(1, 2, 3);
 
-/** What arrives at a node when another sends it a frame: the proof of its sender, or that the sender finds it unreachable. */
+/**
+ * Sends a frame from one node to another. Returns the sender's verified identity as the receiver sees it, or the reason
+ * that delivery failed.
+ */
 async function sent(
   to: TlsIdentity | undefined,
   from: TlsIdentity | undefined,
@@ -41,23 +44,23 @@ async function sent(
 }
 
 describe('links between secured nodes', () => {
-  it('carry frames with the proof of their sender', async () => {
+  it('deliver frames with the sender’s verified identity', async () => {
     const proof = await sent(ours.node('n1'), ours.node('n2', 'non-voter'));
     assert.deepEqual(proof, { nodeId: 'n2', role: 'non-voter' });
   });
 
-  it('are refused to users, to nodes of others, and with a certificate that has ended', async () => {
+  it('reject user, foreign-CA and expired certificates', async () => {
     const foreign = new TestAuthority(ours.domain);
     for (const from of [ours.user('root'), foreign.node('n2'), ours.node('n2', 'voter', { lifeMs: -1_000 })])
       assert.equal(await sent(ours.node('n1'), from), 'unreachable');
   });
 
-  it('are refused without TLS, and go to no node without TLS', async () => {
+  it('reject connections without TLS, and do not connect to nodes without TLS', async () => {
     assert.equal(await sent(ours.node('n1'), undefined), 'malformed');
     assert.equal(await sent(undefined, ours.node('n1')), 'malformed');
   });
 
-  it('go both ways while a plain cluster is secured', async () => {
+  it('work in both directions while a plain cluster is being secured', async () => {
     const [sending, accepting] = [ours.node('n1'), ours.node('n2')];
     sending.treatPlain('sent');
     accepting.treatPlain('accepted');
@@ -66,7 +69,7 @@ describe('links between secured nodes', () => {
     assert.deepEqual(await sent(sending, accepting), { nodeId: 'n2', role: 'voter' });
   });
 
-  it('change over to TLS while they are open, and end where plain ones are refused', async () => {
+  it('switch to TLS while open, and close when plain connections are disallowed', async () => {
     const [n1, n2] = [ours.node('n1'), ours.node('n2')];
     for (const node of [n1, n2]) node.treatPlain('sent');
     const heard = new EventEmitter();
@@ -96,7 +99,7 @@ describe('links between secured nodes', () => {
     assert.deepEqual(await sent(renewed, ours.node('n2'), whileOpen), { nodeId: 'n2', role: 'voter' });
   });
 
-  it('tell browsers that the port speaks TLS', async () => {
+  it('tell browsers that the port uses TLS', async () => {
     await using receiver = new PeerLinks(
       { frame: () => undefined, unreachable: () => undefined },
       () => performance.now(),

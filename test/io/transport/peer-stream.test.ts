@@ -1,4 +1,4 @@
-/** Links between nodes on real sockets, with peers whose gRPC is that of `@grpc/grpc-js`, as released nodes have it. */
+/** Tests links between nodes on real sockets, including peers that use `@grpc/grpc-js` as released nodes do. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
@@ -10,11 +10,11 @@ import { PEER_FRAME_BYTES_MAX } from '../../../src/wire/peer/peer-message.ts';
 
 const N1 = 'n1@0000000000000001' as MemberId;
 const PATH = '/funk.v1.Peer/Exchange';
-/** Small ones that share a message, one beyond the window of a stream, and the largest. */
+/** The sizes include small frames that share a message, one that exceeds the stream window, and the maximum. */
 const SIZES: readonly number[] = [1, 200, 4_096, 4_097, 70_000, 3, PEER_FRAME_BYTES_MAX - 5, 2];
 const asIs = (bytes: Buffer): Buffer => bytes;
 const now = (): number => performance.now();
-/** For a sender that never finds its peer silent, however busy the machine is. */
+/** A frozen clock, so that a sender never times out its peer, however busy the machine is. */
 const stopped = (): number => 0;
 
 function frameOf(size: number, at: number): Uint8Array {
@@ -30,7 +30,7 @@ function assertAll(frames: readonly Uint8Array[]): void {
 }
 
 describe('links between nodes', () => {
-  it('carry frames of all sizes in order, those too that may wait', async () => {
+  it('deliver frames of all sizes in order, including frames that may be delayed', async () => {
     const frames: Uint8Array[] = [];
     const { promise, resolve } = deferred();
     const frame = (bytes: Uint8Array): void => {
@@ -44,7 +44,7 @@ describe('links between nodes', () => {
     assertAll(frames);
   });
 
-  it('go to a released node', async () => {
+  it('can send to a node from an earlier release', async () => {
     const server = new Server({
       'grpc.max_receive_message_length': PEER_FRAME_BYTES_MAX,
     });
@@ -87,7 +87,7 @@ describe('links between nodes', () => {
     await sender[Symbol.asyncDispose]();
   });
 
-  it('come from a released node, which hears an echo', async () => {
+  it('can receive from a node from an earlier release, which gets an echo', async () => {
     const { promise, resolve } = deferred();
     await using receiver = new PeerLinks({ frame: () => resolve(), unreachable: () => undefined }, now);
     const { port } = await receiver.listen({ host: '127.0.0.1', port: 0 });

@@ -1,4 +1,4 @@
-/** Whether a kernel refuses: on real sockets, at an address of the loopback that no other test uses. */
+/** Tests the detection of refused ports on real sockets, at a loopback address that no other test uses. */
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -12,7 +12,7 @@ import type { StreamId } from '../../../src/model/ids.ts';
 const HOST: string = process.platform === 'darwin' ? '127.0.0.1' : '127.83.12.7';
 const bytes = Uint8Array.of(0);
 
-test('a port is refused only when neither UDP nor TCP is open there', async () => {
+test('a port counts as refused only if it is closed for both UDP and TCP', async () => {
   const server = createServer((socket) => socket.on('error', () => undefined).destroy()).listen(0, HOST);
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
@@ -28,11 +28,11 @@ test('a port is refused only when neither UDP nor TCP is open there', async () =
   assert.equal(await isPortRefused({ to, bytes }, '127.0.0.1'), true);
 });
 
-test('an address that cannot be used is no refusal', async () => {
+test('an unusable address does not count as a refusal', async () => {
   assert.equal(await isPortRefused({ to: { host: HOST, port: 9 }, bytes }, '192.0.2.1'), false);
 });
 
-test('the end of a held stream is told without asking what listens there', async () => {
+test('the close of a held stream is reported without probing the port', async () => {
   let connections = 0;
   const server = createServer((socket) => {
     connections += 1;

@@ -14,7 +14,7 @@ describe('printable', () => {
     assert.equal(printable('zoë 名前 \\x0a'), 'zoë 名前 \\x0a');
   });
 
-  it('keeps the value of JSON', () => {
+  it('preserves the value of JSON text', () => {
     const value = { 'a\u009b': ['\u007f\u202e\n'] };
     const json = printableJson(JSON.stringify(value));
     assert.equal(printable(json), json);
@@ -27,7 +27,7 @@ describe('shellWord', () => {
     for (const word of ['n1', 'a=b', '10.0.0.1:7946', '/srv/data']) assert.equal(shellWord(word), word);
   });
 
-  it('uses double quotes where POSIX shells, cmd.exe and PowerShell read them alike', () => {
+  it('uses double quotes where POSIX shells, cmd.exe and PowerShell interpret them the same way', () => {
     for (const text of ['', 'a b', "it's", '=ls', '~', '@a', 'a,b', 'R&D', '[::1]:7946', 'C:\\Users\\Zoë Smith\\n1'])
       assert.equal(shellWord(text), `"${text}"`);
   });

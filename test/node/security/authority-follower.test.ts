@@ -1,4 +1,7 @@
-/** The certificate authority of three nodes is exchanged: their identities, renewals and management ports are real, gossip and store are not. */
+/**
+ * Tests rotating the CA of three nodes. Their identities, renewals and management ports are real, while gossip and the
+ * store are fakes.
+ */
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { connectManagement, type ManagementClient } from '../../../src/client.ts';
@@ -27,7 +30,7 @@ interface TestNode extends ServedNode {
   readonly identity: CurrentIdentity;
   readonly keys: AuthorityKeys;
   readonly cluster: { readonly gossipKeys: readonly Uint8Array[] };
-  /** From then on it takes part. */
+  /** Makes the node start taking part in the rotation. */
   follow(): void;
 }
 
@@ -56,7 +59,7 @@ async function start(id: string, kind: NodeKind): Promise<void> {
       gossip();
     },
   });
-  // Of the core, which has the keys for gossip.
+  // A fake of the core, which holds the gossip keys.
   const cluster = { gossipKeys: [FORMER_KEY] as readonly Uint8Array[] };
   const request = ({ keys: changed }: { keys: readonly Uint8Array[] }, answered: (outcome: object) => void): void => {
     cluster.gossipKeys = changed;
@@ -103,7 +106,7 @@ async function start(id: string, kind: NodeKind): Promise<void> {
   nodes.set(id, { ...served, identity, keys, cluster, follow });
 }
 
-/** Repeats a step of the exchange after each change of tags, until nobody is waited for but `late`. */
+/** Retries a step of the rotation after each tag change, until it is waiting for no node other than `late`. */
 async function advance(
   client: ManagementClient,
   phase: string,
@@ -128,8 +131,8 @@ after(async () => {
   for (const close of open.reverse()) await close();
 });
 
-describe('an exchange of the certificate authority', { timeout: 120_000 }, () => {
-  it('waits for every node in each phase, keeps credentials valid until the former one is dropped, and ends them then', async () => {
+describe('a CA rotation', { timeout: 120_000 }, () => {
+  it('waits for every node in each phase, and keeps old credentials valid exactly until the old CA is dropped', async () => {
     for (const [id, kind] of Object.entries(ROLES)) await start(id, kind);
     gossip();
     const former = ours.user('root').material;

@@ -14,8 +14,8 @@ const dataDir = tempDir('renewal');
 const config = { ...resolveNodeConfig({ interface: '127.0.0.1' }), secure: true };
 const clock = { logger: new KeptLog(), now: Date.now };
 
-describe('the certificate of a voter', () => {
-  it('is renewed at half of its life, again and again, by another key, and kept', async () => {
+describe('a voter’s certificate', () => {
+  it('is renewed with a new key and saved each time that half of its lifetime has passed', async () => {
     const { signal } = new AbortController();
     const start = {
       config,

@@ -14,8 +14,8 @@ function nodeWith(identity: TlsIdentity | undefined): Promise<ServedNode> {
   return serve(new FakeNodeHandle(fakeView({ id: 'n9' })), identity && { identity });
 }
 
-describe('a second cluster of the same name', () => {
-  it('is named once with what to do, secured or not; a node of the own cluster is none', async () => {
+describe('a second cluster with the same name', () => {
+  it('is reported once with a suggested fix, whether or not it is secured, and a node of the same cluster is not', async () => {
     const nodes = await Promise.all([
       nodeWith(new TestAuthority().node('n9')),
       nodeWith(undefined),
@@ -25,7 +25,7 @@ describe('a second cluster of the same name', () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const identity = ours.node('n1');
     using clusters = new ForeignClusters({ handle, identity, logger: log, now: Date.now, patienceMs: 0 });
-    // The timers of the watch keep no process alive.
+    // The watcher's timers do not keep the process alive.
     const patience = setTimeout(() => assert.fail('the clusters were not noticed'), 60_000);
     const endpoints = nodes.map(({ server }) => server.endpoint);
     const bothNamed = new Promise<void>((resolve) => {
@@ -55,7 +55,7 @@ describe('a second cluster of the same name', () => {
     assert.equal(log.lines.length, 2);
   });
 
-  it('becomes a process warning when the application has no logger', async (t) => {
+  it('is reported as a process warning when the application has no logger', async (t) => {
     const { server } = await nodeWith(new TestAuthority().node('n9'));
     t.after(() => server.close());
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));

@@ -13,7 +13,7 @@ import { FakeAuthStore } from '../../servers/management/fake-auth-store.ts';
 const open: ServedNode[] = [];
 after(() => Promise.all(open.map(({ server }) => server.close())));
 
-/** A node of a cluster, and a token for it. */
+/** Starts a node of a new cluster, and returns its address and a join token. */
 async function cluster(): Promise<{ readonly address: string; readonly token: string }> {
   const ours = new TestAuthority();
   const store = new FakeAuthStore();
@@ -35,13 +35,13 @@ function joinOf(token: string, join: readonly string[], change: Partial<TokenJoi
 }
 
 describe('a node with a token', () => {
-  it('takes its certificate from the first node that answers for the cluster of the token', async () => {
+  it('gets its certificate from the first responding node of the token’s cluster', async () => {
     const [wanted, other] = [await cluster(), await cluster()];
     const { clusterName, authority } = await joinByToken(joinOf(wanted.token, [other.address, wanted.address]));
     assert.deepEqual([clusterName, authority !== undefined], ['clusterfunk', true]);
   });
 
-  it('ends its start when it is refused, and when all whom it knows are of another cluster', async () => {
+  it('fails to start if it is rejected, or if all known nodes belong to another cluster', async () => {
     const [wanted, other] = [await cluster(), await cluster()];
     const refused = (join: TokenJoin, text: RegExp): Promise<void> =>
       assert.rejects(joinByToken(join), (error) => error instanceof ConfigError && text.test(error.message));
@@ -50,7 +50,7 @@ describe('a node with a token', () => {
     await refused({ ...join, subject: { ...join.subject, clusterName: 'shop' } }, /--cluster-name clusterfunk$/);
   });
 
-  it('says what it waits for, and waits until the node is stopped', async () => {
+  it('reports what it is waiting for, and keeps waiting until it is stopped', async () => {
     const stop = new AbortController();
     const logger = new KeptLog();
     logger.log = (_level, _event, fields) => stop.abort(new Error(String(fields['text'])));

@@ -8,7 +8,7 @@ import { FunkNode } from '../../../src/node/library/funk-node.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
-test('with --tls, a certificate and a key, management speaks TLS, and the other ports do not', async () => {
+test('with --tls, a certificate and a key, only the management port uses TLS', async () => {
   const folder = tempDir('tls');
   const ours = new TestAuthority();
   const { certificate, key } = ours.node('n1').material;

@@ -40,8 +40,8 @@ async function refused(start: SecurityStart, text: RegExp): Promise<void> {
   await assert.rejects(openSecurity(start), (error) => error instanceof ConfigError && text.test(error.message));
 }
 
-describe('the identity of a node', () => {
-  it('is made once for a new cluster, and read at later starts, with or without the option', async () => {
+describe('a node’s identity', () => {
+  it('is created once for a new cluster, and loaded on later starts with or without the option', async () => {
     const first = await openSecurity(startOf('made'));
     const [own] = first?.identity.material.certificate.split(/(?<=END CERTIFICATE-----\n)/) ?? [];
     assert.match(new X509Certificate(own ?? '').subjectAltName ?? '', /\/node\/voter\/n1,/);
@@ -55,7 +55,7 @@ describe('the identity of a node', () => {
     assert.equal(await openSecurity(startOf('plain', { config: settings })), undefined);
   });
 
-  it('is in files that nobody else can read; a start closes them again, and says so', {
+  it('is stored in private files, and startup restores their permissions and logs it', {
     skip: skipOnWindows('file modes'),
   }, async () => {
     await openSecurity(startOf('open'));
@@ -68,11 +68,11 @@ describe('the identity of a node', () => {
     assert.match(JSON.stringify(log.lines), /other users of this machine could read or write it/);
   });
 
-  it('is made for the cluster that the node has data of, and waits there for the other nodes', async () => {
+  it('is created for the cluster that the node already has data for, and waits for the other nodes', async () => {
     const clusterId = 'c'.repeat(22) as ClusterId;
     const alone = await openSecurity(startOf('alone', { clusterId, isOnlyVoter: true }));
     assert.deepEqual([alone?.config.bootstrap, alone?.isUnfinished, alone?.identity.plain], [false, true, 'refused']);
-    // As it is started every day.
+    // These are the options that the node is normally started with.
     const config = { ...settings, secure: true, join: ['127.0.0.1:1'], bootstrapExpect: 3 };
     const again = async (): Promise<readonly unknown[]> => {
       const { identity, config: used } = (await openSecurity(startOf('running', { clusterId, config }))) ?? {};
@@ -91,7 +91,7 @@ describe('the identity of a node', () => {
     assert.deepEqual(await again(), ['refused', true, true]);
   });
 
-  it('is signed anew when it has ended, by a node that has the authority', async () => {
+  it('is reissued after it has expired if the node has the CA key', async () => {
     const first = await openSecurity(startOf('ended'));
     const now = (): number => Date.now() + 200 * DAY_MS;
     const second = await openSecurity(startOf('ended', { now }));
@@ -99,7 +99,7 @@ describe('the identity of a node', () => {
     assert.deepEqual(new IdentityFolder(join(base, 'ended')).read()?.material, second?.identity.material);
   });
 
-  it('waits for a clock that is not set, and says so', async () => {
+  it('waits for the clock to be set, and logs that it is waiting', async () => {
     await openSecurity(startOf('clock'));
     let now = 60_000;
     const said: string[] = [];
@@ -112,7 +112,7 @@ describe('the identity of a node', () => {
     assert.match(said.join(), /^this machine's clock shows 1970-01-01T.* waiting until the clock is set$/);
   });
 
-  it('is usable at once after a clock that was three days ahead is corrected', async () => {
+  it('is usable immediately after a clock that was three days ahead is corrected', async () => {
     await openSecurity(startOf('ahead', { now: () => Date.now() + 3 * DAY_MS }));
     const security = await openSecurity(startOf('ahead', { signal: AbortSignal.abort() }));
     const chain = certificatesIn(security?.identity.material.certificate ?? '');
@@ -122,14 +122,14 @@ describe('the identity of a node', () => {
     );
   });
 
-  it('names the remedy when the CA is not valid yet by a plausible clock', async () => {
+  it('suggests a fix when the clock is plausible but the CA is not valid yet', async () => {
     await openSecurity(startOf('far-ahead', { now: () => Date.now() + 1_000 * DAY_MS }));
     const logger = new KeptLog();
     await assert.rejects(openSecurity(startOf('far-ahead', { logger, signal: AbortSignal.abort() })), /abort/);
     assert.match(JSON.stringify(logger.lines), /a clock was ahead: wait until \d{4}-.*, or stop all nodes, move tls\//);
   });
 
-  it('is refused with what to do when it does not fit', async () => {
+  it('is rejected with a suggested fix when it does not match the configuration', async () => {
     await openSecurity(startOf('other'));
     const token = newToken(new TestAuthority().authority.certificate).text;
     await refused(

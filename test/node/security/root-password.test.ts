@@ -1,4 +1,4 @@
-/** The password that a node finds in its data directory. */
+/** Tests resetting the root password through a file in the node's data directory. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
@@ -9,7 +9,7 @@ import { takeRootPassword } from '../../../src/node/security/root-password.ts';
 import { Users } from '../../servers/access/users.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
-test('root gets it, and may do everything again; the file is gone', async () => {
+test('root gets the password from the file and regains all permissions, and the file is deleted', async () => {
   const users = new Users();
   await users.enforce();
   const access = users.node();

@@ -21,7 +21,7 @@ after(() => {
 });
 const config = { ...resolveNodeConfig({ interface: '127.0.0.1' }), secure: true };
 
-/** Resolves with the credential that the log names. */
+/** Resolves with the path of the credential that the log reports. */
 async function secured(name: string, store: FakeAuthStore, leader: string | undefined): Promise<string> {
   const { signal } = new AbortController();
   const lines = new KeptLog();
@@ -54,8 +54,8 @@ async function secured(name: string, store: FakeAuthStore, leader: string | unde
   return credential;
 }
 
-describe('a cluster that was created secured', () => {
-  it('has the user root and enforces users once there is a leader, and the credential is where funkctl looks', async () => {
+describe('a cluster that is secured from creation', () => {
+  it('adds the root user and enables authentication once there is a leader, and saves the credential where funkctl looks', async () => {
     process.env['XDG_CONFIG_HOME'] = join(base, 'config');
     const store = new FakeAuthStore();
     const path = await secured('first', store, undefined);
@@ -65,7 +65,7 @@ describe('a cluster that was created secured', () => {
     assert.deepEqual([isEnabled, users.map(({ name, roles }) => [name, roles])], [true, [['root', ['root']]]]);
   });
 
-  it('is completed after a crash in between; a service without a home keeps the credential with its data', async () => {
+  it('finishes its setup after a crash, and saves the credential in the data directory if there is no home directory', async () => {
     writeFileSync(join(base, 'file'), '');
     process.env['XDG_CONFIG_HOME'] = join(base, 'file');
     const store = new FakeAuthStore();

@@ -14,16 +14,16 @@ import { tempDir } from '../../support/temp-dir.ts';
 
 const authority = new TestAuthority();
 
-/** Nodes that see each other's tags at once. */
+/** A set of nodes that see each other's tags immediately. */
 class Cluster {
   readonly rounds: Map<string, SecureRounds> = new Map();
   readonly identities: Map<string, CurrentIdentity> = new Map();
-  /** Each change with the node that made it. */
+  /** Each change, with the node that made it. */
   readonly steps: string[] = [];
   readonly #handles: FakeNodeHandle[] = [];
   #members: MemberView[] = [];
 
-  /** `round`: undefined for a node without a certificate. */
+  /** Adds a node. `round` is undefined for a node without a certificate. */
   add(id: string, round: PlainConnections | undefined, status: MemberStatus = 'alive'): void {
     const tags = new Map([[TAG_ROLE, 'voter'], ...(round === undefined ? [] : [[TAG_PLAIN, round] as const])]);
     this.#members = [...this.#members.filter(({ name }) => name !== id), { ...fakeMember({ name: id }), status, tags }];
@@ -59,10 +59,10 @@ class Cluster {
   }
 }
 
-describe('a running cluster that is secured', () => {
+describe('securing a running cluster', () => {
   const { signal } = new AbortController();
 
-  it('goes on together, and only when every node has a certificate', async () => {
+  it('advances all nodes together, and only when every node has a certificate', async () => {
     const cluster = new Cluster();
     cluster.add('a', 'sent');
     cluster.add('b', undefined);
@@ -80,7 +80,7 @@ describe('a running cluster that is secured', () => {
     cluster.add('c', 'sent');
     assert.deepEqual([first.notReady, cluster.steps], [[], []]);
     await first.finish(signal);
-    // Nobody refuses connections without TLS before all use it.
+    // No node rejects plain connections until all nodes use TLS.
     assert.deepEqual(cluster.steps.slice(0, 3).sort(), ['a accepted', 'b accepted', 'c accepted']);
     assert.deepEqual(cluster.steps.slice(3).sort(), ['a refused', 'b refused', 'c refused']);
     assert.deepEqual(
@@ -90,7 +90,7 @@ describe('a running cluster that is secured', () => {
     await assert.rejects(first.finish(signal), /already secured/);
   });
 
-  it('waits no longer than who asked, and goes on when a node that held it up is back', async () => {
+  it('waits no longer than its caller, and continues when a node that blocked it is back', async () => {
     const cluster = new Cluster();
     cluster.add('a', 'accepted');
     cluster.add('b', 'sent');
@@ -104,7 +104,7 @@ describe('a running cluster that is secured', () => {
     assert.equal(cluster.identities.get('c')?.plain, 'refused');
   });
 
-  it('is remembered by its nodes', () => {
+  it('persists its progress on each node', () => {
     const folder = tempDir('rounds');
     keepRound(folder, 'refused');
     assert.equal(keptRound(folder), undefined, 'it was created secured');

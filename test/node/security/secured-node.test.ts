@@ -1,4 +1,4 @@
-/** All ports of a secured node, on real sockets. */
+/** Tests all ports of a secured node on real sockets. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
@@ -23,10 +23,13 @@ import { TestAuthority } from '../../io/tls/test-authority.ts';
 
 const ours = new TestAuthority();
 const dataDir = tempDir('ports');
-// The node leaves a credential of the user `root` there.
+// The node saves a credential for the user `root` in this directory.
 process.env['XDG_CONFIG_HOME'] = dataDir;
 
-/** The first bytes that a port answers to a request of HTTP; empty when it closes the connection. */
+/**
+ * Returns the first bytes of a port's response to an HTTP request, or an empty string if the port closes the
+ * connection.
+ */
 async function answer(at: Endpoint, client: SecureConnect, path: string): Promise<string> {
   const socket = client.socket(at, 'http/1.1');
   socket.write(`GET ${path} HTTP/1.1\r\nHost: n1\r\nConnection: close\r\n\r\n`);
@@ -39,7 +42,7 @@ async function answer(at: Endpoint, client: SecureConnect, path: string): Promis
   return text;
 }
 
-/** What a port answers to a client with these credentials: a status of gRPC, or one of HTTP. */
+/** For each port, a function that returns the gRPC or HTTP status that the given client receives. */
 const ASKED: Readonly<Record<string, (at: Endpoint, client: SecureConnect) => Promise<number>>> = {
   'ep.clusterfunk.management': (at, client) => grpcStatus(at, client, '/funk.v1.Node/GetStatus'),
   'ep.serf': (at, client) => grpcStatus(at, client, '/funk.v1.Node/GetStatus'),
@@ -63,13 +66,13 @@ function grpcStatus(at: Endpoint, client: SecureConnect, path: string): Promise<
 }
 
 describe('a secured node', () => {
-  it('opens the RPC of the Serf agent only with a key', async () => {
+  it('enables the Serf agent RPC only with an auth key', async () => {
     const settings = { bootstrap: true, inMemory: true, interface: '127.0.0.1', serfRpcAddr: '127.0.0.1:0' };
     const node = new LocalNode({ ...resolveNodeConfig(settings), secure: true }, { onEvent: () => undefined });
     await assert.rejects(node.start(), /serf-rpc-addr: .* set serf-rpc-auth/);
   });
 
-  describe('at its ports', () => {
+  describe('on its ports', () => {
     let node: FunkNode;
     const at = (tag: string): Endpoint => node.view().endpoints.get(tag) ?? assert.fail(tag);
 
@@ -95,13 +98,13 @@ describe('a secured node', () => {
       });
       await node.start();
       await isSecured;
-      // The node loads what answers with the first connection, which may take longer than a look at a port waits.
+      // The node loads its request handlers on the first connection, which can take longer than a port probe waits.
       const root = new SecureConnect({ plain: 'refused', material: ours.user('root').material });
       await grpcStatus(at('ep.clusterfunk.management'), root, '/funk.v1.Node/GetStatus');
     });
     after(() => node.stop());
 
-    it('says to clients without TLS that it speaks TLS, and to all which port it is', async () => {
+    it('tells clients without TLS that it uses TLS, and identifies each port to any client', async () => {
       const kinds = {
         'ep.raft': 'raft',
         'ep.clusterfunk.management': 'management',
@@ -114,7 +117,7 @@ describe('a secured node', () => {
       }
     });
 
-    it('gives the application its certificate, by which others know its servers', async () => {
+    it('gives the application its certificate, so that others can authenticate the application’s servers', async () => {
       const server = createServer(node.tls ?? assert.fail('it is secured'), (_request, response) =>
         response.end('served'),
       );
@@ -133,7 +136,7 @@ describe('a secured node', () => {
       }
     });
 
-    it('lets nobody on the wire read keys, values, users, or what nodes say to each other', async () => {
+    it('exposes no keys, values, users or peer messages on the wire', async () => {
       const credentials = ours.user('root').material;
       const [secretKey, secret] = ['key-of-wolf-and-goat', 'Rumpelstilzchen'];
       const tagged = ['ep.clusterfunk.management', 'ep.client', 'ep.http', 'ep.raft'] as const;
@@ -171,10 +174,10 @@ describe('a secured node', () => {
       }
     });
 
-    it('does nothing for those without a valid credential', async () => {
+    it('rejects clients without a valid credential', async () => {
       const { authorities, domain, ...root } = ours.user('root').material;
       const foreign = new TestAuthority(ours.domain);
-      // 401 and 16 are "who are you?", for which etcd has 3 when nothing is shown; 0 is well.
+      // HTTP 401 and gRPC 16 mean unauthenticated, for which etcd returns 3 if no credential is presented. 0 means OK.
       const table: Readonly<Record<string, readonly [ClientMaterial, ...(readonly number[])]>> = {
         nothing: [{ authorities, domain }, 16, 16, 3, 16, 401],
         'a certificate of others': [{ ...foreign.user('root').material, authorities }, 16, 16, 3, 16, 401],

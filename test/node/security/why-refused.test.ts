@@ -22,7 +22,7 @@ async function nodeWith(identity: CurrentIdentity): Promise<Endpoint> {
   return node.server.endpoint;
 }
 
-it('a node that nobody takes is told whether it was removed, or the authority was exchanged while it was away', async () => {
+it('a rejected node learns whether it was removed or the CA was rotated while it was away', async () => {
   const { material } = ours.node('n2');
   const why = (at: Endpoint): Promise<string | undefined> => whyRefused([at], material, new AbortController().signal);
   const present = ours.node('n1');

@@ -1,4 +1,7 @@
-/** Who asks in another thread whether a shard is served is never told yes when the node itself would say no. docs/ownership.md 1, 3. */
+/**
+ * Tests that a caller in another thread is never told that a shard is served when the node itself would say that it is
+ * not. See docs/ownership.md 1 and 3.
+ */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
@@ -15,7 +18,7 @@ import {
 import type { WriterData } from './programs/shared-ownership-writer.ts';
 
 const SHARD = 7 as ShardId;
-/** The wall clock at monotonic 0. */
+/** The wall clock time at monotonic time 0. */
 const AHEAD = 1_700_000_000_000;
 
 class HandClock implements Clock {
@@ -41,7 +44,7 @@ interface Rig {
   publish(change?: { until?: number; epochs?: readonly number[]; isStopped?: boolean; ahead?: number }): void;
 }
 
-/** A node of ten shards that serves what `epochs` says, under a lease until 1,900. */
+/** Creates a node with ten shards that serves those given by `epochs`, under a lease that expires at 1,900. */
 function rig(): Rig {
   const clock = new HandClock();
   const memory = ownershipMemory();
@@ -72,12 +75,12 @@ function rig(): Rig {
   };
 }
 
-describe('ownership shown to another thread', () => {
-  it('is none before anything was shown', () => {
+describe('ownership as seen from another thread', () => {
+  it('is absent before anything is published', () => {
     assert.equal(rig().reader.owns(SHARD), undefined);
   });
 
-  it('ends with the lease by the clock of whoever asks, when no word comes from the node any more', () => {
+  it('expires with the lease by the caller’s clock when the node stops publishing', () => {
     const { clock, reader, publish } = rig();
     publish();
     assert.deepEqual(reader.owns(SHARD), { shard: 7, epoch: 5 });
@@ -89,21 +92,21 @@ describe('ownership shown to another thread', () => {
     assert.deepEqual(reader.owns(SHARD), { shard: 7, epoch: 5 });
   });
 
-  it('ends earlier by what the wall clock jumped ahead: a suspended guest', () => {
+  it('expires earlier by the size of a forward wall clock jump, as after a VM suspension', () => {
     const { clock, reader, publish } = rig();
     publish();
     clock.jumped = 800;
     assert.deepEqual(reader.owns(SHARD), { shard: 7, epoch: 5 });
     clock.jumped = 910;
     assert.equal(reader.owns(SHARD), undefined);
-    // The node has seen the jump and taken it off the lease itself.
+    // The node has seen the jump and subtracted it from the lease itself.
     publish({ ahead: AHEAD + 910, until: 1_900 - 910 });
     assert.equal(reader.owns(SHARD), undefined);
     publish({ until: 1_850 });
     assert.deepEqual(reader.owns(SHARD), { shard: 7, epoch: 5 });
   });
 
-  it('follows what is lost and gained, shard by shard, and its fencing token', () => {
+  it('tracks each shard that is lost or gained, and its fencing token', () => {
     const { reader, publish } = rig();
     publish();
     publish({ epochs: [5, 5, 5, 5, 5, 5, 5, 0, 2 ** 40 + 1, 5] });
@@ -114,21 +117,21 @@ describe('ownership shown to another thread', () => {
     assert.equal(reader.owns(8 as ShardId), undefined);
   });
 
-  it('is none of what is no shard', () => {
+  it('is absent for an invalid shard', () => {
     const { reader, publish } = rig();
     publish();
     for (const shard of [-1, 10, 1.5, Number.NaN, 65_535, 2 ** 40, Number.POSITIVE_INFINITY])
       assert.equal(reader.owns(shard as ShardId), undefined, String(shard));
   });
 
-  it('is none once the node has stopped', () => {
+  it('is absent once the node has stopped', () => {
     const { reader, publish } = rig();
     publish();
     publish({ isStopped: true });
     assert.equal(reader.owns(SHARD), undefined);
   });
 
-  it('is marked from before a question until the turn that asked is over, so that what it began may end', async () => {
+  it('is marked as in use from just before a check until the caller’s turn ends, so that its work can finish', async () => {
     const memory = ownershipMemory();
     const writer = new OwnershipWriter(memory);
     const reader = new OwnershipReader(memory, new HandClock());
@@ -144,7 +147,7 @@ describe('ownership shown to another thread', () => {
     assert.equal(writer.isAsking, true);
   });
 
-  it('never mixes two instants, however fast they follow each other', { timeout: 60_000 }, async () => {
+  it('never mixes two updates, however quickly they follow each other', { timeout: 60_000 }, async () => {
     const memory = ownershipMemory();
     const stop = new SharedArrayBuffer(4);
     const data: WriterData = { memory, stop, shardCount: 8 };
@@ -164,7 +167,7 @@ describe('ownership shown to another thread', () => {
     Atomics.store(new Int32Array(stop), 0, 1);
     const [writes] = (await ended) as [number];
     assert.equal(mixed, undefined, 'a lease goes with odd epochs only');
-    // On a busy machine the two take turns more than they meet.
+    // The threshold is low because on a busy machine the two threads mostly alternate rather than run in parallel.
     assert.ok(seen.size >= 5, `saw ${seen.size} of ${writes} writes`);
   });
 });

@@ -6,7 +6,7 @@ import { ThreadClock } from '../../../src/node/thread/thread-clock.ts';
 /** Two threads whose clocks differ by `offsetMs`. The node's thread took 300 ms to start. */
 class Threads {
   nowMs = 1_000;
-  /** Each way. Undefined if the node's thread does not respond. */
+  /** The one-way latency, or undefined if the node's thread does not respond. */
   latencyMs: number | undefined = 0.25;
   calls = 0;
   readonly clock: ThreadClock;
@@ -19,7 +19,7 @@ class Threads {
     this.clock = new ThreadClock(own, () => this.#read(), first, runtime);
   }
 
-  /** How far the estimate is ahead of the node's clock. */
+  /** Returns how far the estimate is ahead of the node's clock. */
   error(): number {
     return this.clock.monotonic() - (this.nowMs + this.#offsetMs);
   }
@@ -32,7 +32,7 @@ class Threads {
   }
 }
 
-describe('the clock of the node, read from the application', () => {
+describe('the node’s clock, as read by the application', () => {
   it('is exact in Node.js, and never calls the node', () => {
     const threads = new Threads(0, 'Node.js');
     assert.deepEqual([threads.error(), threads.calls], [0, 0]);
@@ -53,7 +53,7 @@ describe('the clock of the node, read from the application', () => {
     }
   });
 
-  it('is never behind and never goes back while the node is silent or slow, and becomes precise afterwards', () => {
+  it('never lags or goes backward while the node is unresponsive or slow, and becomes precise afterward', () => {
     const threads = new Threads(-700, 'Bun');
     let previous = Number.NEGATIVE_INFINITY;
     for (const latencyMs of [undefined, 40, 20, 0.25, 0.25]) {

@@ -1,4 +1,7 @@
-/** What a node tells an application that does not listen: in order, within limits, and nothing is left out unsaid. */
+/**
+ * Tests the queue of notifications for an application that is not reading them. They stay in order and within limits,
+ * and every dropped notification is reported.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LogIndex, ShardId } from '../../../src/model/ids.ts';
@@ -8,9 +11,9 @@ import { ThreadEventReader, ThreadEventQueue } from '../../../src/node/thread/th
 
 interface Rig {
   readonly queue: ThreadEventQueue;
-  /** On the way; nothing has been taken. */
+  /** The messages that have been posted but not yet received. */
   readonly posted: FromThread[];
-  /** The application takes all that comes, until nothing comes any more. */
+  /** Receives messages, as the application does, until no more arrive. */
   takeAll(): FromThread[];
 }
 
@@ -44,8 +47,8 @@ function texts(notices: readonly FromThread[]): string[] {
   });
 }
 
-describe('the queue of a node in a thread of its own', () => {
-  it('passes on at once, in order, as long as the application keeps up', () => {
+describe('the event queue of a node in its own thread', () => {
+  it('delivers events immediately and in order as long as the application keeps up', () => {
     const { queue, posted, takeAll } = rig();
     for (let i = 0; i < 5_000; i++) {
       queue.sendEvent(warning(i));
@@ -55,7 +58,7 @@ describe('the queue of a node in a thread of its own', () => {
     assert.equal(queue.seq, 5_000);
   });
 
-  it('keeps what comes during a stall, and brings it afterwards in order', () => {
+  it('buffers events during a stall, and delivers them in order afterward', () => {
     const { queue, posted, takeAll } = rig();
     for (let i = 0; i < 8_000; i++) queue.sendEvent(warning(i));
     queue.send({ kind: 'answer', id: 1, value: undefined });
@@ -66,7 +69,7 @@ describe('the queue of a node in a thread of its own', () => {
     assert.deepEqual(texts(takeAll()), ['8000']);
   });
 
-  it('forgets the oldest of too many and says how many, but never an answer', () => {
+  it('drops the oldest events on overflow and reports how many, but never drops a response', () => {
     const { queue, takeAll } = rig();
     for (let i = 0; i < 1_000; i++) queue.sendEvent(warning(i));
     queue.send({ kind: 'answer', id: 1, value: undefined });
@@ -78,7 +81,7 @@ describe('the queue of a node in a thread of its own', () => {
     assert.ok(forgotten?.event.kind === 'eventsForgotten');
     assert.equal(events.length - 1 + forgotten.event.count, 31_001);
     assert.ok(events.length < 12_000, `${events.length} were kept`);
-    // Numbers rise, and no number is told twice: who counts from one on misses nothing that was kept.
+    // Sequence numbers are strictly increasing, so a consumer that resumes from one of them misses no retained event.
     const numbers = events.map(({ seq }) => seq);
     assert.deepEqual(
       numbers,
@@ -89,7 +92,7 @@ describe('the queue of a node in a thread of its own', () => {
     assert.equal(texts(told).at(-1), 'stopped');
   });
 
-  it('counts an event that names many shards as many', () => {
+  it('weighs an event by the number of shards that it lists', () => {
     const { queue, posted, takeAll } = rig();
     const shards = Array.from({ length: 10_000 }, (_, shard) => shard as ShardId);
     const started = { kind: 'shardsStarted', shards, from: [], isResumed: false } as const;
@@ -101,7 +104,7 @@ describe('the queue of a node in a thread of its own', () => {
     assert.ok(forgotten.some((event) => event.kind === 'eventsForgotten' && event.count + told.length - 1 === 1_000));
   });
 
-  it('counts lines of the log that were forgotten, too', () => {
+  it('also counts dropped log lines', () => {
     const { queue, takeAll } = rig();
     const line = { kind: 'log', components: ['http'], level: 'info', event: 'seen', fields: {} } as const;
     for (let i = 0; i < 20_000; i++) queue.send(line);
@@ -111,7 +114,7 @@ describe('the queue of a node in a thread of its own', () => {
     assert.equal(Number(said.fields['count']) + told.length - 1, 20_000);
   });
 
-  it('takes back a release that nobody has heard of when a newer one is there', () => {
+  it('withdraws an undelivered release when a newer one arrives', () => {
     const { queue, posted } = rig();
     for (let i = 0; i < 1_100; i++) queue.sendEvent(warning(i));
     const release = (id: number): FromThread => ({
@@ -129,7 +132,7 @@ describe('the queue of a node in a thread of its own', () => {
     assert.equal(length, 0);
   });
 
-  it('sends a payload without the packet that it came in', () => {
+  it('sends a payload without the rest of the packet that it arrived in', () => {
     const { queue, takeAll } = rig();
     const packet = new Uint8Array(65_536).fill(7);
     const payload = packet.subarray(100, 104);

@@ -1,4 +1,4 @@
-/** Errors that cross a thread are what they were. */
+/** Tests that errors keep their identity when they cross a thread boundary. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { FunkError } from '../../../src/base/errors.ts';
@@ -14,8 +14,8 @@ function across(error: unknown): Error {
   return errorFrom(structuredClone(failureOf(error)), KNOWN);
 }
 
-describe('an error that crosses a thread', () => {
-  it('keeps class, code, message, stack and fields', () => {
+describe('an error that crosses a thread boundary', () => {
+  it('keeps its class, code, message, stack and fields', () => {
     const sent = [
       new ConfigError(['tag: no', 'join: no']),
       new NotLeaderError('n2' as NodeId),
@@ -32,7 +32,7 @@ describe('an error that crosses a thread', () => {
     }
   });
 
-  it('keeps code and exit code when its class is not known there, and what the system said', () => {
+  it('keeps its code, exit code and system error when the receiving thread does not know its class', () => {
     const cause = Object.assign(new Error('bind EADDRINUSE 127.0.0.1:7946'), { code: 'EADDRINUSE', port: 7946 });
     const error = new EndpointUnusableError('serf-endpoint', { host: '127.0.0.1', port: 7946 }, cause);
     const come = across(error);
@@ -44,7 +44,7 @@ describe('an error that crosses a thread', () => {
     assert.equal((come.cause as Error).message, 'bind EADDRINUSE 127.0.0.1:7946');
   });
 
-  it('is a plain error when it was one, whatever was thrown and whatever it carries', () => {
+  it('stays a plain error if it was one, whatever value was thrown and whatever fields it has', () => {
     const odd = Object.assign(new TypeError('odd'), { callback: () => 1, socket: { destroy: () => 2 } });
     assert.deepEqual([across(odd).name, across(odd).message], ['TypeError', 'odd']);
     assert.equal(across(odd) instanceof FunkError, false);

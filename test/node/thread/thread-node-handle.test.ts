@@ -7,7 +7,7 @@ import { ThreadNodeHandle } from '../../../src/node/thread/thread-node-handle.ts
 import { ViewSender } from '../../../src/node/thread/thread-view.ts';
 import { fakeView } from '../../fake-node-handle.ts';
 
-it('a write that is in progress when the thread ends has an unknown outcome', async () => {
+it('a write that is in progress when the thread exits has an unknown outcome', async () => {
   const memory = { ownership: new SharedArrayBuffer(1_024) } as unknown as ThreadMemory;
   const readings = { view: new ViewSender().answer(fakeView({ id: 'n1' }), 0), stats: {} } as LastReadings;
   const handle = new ThreadNodeHandle(

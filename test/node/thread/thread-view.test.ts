@@ -1,4 +1,4 @@
-/** A view that goes to another thread in parts is the view. */
+/** Tests that a view that is sent to another thread incrementally equals the original. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -11,7 +11,7 @@ type Change =
   | { readonly kind: 'failed' | 'tagged' | 'left'; readonly at: number }
   | { readonly kind: 'joined'; readonly name: string }
   | { readonly kind: 'mapped' | 'unmapped' }
-  /** An answer is lost: the asker gave up waiting. */
+  /** A response is lost because the caller stopped waiting. */
   | { readonly kind: 'lost' };
 
 const at: fc.Arbitrary<number> = fc.nat(20);
@@ -51,7 +51,7 @@ function after(view: NodeView, one: Change): NodeView {
   }
 }
 
-describe('a view on its way to another thread', () => {
+describe('a view that is sent to another thread', () => {
   for (const fields of [{ isRemoved: true }, { tagsComplete: false }])
     it(`carries a change that affects only ${Object.keys(fields).join()}`, () => {
       const [sender, receiver] = [new ViewSender(), new ViewReceiver()];
@@ -62,7 +62,7 @@ describe('a view on its way to another thread', () => {
       assert.deepEqual(receiver.take(sender.answer(changed, receiver.edition)), changed);
     });
 
-  it('arrives as it was, whatever changed since the one before, and whichever answer was lost', () => {
+  it('arrives intact, regardless of what changed since the previous one and which responses were lost', () => {
     fc.assert(
       fc.property(fc.array(change, { maxLength: 30 }), (changes) => {
         const sender = new ViewSender();
@@ -78,7 +78,7 @@ describe('a view on its way to another thread', () => {
     );
   });
 
-  it('brings neither the map nor members along that the other side has', () => {
+  it('omits the map and the members that the receiver already has', () => {
     const sender = new ViewSender();
     const view = { ...fakeView({ id: 'n1' }), shardMap: fakeShardMap(['n1'], 10, 60) };
     const { edition } = sender.answer(view, 0);

@@ -1,4 +1,7 @@
-/** Serf agents and funknodes on one link that know only a common `-discover` name. Prints as JSON which of them found each other. */
+/**
+ * Runs Serf agents and funknodes on one link, sharing only a `-discover` name. Prints, as JSON, which of them found
+ * each other.
+ */
 import { until } from '../../support/until.ts';
 import { FunknodeProgram } from '../funknode-program.ts';
 import { SerfAgent } from '../serf-agent.ts';
@@ -23,14 +26,15 @@ async function meet(who: string, peers: readonly (SerfAgent | FunknodeProgram)[]
 
 const running: (SerfAgent | FunknodeProgram)[] = [];
 try {
-  // The agent has asked before we are there, and asks again a minute later: it is we who find it.
+  // The agent sends its query before the node starts and does not repeat it for a minute, so it is the node that finds
+  // the agent.
   const s1 = await agent('s1', 'first', '10.77.0.1');
   running.push(s1);
   const f1 = await node('f1', 'first', '10.77.0.2');
   running.push(f1);
   await meet('a node that comes later', [s1, f1], 'f1:alive s1:alive');
 
-  // An agent that comes later asks at once, and joins whom it found.
+  // An agent that starts later queries immediately, and joins the members that it finds.
   const f2 = await node('f2', 'second', '10.77.0.3');
   running.push(f2);
   const s2 = await agent('s2', 'second', '10.77.0.4');

@@ -1,6 +1,7 @@
 /**
- * A node whose application counts requests by name, and is reached through any node of its cluster. The argument: the node's options, as JSON. Prints the port of its
- * HTTP server, and then each event that touches ownership, one JSON object a line. Ends with its standard input.
+ * A node whose application counts requests by name, and can be reached through any node in its cluster. Its argument is
+ * the node's options as JSON. It prints the port of its HTTP server and then each event that affects ownership, as one
+ * JSON object per line. It exits when standard input closes.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';

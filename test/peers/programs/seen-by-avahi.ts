@@ -1,4 +1,7 @@
-/** Announces a node beside a running Avahi daemon, and prints as JSON what `avahi-browse` sees before and after its goodbye. */
+/**
+ * Announces a node next to a running Avahi daemon, and prints, as JSON, what `avahi-browse` sees before and after the
+ * node's goodbye packet.
+ */
 import { SeededRandom } from '../../../src/base/random.ts';
 import { browse } from '../../../src/servers/discovery/browse.ts';
 import { Discovery } from '../../../src/servers/discovery/discovery.ts';
@@ -15,7 +18,10 @@ interface Seen {
   readonly text: string;
 }
 
-/** `=;funk0;IPv4;shop_serf_a\.b;_clusterfunk._udp;local;host.local;10.77.0.1;7946;"txtv=0" ...` */
+/**
+ * Returns the services that Avahi resolves. It parses lines such as
+ * `=;funk0;IPv4;shop_serf_a\.b;_clusterfunk._udp;local;host.local;10.77.0.1;7946;"txtv=0" ...`.
+ */
 async function seenByAvahi(): Promise<Seen[]> {
   const lines = (await runProgram('avahi-browse', ['-rpt', '_clusterfunk._udp'])).split('\n');
   return lines
@@ -40,7 +46,7 @@ await node.stop();
 const left = await seenOnce(0);
 process.stdout.write(JSON.stringify({ present, browsed, left }));
 
-/** What Avahi sees as soon as it is `count` services; fails when that takes too long. */
+/** Waits until Avahi sees `count` services, and returns them. Fails on timeout. */
 async function seenOnce(count: number): Promise<Seen[]> {
   let seen: Seen[] = [];
   const look = async (): Promise<string | true> => {

@@ -1,6 +1,6 @@
 /**
- * Takes a lock and says every few milliseconds that it is at work, with its token and the time, as long as it holds the lock. `blocks` as third argument:
- * after its first word it blocks its event loop for longer than the lease.
+ * Acquires a lock and, for as long as it holds it, prints its token and the time every few milliseconds. If the third
+ * argument is `blocks`, it blocks its event loop for longer than the lease after printing its first line.
  */
 import { coordination } from '../../../src/recipes.ts';
 
@@ -11,7 +11,7 @@ const shared = coordination(endpoint, { namespace: 'holders', ttlMs: Number(ttl)
 const lock = await shared.lock('one');
 
 function work(): void {
-  // Read first: between the two the process may be stopped.
+  // Read the time before checking the lock, because the process may be suspended between the two.
   const at = Date.now();
   if (lock.held()) process.stdout.write(`works ${lock.token} ${at}\n`);
 }
@@ -20,7 +20,7 @@ lock.signal.addEventListener('abort', () => process.stdout.write(`lost ${lock.si
 work();
 if (how === 'blocks') {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2 * Number(ttl));
-  // Before anything else has run.
+  // Check the lock before any other code has run.
   process.stdout.write(`after the block: ${lock.held()}\n`);
 }
 setInterval(work, WORD_EVERY_MS);

@@ -1,4 +1,4 @@
-/** The audit log: what is kept, what is written, and where. */
+/** Tests what the audit log retains, what it writes, and where it writes it. */
 import assert from 'node:assert/strict';
 import { readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { reportedMode } from '../../tools/platform-needs.ts';
 const ANN = { user: 'ann', node: undefined };
 const REFUSAL = { kind: 'forbidden', reason: 'user ann may not' } as const;
 
-test('lines go to the log of the node; of a flood only the number is told', () => {
+test('entries go to the node’s log, and a flood is reported only as a count', () => {
   const lines: Readonly<Record<string, unknown>>[] = [];
   const logger: Logger = { log: (_level, _event, fields) => void lines.push(fields), child: () => logger };
   let now = 5_000;
@@ -27,7 +27,7 @@ test('lines go to the log of the node; of a flood only the number is told', () =
   assert.deepEqual([audit.read(5_000).length, audit.read(5_000)[0]?.method], [1_000, 'S/M201']);
 });
 
-test('a file of its own has a line of JSON for each, and only its owner reads it', async () => {
+test('a dedicated audit file has one JSON line per entry, and is readable only by its owner', async () => {
   const folder = tempDir('audit');
   const file = join(folder, 'audit.json');
   const failures: string[] = [];

@@ -1,9 +1,9 @@
-/** Passwords: what the store has of them, and how they are checked. */
+/** Tests how passwords are stored and verified. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Passwords } from '../../../src/servers/access/passwords.ts';
 
-test('the store has a salted hash in place of a password, which only that password fits', async () => {
+test('a password is stored as a salted hash that matches only that password', async () => {
   const passwords = new Passwords();
   const kept = await passwords.hash('secret');
   assert.match(kept, /^\$scrypt\$ln=15,r=8,p=1\$[\w+/]{22}\$[\w+/]{43}$/);

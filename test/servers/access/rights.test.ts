@@ -1,4 +1,4 @@
-/** What roles allow, as etcd reads ranges of keys. */
+/** Tests the permissions that roles grant, using etcd's semantics for key ranges. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '../../../src/base/bytes.ts';
@@ -7,7 +7,7 @@ import { Rights } from '../../../src/servers/access/rights.ts';
 
 const EMPTY = { revision: 1, isEnabled: true, users: [], tokens: [], loginKeys: [], exchange: undefined, shutOut: [] };
 
-/** Each permission as `read a-b`, without `-b` for one key. */
+/** Builds rights from permissions written as `read a-b`, or as `read a` for a single key. */
 function rightsOf(...texts: readonly string[]): Rights {
   const permissions = texts.map((text): KeyPermission => {
     const [allows, range = ''] = text.split(' ');
@@ -23,7 +23,7 @@ function reads(rights: Rights, key: string, rangeEnd = ''): boolean {
   return rights.may({ kind: 'readKeys', range: { key: utf8(key), rangeEnd: utf8(rangeEnd) } });
 }
 
-test('a range is allowed when permissions cover all of it, together', () => {
+test('a range is allowed if the permissions together cover all of it', () => {
   const rights = rightsOf('read a-c', 'readWrite c-e', 'read b-d', 'read g', 'write h-k');
   for (const [key, end] of [['a'], ['a', 'e'], ['d\xff'], ['b', 'b0'], ['g'], ['g', 'g\0']] as const)
     assert(reads(rights, key, end), `${key}-${end ?? ''}`);
@@ -33,13 +33,13 @@ test('a range is allowed when permissions cover all of it, together', () => {
   assert(!rights.may({ kind: 'writeKeys', range: { key: utf8('b'), rangeEnd: utf8('e') } }));
 });
 
-test('a permission without an end reaches to the last key', () => {
+test('an open-ended permission extends to the last key', () => {
   const rights = rightsOf('read b-\0', 'read x-z');
   for (const [key, end] of [['b'], ['b', '\0'], ['zz', '\0'], ['x', 'zz']] as const) assert(reads(rights, key, end));
   assert(!reads(rights, 'a', '\0'));
 });
 
-test('rights of management include the lower ones, and no keys', () => {
+test('a management permission includes the lower levels, but grants no access to keys', () => {
   const user = { name: 'ann', roles: ['funknode-operate'], passwordHash: '', since: 2 };
   const rights = new Rights(user, { ...EMPTY, roles: [] });
   assert.deepEqual(rights.management, ['read', 'operate']);

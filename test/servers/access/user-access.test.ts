@@ -1,4 +1,4 @@
-/** Who may do what: with certificates, passwords, and tokens that any node takes. */
+/** Tests authentication and authorization with certificates, passwords, and tokens that every node accepts. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
@@ -14,7 +14,7 @@ async function outcome(access: UserAccess, caller: Caller, need: Need = READ): P
   return (await decide(access, caller, [need]))?.kind ?? 'allowed';
 }
 
-test('nobody needs rights until users are enforced, and then at once', async () => {
+test('permissions are not required until authentication is enabled, which takes effect immediately', async () => {
   const users = new Users();
   const access = users.node();
   assert.equal(await outcome(access, bearer(undefined)), 'allowed');
@@ -32,7 +32,7 @@ test('nobody needs rights until users are enforced, and then at once', async () 
   assert.equal(access.isEnforced, false);
 });
 
-test('who has shown nothing may look at a cluster without certificates, and at no other', async () => {
+test('an anonymous caller can view a cluster only if it does not use certificates', async () => {
   const users = new Users();
   await users.enforce();
   const look = { kind: 'manage', right: 'read' } as const;
@@ -43,7 +43,7 @@ test('who has shown nothing may look at a cluster without certificates, and at n
   assert.deepEqual(secured.standingOf(bearer(undefined)).rights, []);
 });
 
-test('a node that has just started lets nobody at the keys before a leader has told it of users', async () => {
+test('a newly started node denies access to keys until it has loaded the users from a leader', async () => {
   const users = new Users();
   await users.add('ann', 'read a');
   const access = users.node();
@@ -54,7 +54,7 @@ test('a node that has just started lets nobody at the keys before a leader has t
   assert.equal(access.refusal(bearer(undefined), READ), undefined);
 });
 
-test('a node remembers across a restart that users are enforced, and lets nobody in before it hears otherwise', async () => {
+test('a restarted node remembers that authentication is enabled, and denies access until it learns otherwise', async () => {
   const users = new Users();
   const told: boolean[] = [];
   const remember = (isEnforced: boolean): void => void told.push(isEnforced);
@@ -69,7 +69,7 @@ test('a node remembers across a restart that users are enforced, and lets nobody
   assert.deepEqual(told, [true, false]);
 });
 
-test('without a leader after its start, a secured node knows the certificate of root alone', async () => {
+test("a secured node that has had no leader since it started accepts only the root user's certificate", async () => {
   const access = new Users().node({ isSecured: true });
   assert.equal(access.refusal(certified('root'), OPERATE), undefined);
   assert.equal(access.standingOf(certified('root')).user, 'root');
@@ -77,7 +77,7 @@ test('without a leader after its start, a secured node knows the certificate of 
   assert.match(access.refusal(bearer(undefined), OPERATE)?.reason ?? '', /requires a certificate/);
 });
 
-test('a node that does not follow the store asks others', async () => {
+test('a node that does not follow the store queries other nodes', async () => {
   const users = new Users();
   const access = users.node({ followsStore: false });
   assert.equal(await outcome(access, bearer(undefined)), 'allowed');
@@ -87,7 +87,7 @@ test('a node that does not follow the store asks others', async () => {
   assert.equal(await outcome(later, certified('root')), 'allowed');
 });
 
-test('a token for a password counts on every node, and ends by time, by another password, and when all are revoked', async () => {
+test('a login token is valid on every node until it expires, the password changes or all tokens are revoked', async () => {
   const users = new Users();
   const [first, second] = [users.node({ tokenMs: 1_000 }), users.node({ tokenMs: 1_000 })];
   await users.add('ann', 'read a');
@@ -119,7 +119,7 @@ test('a token for a password counts on every node, and ends by time, by another 
   assert.equal(await outcome(second, bearer(await first.logIn('ann', 'secret'))), 'allowed');
 });
 
-test('a name and password count as HTTP sends them', async () => {
+test('HTTP Basic credentials are accepted', async () => {
   const users = new Users();
   const access = users.node();
   await users.add('ann', '@funknode-operate');

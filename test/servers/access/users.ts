@@ -1,4 +1,4 @@
-/** Users of a store in memory, and what they show. */
+/** Test users in an in-memory store, and the credentials that they present. */
 import { randomBytes, scryptSync } from 'node:crypto';
 import { utf8 } from '../../../src/base/bytes.ts';
 import type { Caller } from '../../../src/model/access.ts';
@@ -7,7 +7,7 @@ import type { StoreAnswer } from '../../../src/model/store-request.ts';
 import { UserAccess, type UserAccessOptions } from '../../../src/servers/access/user-access.ts';
 import { MemoryStore } from '../etcd-api/memory-store.ts';
 
-/** As the store keeps a password, but quick to try out. */
+/** Hashes a password in the store's format, with minimal cost parameters so that it is fast to verify. */
 function cheapHash(password: string): string {
   const salt = randomBytes(3);
   const hash = scryptSync(password, salt, 32, { cost: 2, blockSize: 1, parallelization: 1 });
@@ -16,14 +16,14 @@ function cheapHash(password: string): string {
 
 export class Users {
   readonly store: MemoryStore;
-  /** In milliseconds since 1970. */
+  /** The current time in milliseconds since the Unix epoch. */
   now = 1_000_000;
 
   constructor(store: MemoryStore = new MemoryStore()) {
     this.store = store;
   }
 
-  /** As one node of the cluster has it. */
+  /** Creates the `UserAccess` of one node in the cluster. */
   node(options: Partial<UserAccessOptions> = {}): UserAccess {
     return new UserAccess({
       store: this.store,
@@ -42,7 +42,10 @@ export class Users {
     await this.change({ kind: 'setPassword', user, passwordHash: cheapHash(password) });
   }
 
-  /** Permissions as `read a-b`, without `-b` for one key; `@name` for a role that need not exist. */
+  /**
+   * Adds a user. Write a permission as `read a-b`, or as `read a` for a single key. `@name` grants a role, which does
+   * not have to exist.
+   */
   async add(user: string, ...permissions: readonly string[]): Promise<void> {
     await this.change({ kind: 'addUser', user, passwordHash: '' });
     for (const text of permissions) {
@@ -61,14 +64,14 @@ export class Users {
     }
   }
 
-  /** With a user `root`. */
+  /** Adds the user `root` and enables authentication. */
   async enforce(): Promise<void> {
     await this.add('root', '@root');
     await this.change({ kind: 'enable' });
   }
 }
 
-/** By a certificate of an own authority, which names the user alone. */
+/** Returns a caller with a certificate from a custom CA, which contains only the user name. */
 export function certified(user: string): Caller {
   return { address: '127.0.0.1:5', identity: { kind: 'user', domain: '', user }, token: undefined };
 }

@@ -1,4 +1,4 @@
-/** The console's routes, over HTTP on loopback. */
+/** Tests the console's routes over HTTP on loopback. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
@@ -35,7 +35,7 @@ interface Answer {
   readonly body: string;
 }
 
-describe('the console at the HTTP port', () => {
+describe('the console on the HTTP port', () => {
   const folder = tempDir('console');
   const servers: HttpServer[] = [];
 
@@ -89,7 +89,7 @@ describe('the console at the HTTP port', () => {
         let body = '';
         response.on('data', (chunk) => {
           body += String(chunk);
-          // A stream has no end.
+          // An event stream never ends, so close it after the first chunk.
           if (response.headers['content-type'] === 'text/event-stream') response.destroy();
         });
         response.on('close', () => resolve({ status: response.statusCode ?? 0, headers: response.headers, body }));
@@ -108,7 +108,7 @@ describe('the console at the HTTP port', () => {
     await until('nothing follows the node', () => handle.listenerCount === quiet || 'a stream is open', 30_000);
   });
 
-  it('refuses requests that protobuf cannot encode safely, and methods that every object has', async () => {
+  it('rejects requests that protobuf cannot encode safely, and method names inherited from Object', async () => {
     const { port } = await serve(OPEN_ACCESS, () => assert.fail('the request was passed on'));
     const post = async (method: string, fields: unknown): Promise<number> =>
       (await ask(port, '/console/ask', { 'content-type': 'application/json' }, 'POST', { method, request: fields }))
@@ -118,7 +118,7 @@ describe('the console at the HTTP port', () => {
     assert.equal(await post('constructor', {}), 404);
   });
 
-  it('tells its own vitals under its own name alone, and none to other sites', async () => {
+  it('serves its vitals only under its own name, and never to other sites', async () => {
     const { port } = await serve();
     assert.match((await ask(port, '/console/own?part=vitals&name=n1')).body, /"version":"1.2.3"/);
     assert.equal((await ask(port, '/console/own?part=vitals&name=n2')).status, 409);
@@ -126,7 +126,7 @@ describe('the console at the HTTP port', () => {
       assert.equal((await ask(port, path, { origin: 'http://other.example' })).status, 403);
   });
 
-  it('gives browsers the page, and programs what they have always got', async () => {
+  it('serves the console page to browsers and the plain responses to other clients', async () => {
     const { port } = await serve();
     const page = await ask(port, '/', BROWSER);
     assert.deepEqual([page.status, page.body], [200, 'this is index.html']);
@@ -140,14 +140,14 @@ describe('the console at the HTTP port', () => {
     assert.equal(again.status, 304);
   });
 
-  it('lets the page load nothing from elsewhere, and ask other nodes alone', async () => {
+  it('allows the page to load only its own resources and to connect only to cluster nodes', async () => {
     const { port } = await serve();
     const policy = String((await ask(port, '/', BROWSER)).headers['content-security-policy']);
     assert.match(policy, /^default-src 'none'; script-src 'self'; style-src 'self';/);
     assert.match(policy, /connect-src 'self' http:\/\/n2\.example:7950 http:\/\/n3\.example:7950;/);
   });
 
-  it('streams the whole picture first, and does nothing when nobody looks', async () => {
+  it('streams the full state first, and stays idle when no client is connected', async () => {
     const { handle, port } = await serve();
     const quiet = handle.listenerCount;
     const { body, headers } = await ask(port, '/console/stream');
@@ -157,13 +157,13 @@ describe('the console at the HTTP port', () => {
     while (handle.listenerCount > quiet) await new Promise((resolve) => setImmediate(resolve));
   });
 
-  it('ends its streams when the server closes', async () => {
+  it('closes its streams when the server closes', async () => {
     const { port, server } = await serve();
     const answer = await fetch(`http://127.0.0.1:${port}/console/stream`);
     await Promise.all([answer.text(), server.close()]);
   });
 
-  it('answers neither under a name that a stranger may own, nor to scripts of other sites', async () => {
+  it('rejects untrusted host names and cross-site scripts', async () => {
     const { port } = await serve();
     const named = await ask(port, '/console/stream', { host: 'evil.example.com:7950' });
     assert.equal(named.status, 421);
@@ -172,7 +172,7 @@ describe('the console at the HTTP port', () => {
     assert.equal((await ask(port, '/console/stream', { host: 'Ops.example.com:443' })).status, 200);
   });
 
-  it('asks for a credential where users are enforced', async () => {
+  it('requires credentials when authentication is enabled', async () => {
     const refusal = { kind: 'unknown', reason: 'no valid credential' } as const;
     const noted: string[] = [];
     const record = (_: unknown, method: string): void => void noted.push(method);
@@ -181,11 +181,11 @@ describe('the console at the HTTP port', () => {
       const { status, headers } = await ask(port, path, BROWSER);
       assert.deepEqual([status, String(headers['www-authenticate']).slice(0, 5)], [401, 'Basic'], path);
     }
-    // That a browser has asked for the page before its user has given a password is nothing to note.
+    // A browser requests the page before it prompts for a password, so that rejection is not recorded.
     assert.deepEqual(noted, ['GET /console/stream', 'GET /console/page.js']);
   });
 
-  it('asks the management port for the page alone, and changes things for its own machine alone', async () => {
+  it('calls the management port only for its own page, and allows changes only from the local machine', async () => {
     const asked: LocalCall[] = [];
     const answer = async (call: LocalCall): Promise<LocalAnswer> => {
       asked.push(call);
@@ -224,7 +224,7 @@ describe('the console at the HTTP port', () => {
     assert.deepEqual([caller.rights, caller.why === ''], [['read'], false]);
   });
 
-  it('asks the leader whether there are users before it offers or does anything', async () => {
+  it('checks with the leader whether authentication is enabled before it offers or performs any action', async () => {
     const asked: string[] = [];
     const access = { ...OPEN_ACCESS, isEnforced: true };
     access.settle = async () => {
@@ -243,7 +243,7 @@ describe('the console at the HTTP port', () => {
     assert.deepEqual([caller.isEnforced, caller.rights.length], [false, 3]);
   });
 
-  it('knows the names that operators use on their own networks', () => {
+  it('recognizes host names that are used on private networks', () => {
     const ours = [
       '127.0.0.1:7950',
       '[::1]:7950',
@@ -256,7 +256,7 @@ describe('the console at the HTTP port', () => {
     assert.equal(foreignHost('Node1.Example.com:7950'), 'node1.example.com');
   });
 
-  it('believes what browsers say of the asking site, also behind a proxy', () => {
+  it("trusts the browser's headers about the requesting site, even behind a proxy", () => {
     assert.equal(
       isForeignScript({ host: '10.0.0.1', origin: 'https://ops.example', 'sec-fetch-site': 'same-origin' }),
       false,

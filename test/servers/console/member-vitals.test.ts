@@ -1,4 +1,4 @@
-/** How often members are asked for their vitals. */
+/** Tests how often vitals are requested from members. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type AskStatus, MemberVitals } from '../../../src/servers/console/member-vitals.ts';
@@ -27,8 +27,8 @@ function open(answer: unknown): { handle: FakeNodeHandle; vitals: MemberVitals; 
   return { handle, vitals, asked };
 }
 
-describe('the vitals of members', () => {
-  it('are asked for once for all pages, and not of the dead, the old or strangers', async () => {
+describe('member vitals', () => {
+  it('are requested once for all pages, and never from dead, outdated or unknown members', async () => {
     const { handle, vitals, asked } = open(VITALS);
     const pages = await Promise.all([1, 2].map(() => vitals.tell(['n1', 'old', 'dead', 'stranger'], noStatus)));
     for (const { members } of pages)
@@ -38,7 +38,7 @@ describe('the vitals of members', () => {
     assert.deepEqual(asked, ['n1', 'n1']);
   });
 
-  it('cost two questions a second, however many are wanted', async () => {
+  it('are limited to two requests per second, however many members are listed', async () => {
     const { handle, vitals, asked } = open(VITALS);
     for (let at = 0; at < NAMES.length; at += 60) await vitals.tell(NAMES.slice(at), noStatus);
     assert.equal(asked.length, 256);
@@ -46,7 +46,7 @@ describe('the vitals of members', () => {
     assert.equal((await vitals.tell(NAMES.slice(1_000), noStatus)).members.length, 20);
   });
 
-  it('come from the management port where the HTTP port tells nothing of use', async () => {
+  it('are read from the management port if the HTTP port returns nothing usable', async () => {
     for (const answer of [undefined, null, 'text', { version: {} }]) {
       const { vitals } = open(answer);
       const { members } = await vitals.tell(['n1'], () =>

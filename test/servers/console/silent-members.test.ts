@@ -1,4 +1,4 @@
-/** Who is asked whether it is still there, and when. */
+/** Tests which members are probed for liveness, and when. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -8,7 +8,7 @@ import { fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 
 const [before, after] = [fakeView({ id: 'n1', leader: 'n2' }), fakeView({ id: 'n1', leader: 'n3' })];
 
-/** Who is silent after each view; `answers` are used up in their order, the first by n3. */
+/** Returns the silent members after each view. The probes consume `answers` in order, starting with the probe of n3. */
 async function silentAfter(views: readonly NodeView[], answers: boolean[]): Promise<string[]> {
   const silent = new SilentMembers(
     () => undefined,
@@ -23,18 +23,18 @@ async function silentAfter(views: readonly NodeView[], answers: boolean[]): Prom
   return found;
 }
 
-describe('members that may be gone', () => {
-  it('do not include a leader that has stepped down, which is asked once', async () => {
+describe('members that may be down', () => {
+  it('exclude a leader that has stepped down, which is probed once', async () => {
     assert.deepEqual(await silentAfter([before, before, after, after], [true, true]), ['', '', '', '']);
   });
 
-  it('include a former leader until it answers again, or gossip knows', async () => {
+  it('include a former leader until it responds again or gossip reports it as failed', async () => {
     assert.deepEqual(await silentAfter([before, after, after], [true, false, true]), ['', 'n2', '']);
     const known = { ...after, members: after.members.map((member) => ({ ...member, status: 'failed' as const })) };
     assert.deepEqual(await silentAfter([before, after, known], [true, false]), ['', 'n2', '']);
   });
 
-  it('include who has lost its shards, also just before the page came', async () => {
+  it('include a node that has lost its shards, even just before the page was opened', async () => {
     const bare = { ...before, shardMap: fakeShardMap(['n1', 'n2'], 10) };
     assert.deepEqual(await silentAfter([before, bare], [true, false]), ['', 'n3']);
     assert.deepEqual(await silentAfter([bare], [false]), ['n3']);

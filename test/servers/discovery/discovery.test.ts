@@ -28,8 +28,8 @@ function openTable(): ServiceTable {
   return new ServiceTable(() => true);
 }
 
-describe('C5: the records of a node', () => {
-  it('are PTR, SRV, TXT and A of `<cluster>_<kind>_<id>`, as clusterfunk has them', () => {
+describe('C5: the DNS records of a node', () => {
+  it('are PTR, SRV, TXT and A records for `<cluster>_<kind>_<id>`, as in clusterfunk', () => {
     const records = everythingOf(ours);
     const name = `shop_serf_n1.${SERVICE_TYPE}`;
     assert.equal(SERVICE_TYPE, '_clusterfunk._udp.local');
@@ -44,7 +44,7 @@ describe('C5: the records of a node', () => {
     assert.equal(records.filter(({ type }) => type === 'A').length, 1, 'one address, said once');
   });
 
-  it('name a host of the node’s own, so that its goodbye takes nobody along', () => {
+  it('use a host name that is unique to the node, so that its goodbye does not affect other nodes', () => {
     const hostOf = (clusterName: string, nodeId: string, host: string): string | undefined =>
       everythingOf(new Announcement({ clusterName, nodeId }, { serf: { host, port: 1 } })).find(
         ({ type }) => type === 'A',
@@ -59,7 +59,7 @@ describe('C5: the records of a node', () => {
     for (const name of names) assert.match(name ?? '', /^[A-Za-z0-9-]{1,63}\.local$/);
   });
 
-  it('point to DNS where the advertised host is a name, and speak IPv6 where it is one', () => {
+  it('defer to DNS if the advertised host is a name, and use IPv6 if it is an IPv6 address', () => {
     const named = everythingOf(
       new Announcement({ clusterName: 'a', nodeId: 'b' }, { serf: { host: 'n.example', port: 1 } }),
     );
@@ -74,10 +74,10 @@ describe('C5: the records of a node', () => {
   });
 });
 
-describe('whose a name is', () => {
+describe('an instance name', () => {
   const text = (cluster: string): string[] => ['txtv=0', `cluster=${cluster}`];
 
-  it('is decided by the whole cluster name, underscores and all', () => {
+  it('is matched against the whole cluster name, including underscores', () => {
     assert.deepEqual(ownerOf('x_serf_n1', 'x', []), { kind: 'serf', nodeId: 'n1' });
     assert.deepEqual(ownerOf('x_mgmt_n_1', 'x', text('x')), { kind: 'mgmt', nodeId: 'n_1' });
     assert.equal(ownerOf('xy_serf_n1', 'x', []), undefined);
@@ -85,19 +85,19 @@ describe('whose a name is', () => {
     assert.equal(ownerOf('x_serf_', 'x', []), undefined);
   });
 
-  it('is not mistaken where a cluster is called like another and a kind', () => {
+  it("is attributed correctly when one cluster's name is another's followed by a kind", () => {
     assert.equal(ownerOf('x_serf_serf_a', 'x', text('x_serf')), undefined);
     assert.deepEqual(ownerOf('x_serf_serf_a', 'x_serf', text('x_serf')), { kind: 'serf', nodeId: 'a' });
     assert.deepEqual(ownerOf('x_serf_serf_a', 'x', text('x')), { kind: 'serf', nodeId: 'serf_a' });
   });
 
-  it('is nobody’s when the service type is another', () => {
+  it('is ignored if it has a different service type', () => {
     assert.equal(labelOf('a_serf_b._other._udp.local'), undefined);
     assert.equal(labelOf(SERVICE_TYPE), undefined);
     assert.equal(labelOf(`a.b_serf_c.${SERVICE_TYPE.toUpperCase()}`), 'a.b_serf_c');
   });
 
-  it('stays one label on the wire, dots and all', () => {
+  it('remains a single label on the wire, even if it contains dots', () => {
     const parted = Buffer.from('\u0001a\u0008b_serf_c\u000c_clusterfunk\u0004_udp\u0005local\u0000');
     const packet = Buffer.concat([Buffer.from([7, 1, 97, 0]), parted, parted]);
     joinLabels(packet, 'a.b_serf_c');
@@ -109,8 +109,8 @@ describe('whose a name is', () => {
   });
 });
 
-describe('a question', () => {
-  it('for the service is answered with all that is needed to connect', () => {
+describe('an mDNS query', () => {
+  it('for the service is answered with all records needed to connect', () => {
     const reply = ours.answer(askAll, []);
     assert.deepEqual(
       reply?.answers.map(({ type }) => type),
@@ -119,14 +119,14 @@ describe('a question', () => {
     assert.deepEqual(reply?.additionals.map(({ type }) => type).sort(), ['A', 'SRV', 'SRV', 'TXT', 'TXT']);
   });
 
-  it('is not answered with what the asker knows for more than half of its time', () => {
+  it('is not answered with known answers that have more than half of their TTL left', () => {
     const [serf, mgmt] = ours.everything().answers as [DnsRecord, DnsRecord];
     assert.deepEqual(ours.answer(askAll, [serf])?.answers, [mgmt]);
     assert.equal(ours.answer(askAll, [serf, mgmt]), undefined);
     assert.deepEqual(ours.answer(askAll, [{ ...serf, ttl: 2000 }, mgmt])?.answers, [serf]);
   });
 
-  it('is answered with nothing that the asker knows, be it asked for or beside it', () => {
+  it('has its known answers omitted from both the answer and the additional section', () => {
     const types: DnsRecord = { type: 'PTR', name: ALL_SERVICE_TYPES, ttl: 4500, data: SERVICE_TYPE };
     assert.equal(ours.answer([{ name: ALL_SERVICE_TYPES, type: 'PTR' }], [types]), undefined);
     const details = everythingOf(ours).filter(({ type }) => type !== 'PTR');
@@ -139,7 +139,7 @@ describe('a question', () => {
     assert.equal(ours.answer([{ name: address.name, type: 'A' }], [address]), undefined);
   });
 
-  it('for types, an instance or a host is answered too, and for anything else is not', () => {
+  it('for service types, an instance or a host is answered, and any other query is ignored', () => {
     assert.equal(ours.answer([{ name: ALL_SERVICE_TYPES, type: 'PTR' }], [])?.answers[0]?.data, SERVICE_TYPE);
     const instance = `shop_mgmt_n1.${SERVICE_TYPE}`;
     assert.deepEqual(
@@ -165,7 +165,7 @@ describe('a question', () => {
     assert.equal(new Announcement({ clusterName: 'a', nodeId: 'b' }, {}).answer(askAll, []), undefined);
   });
 
-  it('of a plain resolver is answered with short-lived records', () => {
+  it('from a legacy resolver is answered with short-lived records', () => {
     const { answers, additionals } = legacyReply(ours.everything());
     assert.ok(
       [...answers, ...additionals].every(
@@ -175,8 +175,8 @@ describe('a question', () => {
   });
 });
 
-describe('what the link has told', () => {
-  it('is found when it is complete, and gone with its goodbye', () => {
+describe('the service table', () => {
+  it('reports a service once its records are complete, and removes it after its goodbye', () => {
     const table = openTable();
     const [pointer] = ours.everything().answers as [DnsRecord];
     assert.deepEqual(table.take([pointer], 0).found, []);
@@ -197,7 +197,7 @@ describe('what the link has told', () => {
     assert.equal(table.nextExpiry(), Number.POSITIVE_INFINITY, 'nothing is kept');
   });
 
-  it('is found again when its port or its address changes', () => {
+  it('reports a service again when its port or address changes', () => {
     const table = openTable();
     table.take(everythingOf(ours), 0);
     const moved = new Announcement({ clusterName: 'shop', nodeId: 'n1' }, { serf: { host: '10.0.0.9', port: 1 } });
@@ -213,7 +213,7 @@ describe('what the link has told', () => {
     );
   });
 
-  it('stays when another says within a second of a goodbye that it is there', () => {
+  it('keeps a service that is announced again within a second of its goodbye', () => {
     const table = openTable();
     table.take(everythingOf(ours), 0);
     table.take(ours.goodbye().answers, 100);
@@ -221,7 +221,7 @@ describe('what the link has told', () => {
     assert.deepEqual(table.expire(2000).gone, []);
   });
 
-  it('has the addresses of either family, whatever flush bit the other has, and in whatever packets they come', () => {
+  it('keeps the addresses of both families, regardless of cache-flush bits and how they are split across packets', () => {
     const table = openTable();
     const host = { name: 'n.local', ttl: 120, flush: true };
     const at = (type: 'A' | 'AAAA', data: string): DnsRecord => ({ ...host, type, data });
@@ -239,7 +239,7 @@ describe('what the link has told', () => {
     assert.equal(table.nextExpiry(), 10_000);
   });
 
-  it('runs out with its time', () => {
+  it('removes a service when its TTL expires', () => {
     const table = openTable();
     table.take(everythingOf(ours), 0);
     assert.equal(table.nextExpiry(), 120_000);
@@ -248,20 +248,20 @@ describe('what the link has told', () => {
     assert.equal(table.knownPointers(120_000).length, 0, 'and it will be asked for');
   });
 
-  it('is told to others as known only while it is fresh', () => {
+  it('lists records as known answers only while they are fresh', () => {
     const table = openTable();
     table.take(everythingOf(ours), 0);
     assert.equal(table.knownPointers(59_000).length, 2);
     assert.equal(table.knownPointers(61_000).length, 0, 'so that the host is asked for before it runs out');
   });
 
-  it('leaves out addresses that cannot be meant for us', () => {
+  it('ignores addresses that are unusable from this node', () => {
     const table = new ServiceTable((address) => !address.startsWith('127.'));
     const lost = new Announcement({ clusterName: 'shop', nodeId: 'n1' }, { serf: { host: '127.0.0.1', port: 1 } });
     assert.deepEqual(table.take(everythingOf(lost), 0).found, []);
   });
 
-  it('cannot fill memory, whatever strangers say', () => {
+  it('stays bounded in size, whatever other hosts announce', () => {
     const table = openTable();
     for (let i = 0; i < 6000; i++) {
       const data = `x_serf_${i}.${SERVICE_TYPE}`;
@@ -272,7 +272,7 @@ describe('what the link has told', () => {
     assert.ok(table.refused > 1900);
   });
 
-  it('never throws, in whatever order records come', () => {
+  it('never throws, regardless of the order in which records arrive', () => {
     const record = fc.constantFrom(...everythingOf(ours), ...ours.goodbye().answers);
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.array(record), fc.nat(200_000))), (packets) => {
@@ -291,7 +291,7 @@ describe('what the link has told', () => {
   });
 });
 
-describe('when to speak', () => {
+describe('the mDNS schedule', () => {
   function drive(until: number): Record<string, number[]> {
     const schedule = new Schedule(new SeededRandom(4), 0);
     schedule.announce(0);
@@ -305,7 +305,7 @@ describe('when to speak', () => {
     return log;
   }
 
-  it('asks at 0, 100, 300, 550 and 1500 ms and then ever less, at least twice a minute', () => {
+  it('queries at 0, 100, 300, 550 and 1500 ms, and then backs off but queries at least twice a minute', () => {
     const { query = [], announce, searched } = drive(200_000);
     assert.deepEqual(query.slice(0, 5), [0, 100, 300, 550, 1500]);
     const pauses = query.slice(8).map((at, index) => at - (query[index + 7] as number));
@@ -317,7 +317,7 @@ describe('when to speak', () => {
     assert.deepEqual(searched, [800]);
   });
 
-  it('does not call a search done before four questions had their time, however late the timers are', () => {
+  it('does not finish the search until four queries have had time to be answered, even if timers fire late', () => {
     const schedule = new Schedule(new SeededRandom(4), 0);
     const asked: number[] = [];
     for (const now of [0, 900, 1800, 2700]) if (schedule.takeQuery(now)) asked.push(now);
@@ -327,7 +327,7 @@ describe('when to speak', () => {
     assert.equal(schedule.takeSearched(2951), false, 'once');
   });
 
-  it('answers all who ask within a moment by one packet, at most four times a second', () => {
+  it('answers closely spaced queries with one packet, at most four times a second', () => {
     const schedule = new Schedule(new SeededRandom(4), 0);
     const answer: number[] = [];
     for (let now = 0; now < 4000; now += 5) {
@@ -341,7 +341,7 @@ describe('when to speak', () => {
     );
   });
 
-  it('lets another’s question stand for its own once it has searched', () => {
+  it("suppresses its own query after another host's query, once the initial search is done", () => {
     const schedule = new Schedule(new SeededRandom(4), 0);
     for (let now = 0; now < 2000; now += 10) {
       schedule.takeQuery(now);
@@ -371,7 +371,7 @@ describe('--join', () => {
       ]),
   };
 
-  it('takes every address of a name, the default port, and the targets of an SRV name', async () => {
+  it('resolves all addresses of a name, applies the default port, and follows SRV targets', async () => {
     const { endpoints, failures } = await resolveJoin(
       ['10.0.0.1', 'db.example:1', 'db.example', '_funk._tcp.example'],
       names,
@@ -383,7 +383,7 @@ describe('--join', () => {
     assert.deepEqual(failures, []);
   });
 
-  it('tells which names did not resolve, and goes on with the others', async () => {
+  it('reports the names that did not resolve, and continues with the others', async () => {
     const { endpoints, failures } = await resolveJoin(['nowhere', '10.0.0.2:5'], names);
     assert.deepEqual(endpoints, [{ host: '10.0.0.2', port: 5 }]);
     assert.deepEqual(failures, ['nowhere: host not found (ENOTFOUND)']);

@@ -1,4 +1,4 @@
-/** When the names of `--join` are resolved, with a mocked timer and name service. */
+/** Tests when the `--join` names are resolved, using a mocked timer and name service. */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -11,7 +11,7 @@ import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts'
 
 const QUIET: Logger = { log: () => undefined, child: () => QUIET };
 
-/** A node of this kind, another one like it, and their server, whose name resolves to `dns.address`. */
+/** Sets up two nodes of the given kind and their server, whose name resolves to `dns.address`. */
 async function joined(t: TestContext, kind: NodeKind) {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const handle = new FakeNodeHandle(fakeView({ id: 'w1' }));
@@ -44,9 +44,9 @@ async function joined(t: TestContext, kind: NodeKind) {
   return { handle, seeker, dns, setServer, pass };
 }
 
-describe('the names of --join', () => {
+describe('the --join names', () => {
   for (const kind of ['voter', 'non-voter', 'non-member'] as const)
-    it(`are resolved again while a ${kind} has lost its server, although it sees another node`, async (t) => {
+    it(`are resolved again while a ${kind} has lost its server, even though it sees another node`, async (t) => {
       const { handle, dns, setServer, pass } = await joined(t, kind);
       assert.equal(dns.lookups, 1);
       setServer('left');
@@ -61,7 +61,7 @@ describe('the names of --join', () => {
       assert.equal(dns.lookups, lookups);
     });
 
-  it('are not resolved for a loss that is over within a second, nor after a stop', async (t) => {
+  it('are not resolved again for an outage shorter than a second, or after a stop', async (t) => {
     const { handle, seeker, dns, setServer, pass } = await joined(t, 'voter');
     setServer('left');
     setServer('alive');

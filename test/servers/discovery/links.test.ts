@@ -1,4 +1,4 @@
-/** On which interfaces mDNS is spoken, for machines as they are. */
+/** Tests which network interfaces mDNS uses on realistic machines. */
 import assert from 'node:assert/strict';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, it } from 'node:test';
@@ -36,14 +36,14 @@ function spoken(address: string, reach: Reach, machine: MachineInterfaces = LAPT
   );
 }
 
-describe('mDNS is spoken', () => {
-  it('on the interface of the address alone when an operator has named one, in both families', () => {
+describe('mDNS', () => {
+  it('uses only the interface of an explicitly configured address, over both IPv4 and IPv6', () => {
     assert.deepEqual(spoken('10.0.0.5', 'own interface'), ['eth0 IPv4', 'eth0 IPv6']);
     assert.deepEqual(spoken('fd00::5', 'own interface'), ['eth0 IPv4', 'eth0 IPv6']);
     assert.deepEqual(spoken('10.8.0.2', 'own interface'), ['vpn0 IPv4']);
   });
 
-  it('else on every one where the address is at home, and only heard on the others', () => {
+  it("otherwise announces on every interface in the address's subnet, and only listens on the rest", () => {
     assert.deepEqual(spoken('10.0.0.5', 'every interface'), [
       'eth0 IPv4',
       'eth0 IPv6',
@@ -53,17 +53,17 @@ describe('mDNS is spoken', () => {
     ]);
   });
 
-  it('on loopback alone for a node on loopback, by IPv4 whatever its family', () => {
+  it('uses only IPv4 loopback for a node on a loopback address of either family', () => {
     for (const address of ['127.0.0.1', '127.0.0.9', '::1'])
       assert.deepEqual(spoken(address, 'every interface'), ['loopback IPv4']);
   });
 
-  it('nowhere as its own while no interface has the address', () => {
+  it('does not announce while no interface has the address', () => {
     assert.deepEqual(spoken('10.0.0.9', 'own interface'), []);
     assert.ok(spoken('10.0.0.9', 'every interface').every((link) => link.endsWith('listening')));
   });
 
-  it('by IPv6 only when the kernel has made sure of the address', () => {
+  it('uses IPv6 only after the kernel has verified the address', () => {
     const table = [
       'fd000000000000000000000000000005 03 40 00 40    eth0',
       'fe800000000000000000000000000005 03 40 20 c0    eth0',
@@ -74,7 +74,7 @@ describe('mDNS is spoken', () => {
     assert.deepEqual(spoken('10.0.0.5', 'own interface', { ...LAPTOP, unsettled }), ['eth0 IPv4']);
   });
 
-  it('with those on the link, and with nobody else', () => {
+  it('communicates only with hosts on the same link', () => {
     const [v4, v6] = linksOf({ address: '10.0.0.5', name: 'eth0' }, LAPTOP, 'own interface');
     assert.ok(v4 !== undefined && v6 !== undefined);
     assert.deepEqual(

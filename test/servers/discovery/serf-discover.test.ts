@@ -1,4 +1,7 @@
-/** Serf's own mDNS against a captured exchange of two real agents, and between sockets on loopback. serf-wire.md 21. */
+/**
+ * Tests Serf's mDNS protocol against a captured exchange between two real agents, and between sockets on loopback. See
+ * serf-wire.md 21.
+ */
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { after, describe, it } from 'node:test';
@@ -45,14 +48,14 @@ const answered = (packets.at(-1)?.decoded.answers ?? []).map(({ type, name, ttl,
 });
 
 describe('Serf’s mDNS', () => {
-  it('answers with the four records of a real agent, in its order', (t) => {
+  it('responds with the same four records as a real agent, in the same order', (t) => {
     assert.deepEqual(serfRecords(AGENT), answered);
     tellVectors(t, 'mdns', `${packets.length} packets; ${answered.length} records given as an agent gives them`);
     const asked = { name: '_Serf_mycluster._tcp.local', type: 'PTR' };
     assert.deepEqual(serfAnswers(AGENT, asked), answered, 'whatever the case of the letters');
   });
 
-  it('answers only what is about itself', () => {
+  it('responds only to queries about itself', () => {
     const typesOf = (name: string, type: string): string[] =>
       serfAnswers(AGENT, { name, type }).map((record) => record.type);
     assert.deepEqual(typesOf('_serf_other._tcp.local', 'PTR'), []);
@@ -64,7 +67,7 @@ describe('Serf’s mDNS', () => {
     assert.deepEqual(typesOf('_services._dns-sd._udp.local', 'PTR'), ['PTR']);
   });
 
-  it('reads a peer from port and address together, and never from a goodbye', () => {
+  it('requires both a port and an address to discover a peer, and ignores goodbyes', () => {
     assert.deepEqual(serfPeersIn(serfRecords(AGENT), 'mycluster'), [AGENT.endpoint]);
     assert.deepEqual(serfPeersIn(serfRecords(AGENT), 'other'), []);
     const without = (type: string) => serfRecords(AGENT).filter((record) => record.type !== type);
@@ -109,7 +112,7 @@ describe('Serf’s mDNS on loopback', { timeout: 30_000 }, () => {
     await until(() => joined.includes(port));
   };
 
-  it('finds each other by name, never itself, nor who is a member', async () => {
+  it('discovers peers by cluster name, excluding itself and existing members', async () => {
     const cluster = `t${process.pid}`;
     const first = await start(cluster, 'a', 21_001, (port) => port === 21_003);
     const second = await start(cluster, 'b', 21_002);
@@ -141,7 +144,7 @@ describe('Serf’s mDNS on loopback', { timeout: 30_000 }, () => {
     assert.ok(joined.includes(21_013));
   });
 
-  it('answers the captured question of a real agent, to the port that asked', async () => {
+  it("responds to a real agent's captured query at the query's source port", async () => {
     await start('mycluster', 'm1', 7_946);
     const asker = createSocket('udp4');
     await new Promise<void>((resolve) => asker.bind(0, '127.0.0.1', resolve));

@@ -1,4 +1,4 @@
-/** Asks a service of a node that runs no server. */
+/** Helpers that call a node's etcd service directly, without a server. */
 import assert from 'node:assert/strict';
 import { METHODS, type Messages, type Methods } from '../../../src/gen/etcd-messages.ts';
 import { decodeMessage, encodeMessage, type Given } from '../../../src/wire/etcd/message-codec.ts';
@@ -15,7 +15,7 @@ export interface FakeContext extends ServiceContext {
   readonly store: FakeStoreAccess;
 }
 
-/** n1, which leads n2 and n3 unless the handle says otherwise. */
+/** Creates a context for n1, which leads n2 and n3 unless another handle is passed. */
 export function contextOf(
   handle: FakeNodeHandle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })),
   store: FakeStoreAccess = new FakeStoreAccess(),
@@ -23,7 +23,7 @@ export function contextOf(
   return { handle, store, header: new ReplyHeader(handle.view()), writer: new MessageWriter(), logins: FAKE_LOGINS };
 }
 
-/** The replies, or `number text` of the error. */
+/** Returns the replies, or the error as `code message`. */
 export async function replies<Path extends keyof Methods>(
   service: Service,
   path: Path,
@@ -40,7 +40,7 @@ export async function replies<Path extends keyof Methods>(
     : `${code} ${message.replace('etcdserver: ', '')}`;
 }
 
-/** The only reply. */
+/** Returns the call's single reply. */
 export async function reply<Path extends keyof Methods>(
   service: Service,
   path: Path,

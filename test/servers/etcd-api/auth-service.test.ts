@@ -1,11 +1,11 @@
-/** The service Auth: users and roles are kept, and nobody is told that they are enforced. */
+/** Tests the Auth service, which manages users and roles and enables authentication. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { authService } from '../../../src/servers/etcd-api/auth-service.ts';
 import { contextOf, replies, reply } from './asking.ts';
 
-test('users have roles, and roles permissions', async () => {
+test('users have roles, and roles have permissions', async () => {
   const context = contextOf();
   const auth = authService(context);
   await reply(auth, '/etcdserverpb.Auth/RoleAdd', { name: 'reader' });
@@ -29,7 +29,7 @@ test('users have roles, and roles permissions', async () => {
   assert.equal(await replies(auth, '/etcdserverpb.Auth/UserAdd', {}), '3 user name is empty');
 });
 
-test('users are enforced once root has its role, and until somebody ends that', async () => {
+test('authentication can be enabled once root has its role, and stays enabled until it is disabled', async () => {
   const auth = authService(contextOf());
   const login = { name: 'root', password: 'secret' };
   assert.equal(await replies(auth, '/etcdserverpb.Auth/AuthEnable', {}), '9 root user does not exist');
@@ -45,7 +45,7 @@ test('users are enforced once root has its role, and until somebody ends that', 
   assert.equal((await reply(auth, '/etcdserverpb.Auth/AuthStatus', {})).enabled, false);
 });
 
-test('a hashed password is refused, and an empty password is stored as no password', async () => {
+test('a hashed password is rejected, and an empty password is stored as no password', async () => {
   const context = contextOf();
   const auth = authService(context);
   const hashedPassword = Buffer.from(`$2a$10$${'a'.repeat(53)}`).toString('base64');

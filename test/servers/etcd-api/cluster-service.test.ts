@@ -1,4 +1,4 @@
-/** The service Cluster: what an operator may do with members, and what the refusals advise. */
+/** Tests the Cluster service: the member operations that are allowed, and the advice given when one is rejected. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Member } from '../../../src/gen/etcd-messages.ts';
@@ -10,7 +10,7 @@ import { contextOf, replies, reply } from './asking.ts';
 
 const idOf = (node: string): string => etcdIdOf(node as NodeId);
 
-/** n1 leads; n3 is a learner, and n4 only gossips. */
+/** Creates a handle for a cluster in which n1 is the leader, n3 is a learner, and n4 only takes part in gossip. */
 function handleOf(id = 'n1'): FakeNodeHandle {
   const members = [
     { name: 'n1', tags: { 'ep.client': '10.0.0.1:2379' } },
@@ -25,7 +25,7 @@ function shown({ name, peerURLs, clientURLs, isLearner }: Member): string {
   return [name, ...peerURLs, ...clientURLs, ...(isLearner ? ['learner'] : [])].join(' ');
 }
 
-test('members are the voters and learners, with their addresses', async () => {
+test('the member list contains the voters and learners with their addresses', async () => {
   const { members } = await reply(clusterService(contextOf(handleOf())), '/etcdserverpb.Cluster/MemberList', {
     linearizable: true,
   });
@@ -37,7 +37,7 @@ test('members are the voters and learners, with their addresses', async () => {
   assert.equal(members[0]?.ID, idOf('n1'));
 });
 
-test('a node that gossip knows is added by its URL, a learner promoted, a member removed', async () => {
+test('a gossip member can be added by URL, a learner can be promoted, and a member can be removed', async () => {
   const handle = handleOf();
   const cluster = clusterService(contextOf(handle));
   const peerURLs = ['http://10.0.0.4:7947'];
@@ -59,7 +59,7 @@ test('a node that gossip knows is added by its URL, a learner promoted, a member
   );
 });
 
-test('what a funknode does otherwise is refused with what to do instead', async () => {
+test('operations that work differently in funknode are rejected with a suggested alternative', async () => {
   const cluster = clusterService(contextOf(handleOf()));
   const add = '/etcdserverpb.Cluster/MemberAdd';
   const [known, unknown] = [['http://10.0.0.2:7947'], ['http://10.0.0.9:7947']];
@@ -79,7 +79,7 @@ test('what a funknode does otherwise is refused with what to do instead', async 
     assert.equal(await replies(cluster, `/etcdserverpb.Cluster/${path}`, { ID: '7' }), '5 member not found');
 });
 
-test('a node that does not lead names the leader when it cannot reach it, and passes nothing on for ever', async () => {
+test('a follower names the leader if it cannot reach it, and does not forward a request indefinitely', async () => {
   const cluster = clusterService(contextOf(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2' }))));
   const [path, request] = ['/etcdserverpb.Cluster/MemberRemove', { ID: idOf('n3') }] as const;
   assert.match(String(await replies(cluster, path, request)), /^14 only the leader n2 can do this/);

@@ -1,4 +1,4 @@
-/** An unexpected error in one call to the etcd port fails that call only, on both transports. */
+/** Tests that an unexpected error in a call to the etcd port fails only that call, on both transports. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect } from 'node:net';
@@ -22,7 +22,9 @@ const bug = (): never => {
   throw new TypeError('a secret detail');
 };
 
-/** Methods that hit a bug: at once, in a promise, in a handler of the call, and while encoding the store's answer. */
+/**
+ * Returns methods that throw synchronously, in a promise, in a call handler, and while encoding the store's response.
+ */
 function brokenMethods(onCancel: () => void): Map<string, GrpcMethod> {
   const context = contextOf();
   context.store.ask = (_request, answered) => {
@@ -53,8 +55,8 @@ async function post(url: string, body: string): Promise<string> {
   return `${response.status} ${await response.text()}`;
 }
 
-describe('internal errors at the etcd port', () => {
-  it('end one gRPC call with INTERNAL, and leave its connection open', async () => {
+describe('internal errors on the etcd port', () => {
+  it('fail one gRPC call with INTERNAL, and leave its connection open', async () => {
     const { report, reported } = recordFailures();
     let cancelled = 0;
     const methods = brokenMethods(() => (cancelled += 1));
@@ -80,7 +82,7 @@ describe('internal errors at the etcd port', () => {
     assert.equal(cancelled, 1, 'the stream releases what it holds');
   });
 
-  it('end one request to the gateway with 500', async () => {
+  it('fail one gateway request with 500', async () => {
     const { report, reported } = recordFailures();
     let cancelled = 0;
     const methods = brokenMethods(() => (cancelled += 1));
@@ -97,7 +99,7 @@ describe('internal errors at the etcd port', () => {
     assert.equal(cancelled, 1);
   });
 
-  it('fail one request when they occur in the check of permissions', async () => {
+  it('fail one request when they occur in the permission check', async () => {
     const { report, reported } = recordFailures();
     const store = Object.assign(contextOf().store, { reportFailure: report });
     const access = { ...OPEN_ACCESS, isEnforced: true, refusal: bug };
@@ -107,7 +109,7 @@ describe('internal errors at the etcd port', () => {
     assert.equal(reported.length, 1);
   });
 
-  it('leave nothing of a half-encoded reply in the next one', () => {
+  it('do not leak a partly encoded reply into the next one', () => {
     const { writer, header } = contextOf();
     const kv = { key: Buffer.from('k'), value: Buffer.from('private'), version: 1, modRevision: 1, createRevision: 1 };
     const range = (kvs: KeyValue[]): Uint8Array =>
@@ -117,17 +119,17 @@ describe('internal errors at the etcd port', () => {
   });
 });
 
-describe('limits of the etcd port', () => {
+describe('the etcd port', () => {
   const transaction = (depth: number): string => nested('{"success":[{"request_txn":', '{}', '}]}', depth);
 
-  it('accepts transactions nested 128 deep, and answers 400 to deeper ones', async () => {
+  it('accepts transactions nested 128 deep, and responds with 400 to deeper ones', async () => {
     using gateway = await startGateway({});
     assert.match(await post(`${gateway.url}/v3/kv/txn`, transaction(128)), /^200 /);
     for (const depth of [129, 1_000, 100_000])
       assert.match(await post(`${gateway.url}/v3/kv/txn`, transaction(depth)), /^400 .*too many operations in txn/);
   });
 
-  it('answers 400 to a deeply nested value of the wrong type', async () => {
+  it('responds with 400 to a deeply nested value of the wrong type', async () => {
     using gateway = await startGateway({});
     const body = `{"key":${nested('[', '', ']', 100_000)}}`;
     assert.match(await post(`${gateway.url}/v3/kv/put`, body), /^400 .*key: a list is not/);

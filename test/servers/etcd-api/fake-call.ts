@@ -1,4 +1,4 @@
-/** A call without a connection: keeps what a method answers. */
+/** A call that has no connection and records the method's responses. */
 import type { Peer } from '../../../src/model/access.ts';
 import { Metadata } from '../../../src/io/grpc/metadata.ts';
 import type { GrpcCall } from '../../../src/io/grpc/grpc-call.ts';
@@ -16,7 +16,7 @@ export class FakeCall implements GrpcCall {
   onCancel: (() => void) | undefined = undefined;
   onWritable: (() => void) | undefined = undefined;
   readonly sent: Uint8Array[] = [];
-  /** How the call ended. */
+  /** The final status of the call. */
   readonly status: Promise<GrpcStatus>;
   #end: (status: GrpcStatus) => void = () => undefined;
 

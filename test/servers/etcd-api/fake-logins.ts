@@ -1,4 +1,4 @@
-/** Users with passwords, for services that need none. */
+/** A stub implementation of `Logins`, for tests of services that do not need real passwords. */
 import type { Logins } from '../../../src/api/access/access-control.ts';
 
 export const FAKE_LOGINS: Logins = {

@@ -1,4 +1,4 @@
-/** A store alone in its cluster: what it is asked is applied at once, and answered a moment later. */
+/** A single-member store that applies each request immediately and responds asynchronously. */
 import { Kv } from '../../../src/core/kv/kv.ts';
 import type { StoreAccess, StoreWatch } from '../../../src/api/store-access.ts';
 import type { AuthView } from '../../../src/model/auth.ts';

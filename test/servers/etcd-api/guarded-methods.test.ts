@@ -1,4 +1,4 @@
-/** Clients of etcd where users are enforced: each does what its permissions allow, by whatever method. */
+/** Tests that etcd clients are limited to their permissions in every method when authentication is enabled. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
@@ -16,7 +16,7 @@ import { FakeCall } from './fake-call.ts';
 
 type Request<Path extends keyof Methods> = Given<Messages[Methods[Path]['request']]>;
 
-/** The tokens of users, by their names; the password of each is its name. */
+/** Keeps a token for each user name. Each user's password is the same as the name. */
 class Clients {
   readonly users: Users = new Users();
   readonly access: UserAccess = this.users.node();
@@ -48,7 +48,7 @@ class Clients {
     return call;
   }
 
-  /** The reply, or the text of the error. */
+  /** Returns the reply, or the error message. */
   async ask<Path extends keyof Methods>(
     user: string | undefined,
     path: Path,
@@ -63,7 +63,7 @@ class Clients {
     return decodeMessage(METHODS[path].response, call.sent[0] as Uint8Array) as Messages[Methods[Path]['response']];
   }
 
-  /** `done`, or the text of the error. */
+  /** Returns `done`, or the error message. */
   async try<Path extends keyof Methods>(user: string | undefined, path: Path, request: Request<Path>): Promise<string> {
     const reply = await this.ask(user, path, request);
     return typeof reply === 'string' ? reply : 'done';
@@ -74,7 +74,7 @@ const KV = '/etcdserverpb.KV';
 const DENIED = 'permission denied';
 const [a, b, c] = ['a', 'b', 'c'].map(utf8) as [Uint8Array, Uint8Array, Uint8Array];
 
-/** `ann` reads `a` and writes `b`. */
+/** Sets up a secured store in which `ann` may read `a` and write `b`. */
 async function secured(): Promise<Clients> {
   const clients = new Clients();
   for (const key of [a, b, c])
@@ -84,7 +84,7 @@ async function secured(): Promise<Clients> {
   return clients;
 }
 
-test('keys are read and written by permission; what tells a value needs the right to read it', async () => {
+test('reads and writes require permission, and any operation that reveals a value requires read permission', async () => {
   const clients = await secured();
   const value = utf8('new');
   assert.equal(await clients.try(undefined, `${KV}/Range`, { key: a }), 'user name is empty');
@@ -101,7 +101,7 @@ test('keys are read and written by permission; what tells a value needs the righ
   assert.equal(await clients.try('root', `${KV}/Range`, { key: a, rangeEnd: utf8('\0') }), 'done');
 });
 
-test('a transaction is checked with all that stands in it, also in the branch that is not taken', async () => {
+test('every operation in a transaction is checked, including those in the branch that is not taken', async () => {
   const clients = await secured();
   const get = (key: Uint8Array): Given<Messages['etcdserverpb.RequestOp']> => ({ requestRange: { key } });
   const put = (key: Uint8Array, prevKv = false): Given<Messages['etcdserverpb.RequestOp']> => ({
@@ -120,7 +120,7 @@ test('a transaction is checked with all that stands in it, also in the branch th
   }
 });
 
-test('a lease is ended, used and looked into by who has the right to its keys', async () => {
+test('revoking, using or inspecting a lease requires permission for its keys', async () => {
   const clients = await secured();
   const grant = await clients.ask('ann', '/etcdserverpb.Lease/LeaseGrant', { TTL: 60 });
   assert(typeof grant !== 'string');
@@ -137,7 +137,7 @@ test('a lease is ended, used and looked into by who has the right to its keys', 
   assert.equal(await clients.try('ann', '/etcdserverpb.Lease/LeaseRevoke', { ID }), 'done');
 });
 
-test('a watch gets what its user may read, and is told when that ends; the others of the stream go on', async () => {
+test('a watch receives what its user may read, and is notified when it loses access while other watches on the stream continue', async () => {
   const clients = await secured();
   await clients.users.add('ann', 'read c');
   const method = clients.methods.get('/etcdserverpb.Watch/Watch');
@@ -170,7 +170,7 @@ test('a watch gets what its user may read, and is told when that ends; the other
   assert.deepEqual(await told(), ['a']);
 });
 
-test('a stream that began before users were enforced ends with a code on which clients open another', async () => {
+test('a stream opened before authentication was enabled is closed with a code that makes clients reconnect', async () => {
   const clients = new Clients();
   await clients.access.settle({ address: '', identity: undefined, token: undefined });
   const method = clients.methods.get('/etcdserverpb.Watch/Watch');
@@ -185,7 +185,7 @@ test('a stream that began before users were enforced ends with a code on which c
   assert.equal(clients.users.store.watchCount, 0);
 });
 
-test('a client that was cut off opens its watches with a token that has ended; it reads nothing else with it', async () => {
+test('a disconnected client can reopen its watches with an expired token, but cannot read anything else with it', async () => {
   const clients = await secured();
   const call = await clients.call('/etcdserverpb.Watch/Watch', 'ann');
   clients.users.now += 30 * 3_600_000;
@@ -200,7 +200,7 @@ test('a client that was cut off opens its watches with a token that has ended; i
   assert.equal((await call.status).code, 14);
 });
 
-test('users see themselves; all else about users and members is for root', async () => {
+test('users can view themselves, and all other user and member operations require root', async () => {
   const clients = await secured();
   const role = 'ann read a';
   assert.equal(await clients.try('ann', '/etcdserverpb.Auth/UserGet', { name: 'ann' }), 'done');
@@ -217,7 +217,7 @@ test('users see themselves; all else about users and members is for root', async
   assert.equal(await clients.try(undefined, '/etcdserverpb.Auth/AuthStatus', {}), 'done');
 });
 
-test('locks and elections need the right to their names', async () => {
+test('locks and elections require permission for their names', async () => {
   const clients = await secured();
   await clients.add('bob', 'readWrite lock/-lock0');
   assert.equal(await clients.try('ann', '/v3lockpb.Lock/Lock', { name: utf8('lock') }), DENIED);
@@ -225,7 +225,7 @@ test('locks and elections need the right to their names', async () => {
   assert.equal(await clients.try('ann', '/v3electionpb.Election/Leader', { name: utf8('lock') }), DENIED);
 });
 
-test('each method without a user is refused, but for those that tell how to log in', async () => {
+test('every method rejects anonymous calls, except those needed to log in', async () => {
   const clients = await secured();
   const open = ['/etcdserverpb.Auth/AuthStatus', '/etcdserverpb.Auth/Authenticate'];
   for (const [path, method] of clients.methods) {
@@ -276,7 +276,7 @@ test('a lease is renewed or revoked only by a user who may write its keys', asyn
   }
 });
 
-test('an empty password never logs in, even if an older version stored its hash', async () => {
+test('logging in with an empty password always fails, even if an older version stored its hash', async () => {
   const clients = await secured();
   await clients.users.setPassword('ann', '');
   assert.equal(await clients.access.logIn('ann', ''), undefined);

@@ -1,4 +1,4 @@
-/** Keys and leases, over a store in memory. */
+/** Tests the KV and Lease services against an in-memory store. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '../../../src/base/bytes.ts';
@@ -52,7 +52,7 @@ test('keys are written, read, compared, deleted and compacted', async () => {
   assert.equal((await reply(service, `${KV}/DeleteRange`, { key })).deleted, 0);
 });
 
-test('what cannot be done is answered with the code and the text of etcd', async () => {
+test("failed requests return etcd's error codes and messages", async () => {
   const { service, store } = services();
   store.put('a');
   store.compact(2);
@@ -70,7 +70,7 @@ test('what cannot be done is answered with the code and the text of etcd', async
   assert.equal(await replies(service, `${LEASE}/LeaseRevoke`, { ID: '7' }), '5 requested lease not found');
 });
 
-test('leases', async () => {
+test('leases are granted, inspected, listed and revoked', async () => {
   const { service } = services();
   const ID = '-9223372036854775808';
   assert.deepEqual([(await reply(service, `${LEASE}/LeaseGrant`, { ID, TTL: 60 })).TTL], [60]);
@@ -84,7 +84,7 @@ test('leases', async () => {
   assert.equal((await reply(service, `${KV}/Range`, { key })).count, 0);
 });
 
-test('a stream of renewals is answered in its order, and ends after the last answer', async () => {
+test('a keep-alive stream responds in request order, and closes after the last response', async () => {
   const { service, store } = services();
   await reply(service, `${LEASE}/LeaseGrant`, { ID: '5', TTL: 60 });
   const method = service[KEEP_ALIVE];
@@ -100,7 +100,7 @@ test('a stream of renewals is answered in its order, and ends after the last ans
   store.put('b');
   assert.equal((await call.status).code, 0);
   const answers = call.sent.map((bytes) => decodeMessage('etcdserverpb.LeaseKeepAliveResponse', bytes));
-  // An unknown lease is no error.
+  // An unknown lease is not an error.
   assert.deepEqual(
     answers.map(({ ID, TTL }) => [ID, TTL]),
     [

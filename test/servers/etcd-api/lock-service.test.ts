@@ -1,4 +1,4 @@
-/** etcd's services Lock and Election, on the keys that Go's package `concurrency` and `etcdctl` use. */
+/** Tests etcd's Lock and Election services, which use the same keys as `etcdctl` and Go's `concurrency` package. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { EMPTY_BYTES, fromUtf8, utf8 } from '../../../src/base/bytes.ts';
@@ -44,7 +44,7 @@ class Clients {
     return call;
   }
 
-  /** The only reply, or the error. */
+  /** Returns the single reply, or throws the error. */
   async ask<Path extends keyof Methods>(
     path: Path,
     request: Given<Messages[Methods[Path]['request']]>,
@@ -66,8 +66,8 @@ class Clients {
   }
 }
 
-describe('the service Lock', () => {
-  it('gives a lock to one at a time, in the order of their keys', async () => {
+describe('the Lock service', () => {
+  it('grants a lock to one caller at a time, in the order of their keys', async () => {
     const clients = new Clients();
     await clients.grantAll();
     const path = '/v3lockpb.Lock/Lock';
@@ -88,7 +88,7 @@ describe('the service Lock', () => {
     assert.equal(clients.store.watchCount, 0);
   });
 
-  it('gives the place of a caller back that waits no longer, and tells one whose lease has ended', async () => {
+  it('removes a canceled caller from the queue, and notifies a caller whose lease has expired', async () => {
     const clients = new Clients();
     await clients.grantAll();
     const path = '/v3lockpb.Lock/Lock';
@@ -108,8 +108,8 @@ describe('the service Lock', () => {
   });
 });
 
-describe('the service Election', () => {
-  it('has one leader, who may change what it says and resign, and tells who observes', async () => {
+describe('the Election service', () => {
+  it('elects one leader, which can change its value and resign, and notifies observers', async () => {
     const clients = new Clients();
     await clients.grantAll();
     const observer = clients.call('/v3electionpb.Election/Observe', { name });

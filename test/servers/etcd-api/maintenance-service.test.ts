@@ -1,4 +1,4 @@
-/** The service Maintenance: state, alarms, checksums, snapshots, and who leads. */
+/** Tests the Maintenance service: status, alarms, checksums, snapshots and leadership transfer. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
@@ -24,7 +24,7 @@ function serviceOf(context: FakeContext): Service {
   return maintenanceService(context);
 }
 
-/** The code of the answer. */
+/** Runs a store operation and returns the result code. */
 async function ask({ store, handle }: FakeContext, operation: StoreOperation): Promise<string> {
   const answer = await new Promise<{ kind: string; code?: string }>((resolve) => {
     store.ask({ kind: 'store', operation, consistency: 'linearizable' }, resolve);
@@ -40,7 +40,7 @@ const put = (key: string, size: number): StoreOperation => ({
   prevKv: false,
 });
 
-test('a full store has an alarm that ends when keys are deleted', async () => {
+test('a full store raises an alarm that clears when keys are deleted', async () => {
   const context = contextOf(undefined, new FakeStoreAccess(new Kv(3 * MIB)));
   const service = serviceOf(context);
   const alarms = async (): Promise<string[]> =>
@@ -59,7 +59,7 @@ test('a full store has an alarm that ends when keys are deleted', async () => {
   assert.equal(await ask(context, put('c', 1.2 * MIB)), 'done');
 });
 
-test('the status tells who leads, and the hash follows the keys', async () => {
+test('the status reports the leader, and the hash changes with the keys', async () => {
   const context = contextOf();
   const service = serviceOf(context);
   const status = await reply(service, '/etcdserverpb.Maintenance/Status', {});
@@ -76,7 +76,7 @@ test('the status tells who leads, and the hash follows the keys', async () => {
   assert.deepEqual((await reply(service, '/etcdserverpb.Maintenance/Status', {})).errors, ['etcdserver: no leader']);
 });
 
-test('leadership goes to the voter that is named', async () => {
+test('leadership is transferred to the specified voter', async () => {
   const members = [{ name: 'n1' }, { name: 'n2' }, { name: 'n3', raft: 'Staging' }] as const;
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1', members }));
   const service = serviceOf(contextOf(handle));
@@ -88,7 +88,7 @@ test('leadership goes to the voter that is named', async () => {
   assert.equal(await replies(service, path, { targetID: idOf('n2') }), '9 not leader');
 });
 
-test('a snapshot has the size and the checksum that etcdctl wants, and is a backup', async () => {
+test('a snapshot has the size and checksum that etcdctl expects, and is a valid backup', async () => {
   const backup = (size: number): Backup => ({
     meta: {
       clusterId: 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId,

@@ -1,4 +1,7 @@
-/** A store of one member in memory, for services: real keys, leases and watches. What was asked is done and answered in its next turn. */
+/**
+ * An in-memory, single-member store for service tests, with real keys, leases and watches. It executes and answers
+ * requests in its next turn.
+ */
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
 import type { ClusterInput } from '../../../src/core/cluster/messages.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
@@ -18,7 +21,7 @@ export class MemoryStore implements StoreAccess, WatchHost {
   readonly kv: Kv = new Kv();
   readonly cluster: WatchHost['cluster'];
   isStopped = false;
-  /** Answers wait until it is true again. */
+  /** While this is false, responses are held back. */
   hasLeader = true;
   readonly #watches: StoreWatches = new StoreWatches(this);
   readonly #listeners: Set<() => void> = new Set();
@@ -44,7 +47,7 @@ export class MemoryStore implements StoreAccess, WatchHost {
     return this.kv.revision;
   }
 
-  /** Watches that callers have open. */
+  /** The number of open watches. */
   get watchCount(): number {
     return this.#watches.size;
   }
@@ -77,7 +80,7 @@ export class MemoryStore implements StoreAccess, WatchHost {
     this.#schedule();
   }
 
-  /** Another client writes; watches hear of it in the next turn. */
+  /** Writes a key as another client would. Watches are notified in the next turn. */
   put(key: string, value = ''): Revision {
     return this.write({ kind: 'put', key: utf8(key), value: utf8(value), prevKv: false });
   }
@@ -101,7 +104,7 @@ export class MemoryStore implements StoreAccess, WatchHost {
     this.#watches.end(reason);
   }
 
-  /** Everything that follows from what was asked. */
+  /** Waits until all pending requests and their effects have been processed. */
   async settle(): Promise<void> {
     while (this.#isScheduled) await new Promise((resolve) => setImmediate(resolve));
     await new Promise((resolve) => setImmediate(resolve));
@@ -188,7 +191,7 @@ export class MemoryStore implements StoreAccess, WatchHost {
   }
 }
 
-/** To a request that has nothing to tell. */
+/** Builds the response to a request that returns no data. */
 function doneOf(reply: KvReply): StoreAnswer {
   const answer = answerOf(reply);
   return answer.kind === 'done' ? { ...answer, result: { kind: 'done' } } : answer;

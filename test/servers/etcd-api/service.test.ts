@@ -1,4 +1,4 @@
-/** A method that answers with values. */
+/** Tests a unary method whose handler returns plain values. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId, Term } from '../../../src/model/ids.ts';
@@ -27,7 +27,7 @@ async function ask(bytes: Uint8Array): Promise<FakeCall> {
   return call;
 }
 
-test('a request is answered with a message, or with an error that names its cause', async () => {
+test('a request receives either a response message or an error that states the cause', async () => {
   const ID = '18446744073709551615';
   const call = await ask(encodeMessage('etcdserverpb.MemberRemoveRequest', { ID }));
   const reply = decodeMessage('etcdserverpb.MemberRemoveResponse', call.sent[0] as Uint8Array);

@@ -1,4 +1,4 @@
-/** etcd's service Watch, message by message. */
+/** Tests etcd's Watch service at the message level. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
@@ -20,7 +20,7 @@ const COMPACTED = 'etcdserver: mvcc: required revision has been compacted';
 
 class Client extends FakeCall {
   readonly store: MemoryStore;
-  /** The client takes no more bytes for now. */
+  /** Whether the client is applying backpressure. */
   isFull = false;
 
   constructor(store: MemoryStore = new MemoryStore()) {
@@ -47,13 +47,13 @@ class Client extends FakeCall {
     return this.ask({ createRequest: { key: utf8(key), ...options } });
   }
 
-  /** What came since the last call. */
+  /** Returns the replies received since the last call. */
   async replies(): Promise<WatchResponse[]> {
     await this.store.settle();
     return this.sent.splice(0).map((bytes) => decodeMessage('etcdserverpb.WatchResponse', bytes));
   }
 
-  /** The same in a few words. */
+  /** Returns the replies received since the last call, as short summaries. */
   async heard(): Promise<string[]> {
     return (await this.replies()).map(inWords);
   }
@@ -75,8 +75,8 @@ function inWords(reply: WatchResponse): string {
     .join(' ');
 }
 
-describe('a stream of watches', () => {
-  it('is answered in the order of its requests, also where one has to wait', async () => {
+describe('a watch stream', () => {
+  it('responds in request order, even when one request has to wait', async () => {
     const client = new Client();
     client.store.hasLeader = false;
     client
@@ -90,7 +90,7 @@ describe('a stream of watches', () => {
     assert.deepEqual(await client.heard(), ['0@2 created', '1@2 created', '0@2 canceled', '7@2 created']);
   });
 
-  it('numbers watches from 0, but for those that the client numbers, and refuses what cannot be watched', async () => {
+  it('assigns watch IDs from 0, skips IDs chosen by the client, and rejects invalid ranges', async () => {
     const client = new Client();
     client.watch('a', { watchId: 1 }).watch('a').watch('a').watch('a', { watchId: 2 });
     client
@@ -110,7 +110,7 @@ describe('a stream of watches', () => {
     assert.deepEqual(await client.heard(), ['3@2 +b2']);
   });
 
-  it('begins where it is told to: next, in the past, in the future, and says when that is compacted', async () => {
+  it('starts at the next, a past or a future revision, and reports a compacted one', async () => {
     const client = new Client();
     for (const key of ['a', 'b', 'a', 'b']) client.store.put(key);
     client.store.compact(3);
@@ -130,7 +130,7 @@ describe('a stream of watches', () => {
     assert.deepEqual(await client.heard(), ['0@6 +a6', '1@6 +a6', '0@7 +a7', '1@7 +a7', '2@7 +a7']);
   });
 
-  it('tells with its events a revision behind which a client that is cut off misses nothing', async () => {
+  it('sends events with a revision from which a disconnected client can resume without loss', async () => {
     const store = new MemoryStore();
     const value = 'x'.repeat(400_000);
     for (let i = 0; i < 8; i++) store.put('a', value);
@@ -145,7 +145,7 @@ describe('a stream of watches', () => {
     }
   });
 
-  it('has a revision in one reply, and in fragments where the client asked for them', async () => {
+  it('sends a revision in one reply, or in fragments if the client requested them', async () => {
     const client = new Client().watch('a', { rangeEnd: utf8('b') }).watch('a', { rangeEnd: utf8('b'), fragment: true });
     await client.replies();
     const put = (key: string) =>
@@ -159,7 +159,7 @@ describe('a stream of watches', () => {
     ]);
   });
 
-  it('tells the value before, unless it is compacted, and leaves out what the client filters', async () => {
+  it('includes the previous value unless it was compacted, and omits filtered events', async () => {
     const client = new Client();
     client.store.put('a', '1');
     client.store.put('a', '2');
@@ -180,7 +180,7 @@ describe('a stream of watches', () => {
     assert.deepEqual(filtered, ['2@4 +a4', '1@5 -a5']);
   });
 
-  it('answers how far all its watches are once they are there, and only then', async (t) => {
+  it('responds to a progress request only after all its watches have caught up', async (t) => {
     t.mock.timers.enable({ apis: ['setTimeout'] });
     const client = new Client();
     for (let i = 0; i < 1_000; i++) client.store.put(`a${i % 10}`);
@@ -192,7 +192,7 @@ describe('a stream of watches', () => {
     assert.deepEqual(await client.heard(), ['-1@1001']);
   });
 
-  it('tells quiet watches that want it how far they are', async (t) => {
+  it('sends progress notifications to idle watches that requested them', async (t) => {
     t.mock.timers.enable({ apis: ['setInterval'] });
     const client = new Client().watch('a', { progressNotify: true }).watch('a');
     assert.deepEqual(await client.heard(), ['0@1 created', '1@1 created']);
@@ -208,7 +208,7 @@ describe('a stream of watches', () => {
     assert.deepEqual(await client.heard(), ['0@3']);
   });
 
-  it('says nothing of how far it is before it has come to the start of a watch', async (t) => {
+  it("reports no progress until the store has reached a watch's start revision", async (t) => {
     t.mock.timers.enable({ apis: ['setInterval', 'setTimeout'] });
     const client = new Client().watch('a', { startRevision: 4, progressNotify: true }).ask({ progressRequest: {} });
     assert.deepEqual(await client.heard(), ['0@1 created']);
@@ -222,7 +222,7 @@ describe('a stream of watches', () => {
     assert.deepEqual(await client.heard(), ['-1@3', '0@3']);
   });
 
-  it('holds back what a client does not read, and loses nothing of it', async () => {
+  it('holds back events while the client is not reading, without losing any', async () => {
     const client = new Client().watch('a').watch('a');
     await client.replies();
     client.isFull = true;
@@ -245,7 +245,7 @@ describe('a stream of watches', () => {
     }
   });
 
-  it('ends with UNAVAILABLE when the node stops, so that clients go on elsewhere, and leaves nothing behind', async () => {
+  it('closes with UNAVAILABLE when the node stops so that clients fail over, and releases its watches', async () => {
     const client = new Client().watch('a').watch('b');
     await client.replies();
     client.store.stop('the node has stopped');
@@ -262,7 +262,7 @@ describe('a stream of watches', () => {
   });
 });
 
-it('a call that wants a leader ends when there has been none for a while', (t) => {
+it('closes a call that requires a leader after a period without one', (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   let tell: (event: NodeEvent) => void = () => undefined;
   let listeners = 0;

@@ -1,4 +1,4 @@
-/** User events and queries as streams and async iterators, over a node that a test plays. */
+/** Tests user events and queries as streams and async iterators, using a fake node. */
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
 import { describe, it } from 'node:test';
@@ -19,8 +19,8 @@ function queryAsked(token: number): NodeEvent {
   return { kind: 'queryAsked', token, lamportTime: 9, name: 'load', payload, source: 'n2', deadline: 61_000 };
 }
 
-describe('user events and queries, iterated over', () => {
-  it('come in order at the pace of the reader, and end when the node stops', async () => {
+describe('async iterators of user events and queries', () => {
+  it("yield in order at the reader's pace, and finish when the node stops", async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const events = new NodeGossip(() => handle).userEvents();
     const first = events.next();
@@ -34,7 +34,7 @@ describe('user events and queries, iterated over', () => {
     assert.equal(handle.listenerCount, 0);
   });
 
-  it('taken up after the node has stopped, they end at once', { timeout: 60_000 }, async () => {
+  it('finish immediately if iteration starts after the node has stopped', { timeout: 60_000 }, async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const gossip = new NodeGossip(() => handle);
     const taken = [gossip.userEvents(), gossip.queries()];
@@ -48,7 +48,7 @@ describe('user events and queries, iterated over', () => {
     assert.equal(handle.listenerCount, 0);
   });
 
-  it('a queue that nobody empties forgets the oldest', async () => {
+  it('drop the oldest items when the reader does not keep up', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const events = new NodeGossip(() => handle).userEvents();
     const first = events.next();
@@ -60,7 +60,7 @@ describe('user events and queries, iterated over', () => {
     assert.equal(rest, 9_999);
   });
 
-  it('an aborted signal ends the wait with its reason and leaves no listener behind', async () => {
+  it('reject with the abort reason and remove their listener when the signal is aborted', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const abort = new AbortController();
     const waiting = new NodeGossip(() => handle).userEvents({ signal: abort.signal }).next();
@@ -70,7 +70,7 @@ describe('user events and queries, iterated over', () => {
     assert.equal(handle.listenerCount, 0);
   });
 
-  it('a query is answered by its token, and what the node refuses is thrown', async () => {
+  it('respond to a query by its token, and throw if the node rejects the response', async () => {
     const answers: unknown[] = [];
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }), {
       gossip: async ({ request }) => {
@@ -93,8 +93,8 @@ describe('user events and queries, iterated over', () => {
   });
 });
 
-describe('user events and queries, as rxjs streams', () => {
-  it('each stream holds its own kind only, and both complete with the node', async () => {
+describe('RxJS streams of user events and queries', () => {
+  it('each emit only their own kind, and both complete when the node stops', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const streams = nodeStreams(handle);
     const seen: string[] = [];

@@ -1,4 +1,4 @@
-/** Scripts for events: which they want, what they are told, and what bounds them. */
+/** Tests event handler scripts: their event filters, their input and their limits. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -40,7 +40,7 @@ function userEvent(name: string, lamportTime: number, coalesce = true, payload =
 }
 
 describe('a handler spec', () => {
-  it('names events and a script, or a script alone for all events', () => {
+  it('consists of events and a script, or only a script to match all events', () => {
     const all = parseHandlerSpec('/bin/notify');
     assert.deepEqual(all, { text: '/bin/notify', filters: [{ event: '*', name: undefined }], script: '/bin/notify' });
     const some = parseHandlerSpec('member-join,user:deploy,query=A=1 run me');
@@ -52,15 +52,15 @@ describe('a handler spec', () => {
     assert.ok(!isWanted(some, 'member-leave', undefined) && !isWanted(some, 'user', 'other'));
   });
 
-  it('is refused with what is wrong and what would be right', () => {
+  it('is rejected with the problem and the expected form', () => {
     assert.match(String(parseHandlerSpec('member-gone=x')), /"member-gone" is not an event; expected member-join/);
     assert.match(String(parseHandlerSpec('member-join:web=x')), /is not an event/);
     assert.match(String(parseHandlerSpec('user=')), /has no script/);
   });
 });
 
-describe('events for handlers', () => {
-  it('19.2: come as one per burst, the newest of each member, and nothing that was told before', () => {
+describe('handler events', () => {
+  it('19.2: are coalesced per burst, with the latest event of each member and no repeats', () => {
     mock.timers.enable({ apis: ['setTimeout'] });
     const told: AgentEvent[] = [];
     const events = new AgentEvents(AS_AGENTS, failTest);
@@ -88,7 +88,7 @@ describe('events for handlers', () => {
     mock.timers.reset();
   });
 
-  it('19.2: user events of one name are told by their newest, others at once', () => {
+  it('19.2: keep only the latest coalescable user event of each name, and deliver other user events immediately', () => {
     mock.timers.enable({ apis: ['setTimeout'] });
     const told: AgentEvent[] = [];
     const events = new AgentEvents(AS_AGENTS, failTest);
@@ -107,7 +107,7 @@ describe('events for handlers', () => {
     mock.timers.reset();
   });
 
-  it('are told at once where a period is 0', () => {
+  it('are delivered immediately if a coalescing period is 0', () => {
     const told: string[] = [];
     const off = { windowMs: 3_000, quietMs: 0 };
     const events = new AgentEvents({ members: off, users: { windowMs: 0, quietMs: 1_000 } }, failTest);
@@ -121,7 +121,7 @@ describe('events for handlers', () => {
     assert.equal(told.length, 3);
   });
 
-  it('are told before their time rather than that they fill memory', () => {
+  it('are flushed early to bound memory use', () => {
     mock.timers.enable({ apis: ['setTimeout'] });
     const told: AgentEvent[] = [];
     const events = new AgentEvents(AS_AGENTS, failTest);
@@ -135,7 +135,7 @@ describe('events for handlers', () => {
     mock.timers.reset();
   });
 
-  it('that were gathered are not let out any more when it is closed', () => {
+  it('are discarded if they are still pending when the coalescer is closed', () => {
     mock.timers.enable({ apis: ['setTimeout'] });
     let flushed = 0;
     const coalescer = new Coalescer({ windowMs: 10, quietMs: 5 }, () => {
@@ -169,7 +169,7 @@ describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
     return new HandlerScripts({ handle, reportFailure: failTest, specs: [parsed], logger, events: events.subscribe });
   }
 
-  /** Delivers events in one tick, and resolves with the name that the handler saw in a query. */
+  /** Delivers events in one tick, and resolves with the query name that the handler saw. */
   async function nameSeen(earlier: readonly NodeEvent[], name: string): Promise<string> {
     let seen = '';
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }), {
@@ -193,15 +193,15 @@ describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
     return seen;
   }
 
-  it('escapes a NUL in the name of an event, which no environment can hold', async () => {
+  it('receive event names with NUL escaped, because environment variables cannot contain it', async () => {
     assert.equal(await nameSeen([], 'a\0b'), 'a\\0b');
   });
 
-  it('runs for an event that follows, in the same tick, one that no handler wants', async () => {
+  it('run for an event that follows an unhandled event in the same tick', async () => {
     assert.equal(await nameSeen([{ ...userEvent('other', 1), coalesce: false } as NodeEvent], 'load'), 'load');
   });
 
-  it('goes on with the next event when a script cannot be started', async () => {
+  it('continue with the next event when a script fails to start', async () => {
     const query = {
       kind: 'queryAsked',
       token: 2,
@@ -214,7 +214,7 @@ describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
     assert.match(warnings.at(-1) ?? '', /could not be run: spawn E2BIG/);
   });
 
-  /** Resolves with the answer that was given to the query. */
+  /** Resolves with the handler's response to the query. */
   async function asked(spec: string, payload = ''): Promise<string | undefined> {
     let answered: ((text: string) => void) | undefined;
     const answer = new Promise<string>((resolve) => {
@@ -247,25 +247,25 @@ describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
     return result;
   }
 
-  it('answer a query with what they print, and see its name, time and payload', async () => {
+  it('receive the name, time and payload of a query, and respond with their output', async () => {
     assert.equal(
       await asked('query=echo "$SERF_EVENT $SERF_QUERY_NAME $SERF_QUERY_LTIME"; cat', 'since'),
       'query load 9\nsince\n',
     );
   });
 
-  it('do not answer when they fail; that is told', async () => {
+  it('send no response when they fail, and a warning is logged', async () => {
     assert.equal(await asked('query=echo sorry; exit 3'), undefined);
     assert.match(warnings.at(-1) ?? '', /exited with code 3: sorry/);
   });
 
-  it('that print too much are cut to the last 8 KiB, which is told', async () => {
+  it('have long output truncated to the last 8 KiB, with a warning', async () => {
     const answer = await asked('query=head -c 20000 /dev/zero; echo end');
     assert.deepEqual([answer?.length, answer?.endsWith('end\n')], [8_192, true]);
     assert.match(warnings.at(-1) ?? '', /output limit of 8192 bytes by 11812 bytes/);
   });
 
-  it('are told of members line by line, with tabs and line ends escaped', async () => {
+  it('receive one member per line, with tabs and newlines escaped', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const file = join(folder, 'members');
     const scripts = run(`member-join=cat > ${file}.part; mv ${file}.part ${file}`, handle);
@@ -288,9 +288,9 @@ describe('handler scripts', { skip: skipOnWindows('/bin/sh') }, () => {
     await scripts.close();
   });
 
-  it('that run when the node stops are ended, with what they have started', async () => {
+  it('are terminated along with their child processes when the node stops', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-    // The second leaves something behind that holds its output open.
+    // The second script leaves a background process that keeps its output open.
     for (const script of ['sleep 600 & sleep 600', 'sleep 600 &']) {
       const scripts = run(`user=${script}`, handle);
       handle.emit(userEvent('x', 1, false));

@@ -1,4 +1,4 @@
-/** The history of a node: records of events with their cause, and the files that keep them. */
+/** Tests a node's history: the records of events and their causes, and the files that store them. */
 import assert from 'node:assert/strict';
 import { appendFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,10 @@ import { tempDir } from '../../support/temp-dir.ts';
 
 const folder = tempDir('history');
 
-/** `n1:1`: node and boot; each gets the shards at its place in `owners`. */
+/**
+ * Builds a shard map. An owner is written as `n1:1` (node and boot), and each shard is assigned by an index into
+ * `owners`.
+ */
 function mapOf(owners: readonly string[], ownerOf: readonly number[]): ShardMap {
   return {
     version: 7 as LogIndex,
@@ -45,8 +48,8 @@ function collecting(holdsLease = true): {
   return { handle, notes };
 }
 
-describe('the history of a node', () => {
-  it('says why shards have moved', () => {
+describe('the node history', () => {
+  it('records why shards moved', () => {
     const { handle, notes } = collecting();
     const tell = (map: ShardMap): void => handle.emit({ kind: 'shardMapChanged', map });
     tell(mapOf(['n1', 'n2', 'n3'], [0, 1, 2, 2]));
@@ -110,7 +113,7 @@ describe('the history of a node', () => {
     );
   });
 
-  it('has a repeated warning once', () => {
+  it('records a repeated warning only once', () => {
     const { handle, notes } = collecting();
     for (const text of ['a', 'b', 'a']) handle.emit({ kind: 'warning', text });
     assert.deepEqual(
@@ -120,10 +123,10 @@ describe('the history of a node', () => {
   });
 });
 
-describe('the files of the history', () => {
+describe('history files', () => {
   const options = { folder, onFailure: (text: string) => assert.fail(text), fileBytesMax: 4_000 };
 
-  it('keep the newest records within their limit, over a restart and a line that was cut off', async () => {
+  it('keep the newest records within the size limit, across a restart and a truncated line', async () => {
     let at = 0;
     const first = new HistoryFile({ ...options, wall: () => at });
     for (; at < 300 * 60_000; at += 60_000) {
@@ -145,7 +148,7 @@ describe('the files of the history', () => {
     for (const name of ['EVENTS', 'EVENTS.old']) assert.ok(statSync(join(folder, name)).size <= 4_100, name);
   });
 
-  it('count what comes too fast in place of keeping it, by kind', async () => {
+  it('count events instead of storing them when one kind exceeds its rate limit', async () => {
     let at = 0;
     const history = new HistoryFile({ folder: undefined, onFailure: assert.fail, wall: () => at });
     for (let i = 0; i < 150; i++) history.note({ kind: 'refusal', text: 'no' });
@@ -157,7 +160,7 @@ describe('the files of the history', () => {
     assert.match(texts[101] ?? '', /^50 more events/);
   });
 
-  it('go on in memory when the disk refuses, and say so once', async () => {
+  it('fall back to memory when disk writes fail, and report the failure once', async () => {
     const failures: string[] = [];
     const history = new HistoryFile({
       folder: join(folder, 'none'),

@@ -31,7 +31,7 @@ function endpointEvent(change: 'added' | 'changed' | 'removed', port: number): N
 }
 
 describe('the public streams of a node', () => {
-  it('events arrive in order, after the turn that made them', async () => {
+  it('deliver events in order, after the turn that produced them', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const seen = watch(nodeStreams(handle).events);
     handle.emit({ kind: 'leaseGained' });
@@ -41,7 +41,7 @@ describe('the public streams of a node', () => {
     assert.deepEqual(seen.values, [{ kind: 'leaseGained' }, { kind: 'leaseLost' }]);
   });
 
-  it('states, leaders, maps and members are replayed to whoever comes late', async () => {
+  it('replay the state, leader, shard map and members to late subscribers', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2', state: 'Voting' }));
     const streams = nodeStreams(handle);
     handle.enter('Operational');
@@ -56,7 +56,7 @@ describe('the public streams of a node', () => {
     assert.deepEqual(watch(streams.members).values, [handle.view().members]);
   });
 
-  it('a leader is told once, however often the node repeats it, and its loss is undefined', async () => {
+  it('emit each leader once, even if the node repeats it, and emit undefined when the leader is lost', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2' }));
     const leaders = watch(nodeStreams(handle).leaders);
     handle.emit({ kind: 'leaderChanged', leader: 'n2' as NodeId, term: TERM });
@@ -65,7 +65,7 @@ describe('the public streams of a node', () => {
     assert.deepEqual(leaders.values, ['n2', undefined]);
   });
 
-  it('an observer of endpoints sees what is there, then what changes, each once', async () => {
+  it('emit the existing endpoints and then each change, without duplicates', async () => {
     const view = fakeView({ id: 'n1', members: [{ name: 'n1' }, { name: 'n2', tags: { 'ep.demo': '10.0.0.2:80' } }] });
     const handle = new FakeNodeHandle(view);
     const streams = nodeStreams(handle);
@@ -84,13 +84,13 @@ describe('the public streams of a node', () => {
     assert.equal(watch(streams.endpoints).values.filter(({ name }) => name === 'ep.demo').length, 0);
   });
 
-  it('a failed member publishes nothing to one who begins to look', () => {
+  it('omit the endpoints of a failed member for a new subscriber', () => {
     const view = fakeView({ id: 'n1', members: [{ name: 'n1' }, { name: 'n2', status: 'failed' }] });
     const seen = watch(nodeStreams(new FakeNodeHandle(view)).endpoints);
     assert.deepEqual([...new Set(seen.values.map(({ node }) => node))], ['n1']);
   });
 
-  it('a thousand members that join in one turn are one new list', async () => {
+  it('emit one member list when a thousand members join in one turn', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const lists = watch(nodeStreams(handle).members);
     const member = fakeMember({ name: 'n4' });
@@ -101,7 +101,7 @@ describe('the public streams of a node', () => {
     assert.equal(lists.values[1]?.at(-1)?.name, 'n4');
   });
 
-  it('all streams complete when the node has stopped, the last event told, and latecomers see the end', async () => {
+  it('complete after the last event when the node stops, even for late subscribers', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const streams = nodeStreams(handle);
     const all = [
@@ -122,7 +122,7 @@ describe('the public streams of a node', () => {
     streams.close();
   });
 
-  it('a subscriber that is slow keeps nobody else waiting, and may call the node from within', async () => {
+  it('do not let a slow subscriber block others, and allow subscribers to call the node', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const streams = nodeStreams(handle);
     streams.events.pipe(concatMap(() => NEVER)).subscribe();
@@ -143,7 +143,7 @@ describe('the public streams of a node', () => {
     streams.close();
   });
 
-  it('events beyond the queue are forgotten, the oldest first; replayed values are the latest all the same', async () => {
+  it('drop the oldest events when the queue overflows, but still replay the latest values', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2' }));
     const streams = nodeStreams(handle);
     const seen = watch(streams.events);

@@ -1,4 +1,7 @@
-/** Two management servers on loopback before fake nodes of one cluster: n1 leads, n2 follows, n3 is a dead address. */
+/**
+ * Two management servers on loopback, backed by fake nodes of one cluster. n1 is the leader, n2 is a follower, and n3
+ * is unreachable.
+ */
 import {
   createManagementServer,
   type ManagementServer,
@@ -13,7 +16,7 @@ import { failTest } from '../../fake-failures.ts';
 
 export const LOOPBACK = { host: '127.0.0.1', port: 0 };
 
-/** A logger that keeps its lines. */
+/** A logger that records its lines. */
 export class KeptLog implements Logger {
   readonly lines: { readonly level: LogLevel; readonly event: string; readonly fields: object }[] = [];
 
@@ -49,7 +52,7 @@ export interface ClusterOfTwo extends AsyncDisposable {
   readonly follower: ServedNode;
 }
 
-/** `others` join n1 and n2 in both views; n3, a failed voter, unless given. */
+/** Starts n1 and n2. Both views also contain `others`, which defaults to the failed voter n3. */
 export async function clusterOfTwo(
   others: readonly FakeMember[] = [{ name: 'n3', status: 'failed' }],
 ): Promise<ClusterOfTwo> {
@@ -60,7 +63,8 @@ export async function clusterOfTwo(
     { name: 'n2', management: follower.server.endpoint },
     ...others,
   ];
-  // Both are on this machine, though gossip shows others: each would refuse to ask a loopback address of another machine.
+  // Make the gossip endpoints show that both nodes share a machine, because a node refuses to call the loopback address
+  // of another machine.
   const beside = (id: string, other: string): NodeView => {
     const view = fakeView({ id, leader: 'n1', members });
     return { ...view, endpoints: new Map([...view.endpoints, [TAG_EP_SERF, { host: other, port: 7946 }]]) };

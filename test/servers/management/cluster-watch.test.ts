@@ -1,4 +1,4 @@
-/** Following a cluster from outside, against management servers of fake nodes on loopback. */
+/** Tests watching a cluster from outside, using the management servers of fake nodes on loopback. */
 import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -25,7 +25,7 @@ function watchOf(contacts: readonly string[], clusterName?: string): ClusterWatc
   return watch;
 }
 
-/** The first picture that `fits`. */
+/** Resolves with the first cluster state that satisfies `fits`. */
 async function seen(watch: ClusterWatch, fits: (picture: ClusterState) => boolean): Promise<ClusterState> {
   let end: () => void = () => undefined;
   try {
@@ -51,8 +51,8 @@ async function twoNodes(): Promise<{ readonly leader: ServedNode; readonly follo
   return cluster;
 }
 
-describe('watching a cluster from outside', () => {
-  it('shows members, leader and map, whole from the first picture on', async () => {
+describe('an external cluster watch', () => {
+  it('includes the members, leader and shard map in its first state', async () => {
     const { leader } = await twoNodes();
     const watch = watchOf([leader.address]);
     assert.equal(watch.picture(), undefined);
@@ -68,7 +68,7 @@ describe('watching a cluster from outside', () => {
     assert.equal(watch.stats().watched, leader.address);
   });
 
-  it('shows what changes, and the same object while nothing does', async () => {
+  it('reports changes, and returns the same object while nothing changes', async () => {
     const { leader } = await twoNodes();
     const watch = watchOf([leader.address]);
     const first = await seen(watch, () => true);
@@ -81,7 +81,7 @@ describe('watching a cluster from outside', () => {
     assert.notEqual(first.shardMap?.version, 80, 'a picture that was shown never changes');
   });
 
-  it('knows nobody who leads when all nodes are gone, and keeps the rest of the picture', async () => {
+  it('reports no leader when all nodes are down, and keeps the rest of the state', async () => {
     const { leader, follower } = await twoNodes();
     const watch = watchOf([leader.address, follower.address]);
     await seen(watch, (picture) => picture.leader === 'n1');
@@ -90,7 +90,7 @@ describe('watching a cluster from outside', () => {
     assert.deepEqual([left.members.length, left.shardMap !== undefined], [3, true]);
   });
 
-  it('goes to another node when the one it watches dies, and shows no gap meanwhile', async () => {
+  it('fails over without a gap when the watched node dies', async () => {
     const { leader, follower } = await twoNodes();
     const watch = watchOf([leader.address]);
     await seen(watch, () => true);
@@ -107,7 +107,7 @@ describe('watching a cluster from outside', () => {
     assert.deepEqual([...new Set(counts)], [3]);
   });
 
-  it('comes back to its contacts when everyone it knew is gone', async () => {
+  it('falls back to its contact addresses when all known nodes are down', async () => {
     const { leader, follower } = await twoNodes();
     const contacts = [leader.address];
     const watch = watchOf(contacts);
@@ -123,7 +123,7 @@ describe('watching a cluster from outside', () => {
     assert.equal(picture.leader, 'n9');
   });
 
-  it('leaves nodes of a cluster of another name alone', async () => {
+  it('ignores nodes of a cluster with a different name', async () => {
     const { leader } = await twoNodes();
     const stranger = await serve(new FakeNodeHandle({ ...fakeView({ id: 's1', leader: 's1' }), clusterName: 'other' }));
     open.push(() => stranger.server.close());
@@ -132,7 +132,7 @@ describe('watching a cluster from outside', () => {
     assert.equal(watch.stats().watched, leader.address);
   });
 
-  it('does not forget a newer map for a node that lags behind', async () => {
+  it('does not replace a newer map with one from a lagging node', async () => {
     const { leader, follower } = await twoNodes();
     const map = fakeShardMap(['n1'], 100, 80);
     leader.handle.change({ shardMap: map });
@@ -142,14 +142,14 @@ describe('watching a cluster from outside', () => {
     follower.handle.change({ leader: 'n2' as NodeId });
     await seen(watch, (picture) => picture.leader === 'n2');
     assert.equal(watch.picture()?.shardMap?.version, 80);
-    // Another cluster under this name begins anew, and so do its versions.
+    // A different cluster with the same name has its own map versions, so its lower version is accepted.
     follower.handle.change({ clusterId: 'BBBBBBBBBBBBBBBBBBBBBA' as never });
     follower.handle.emit({ kind: 'leaseGained' });
     const other = await seen(watch, (picture) => picture.clusterId === 'BBBBBBBBBBBBBBBBBBBBBA');
     assert.equal(other.shardMap?.version, 40);
   });
 
-  it('does not stay with a node that keeps no map when there are others', async () => {
+  it('moves away from a node that has no shard map if other nodes are available', async () => {
     const { leader, follower } = await twoNodes();
     const members = [
       { name: 'n1', management: leader.server.endpoint },
@@ -173,7 +173,7 @@ describe('watching a cluster from outside', () => {
     );
   });
 
-  it('close ends a watch, an attempt and a pause, and leaves nothing behind', async () => {
+  it('releases everything when closed while watching, connecting or backing off', async () => {
     const { leader } = await twoNodes();
     const watching = watchOf([leader.address]);
     await seen(watching, () => true);
@@ -187,13 +187,13 @@ describe('watching a cluster from outside', () => {
   });
 });
 
-describe('a map from a message', () => {
-  it('comes out as it went in', () => {
+describe('a shard map decoded from a message', () => {
+  it('equals the original', () => {
     const map = fakeShardMap(['a', 'b', 'c'], 1_000, 70);
     assert.deepEqual(shardMapOf(shardMapMessage(map, { parts: 'all' }) as never), map);
   });
 
-  it('is none when its parts do not fit', () => {
+  it('is undefined if its parts are inconsistent', () => {
     const whole = shardMapMessage(fakeShardMap(['a', 'b'], 10), { parts: 'all' });
     assert.equal(shardMapOf({ ...whole, ownerOf: [] } as never), undefined);
     assert.equal(shardMapOf({ ...whole, epochs: [1] } as never), undefined);

@@ -1,4 +1,7 @@
-/** clusterfunk's management service as its description has it, for clients that shall know nothing of `proto/`. */
+/**
+ * The definition of clusterfunk's management service, taken from its documentation, for test clients that must not
+ * depend on `proto/`.
+ */
 
 export const CONTRACT: string = `
 syntax = "proto3";

@@ -1,4 +1,4 @@
-/** clusterfunk's services, asked by a client that was built from their description alone: no file of `proto/` is read here. */
+/** Tests clusterfunk's services with a client built only from their documentation. No file in `proto/` is read. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -33,7 +33,7 @@ const loaded = loadSync(['m.proto', 'l.proto'], {
 const management = loaded['managepb.ClusterManagement'] as ServiceDefinition;
 const leaderService = loaded['clusterpb.ClusterLeaderService'] as ServiceDefinition;
 
-/** One call over a connection of its own. */
+/** Makes one call over a dedicated connection. */
 function ask(to: ServedNode, rpc: string, request: object = {}, service = management): Promise<Answer> {
   return send<Answer>(to, rpc, request, {
     service,
@@ -77,7 +77,7 @@ function codeOf(answer: Answer): string | undefined {
   return error?.error_code;
 }
 
-/** Numbers of the fields at the top of a message. */
+/** Returns the numbers of a message's top-level fields. */
 function fieldNumbers(bytes: Buffer): number[] {
   const numbers: number[] = [];
   let at = 0;
@@ -106,7 +106,7 @@ describe('managepb.ClusterManagement', () => {
   });
   after(() => cluster[Symbol.asyncDispose]());
 
-  it('tells the status on leader and follower, with the caller’s own address', async () => {
+  it("returns the status and the caller's address, on both the leader and a follower", async () => {
     for (const node of both()) {
       const answer = await ask(node, 'GetStatus');
       const isLeader = node === cluster.leader;
@@ -131,7 +131,7 @@ describe('managepb.ClusterManagement', () => {
     }
   });
 
-  it('fetches the counts from the leader, who may know better', async () => {
+  it('fetches the counts from the leader, whose view may be more accurate', async () => {
     await using other = await clusterOfTwo();
     other.follower.handle.change({
       members: [],
@@ -144,7 +144,7 @@ describe('managepb.ClusterManagement', () => {
     assert.equal(other.follower.server.stats().forwarded, 1);
   });
 
-  it('tells what it knows itself when the leader is silent', async () => {
+  it('falls back to its own view when the leader does not respond', async () => {
     await using other = await clusterOfTwo();
     await other.leader.server.close();
     const answer = await ask(other.follower, 'GetStatus');
@@ -153,7 +153,7 @@ describe('managepb.ClusterManagement', () => {
     assert.equal(answer['error'], null);
   });
 
-  it('lists the nodes of gossip and Raft, in the name of the one asked', async () => {
+  it('lists the gossip and Raft nodes, with the ID of the node that was called', async () => {
     for (const node of both()) {
       const answer = await ask(node, 'ListNodes');
       assert.equal(answer['node_id'], node === cluster.leader ? 'n1' : 'n2');
@@ -185,7 +185,7 @@ describe('managepb.ClusterManagement', () => {
     );
   });
 
-  it('lists shards from the map of the one asked, weights included', async () => {
+  it('lists shards and their weights from the map of the node that was called', async () => {
     for (const node of both()) {
       const answer = await ask(node, 'ListShards');
       assert.equal(answer['node_id'], node === cluster.leader ? 'n1' : 'n2');
@@ -199,7 +199,7 @@ describe('managepb.ClusterManagement', () => {
     }
   });
 
-  it('lists the endpoints of alive members, and finds them by a fragment with or without ep.', async () => {
+  it('lists the endpoints of live members, and finds them by a partial name with or without the ep. prefix', async () => {
     for (const node of both()) {
       const all = (await ask(node, 'ListEndpoints'))['endpoints'] as Answer[];
       assert.deepEqual([...new Set(all.map((one) => one['node_id']))], ['n1', 'n2']);
@@ -215,7 +215,7 @@ describe('managepb.ClusterManagement', () => {
     }
   });
 
-  it('answers the older name of the management endpoint from the newer one', async () => {
+  it('resolves the older name of the management endpoint to the newer one', async () => {
     const found = (await ask(cluster.leader, 'FindEndpoint', { endpoint_name: 'ep.management' }))[
       'endpoints'
     ] as Answer[];
@@ -225,7 +225,7 @@ describe('managepb.ClusterManagement', () => {
     );
   });
 
-  it('adds a node wherever it is asked, in the leader’s name', async () => {
+  it("adds a node through any node, and responds with the leader's ID", async () => {
     for (const pick of ['leader', 'follower'] as const) {
       await using other = await clusterOfTwo([{ name: 'n4', raft: '', tags: { 'ep.raft': '10.0.0.4:7947' } }]);
       const answer = await ask(other[pick], 'AddNode', { node_id: 'n4' });
@@ -235,7 +235,7 @@ describe('managepb.ClusterManagement', () => {
     }
   });
 
-  it('refuses to add a member (INVALID), a node without ep.raft and a stranger (UNKNOWN_ID)', async () => {
+  it('refuses to add an existing member (INVALID), a node without ep.raft or an unknown node (UNKNOWN_ID)', async () => {
     await using other = await clusterOfTwo([{ name: 'plain', raft: '' }]);
     for (const node of [other.leader, other.follower]) {
       const member = await ask(node, 'AddNode', { node_id: 'n2' });
@@ -247,7 +247,7 @@ describe('managepb.ClusterManagement', () => {
     }
   });
 
-  it('removes a node that gossip has forgotten; an unknown one is UNKNOWN_ID', async () => {
+  it('removes a node that gossip has forgotten, and returns UNKNOWN_ID for an unknown node', async () => {
     await using other = await clusterOfTwo();
     const { configuration } = other.leader.handle.view();
     other.leader.handle.change({
@@ -259,7 +259,7 @@ describe('managepb.ClusterManagement', () => {
     assert.deepEqual([again['node_id'], codeOf(again)], ['n1', 'UNKNOWN_ID']);
   });
 
-  it('makes the leader step down wherever it is asked, in the name of the one that led', async () => {
+  it("makes the leader step down through any node, and responds with the former leader's ID", async () => {
     for (const pick of ['leader', 'follower'] as const) {
       await using other = await clusterOfTwo();
       assert.deepEqual(await ask(other[pick], 'StepDown'), { node_id: 'n1', error: null });
@@ -267,14 +267,14 @@ describe('managepb.ClusterManagement', () => {
     }
   });
 
-  it('carries a refusal of the leader back through the follower', async () => {
+  it("relays the leader's rejection through the follower", async () => {
     await using other = await clusterOfTwo();
     other.leader.handle.answers.stepDown = () => Promise.reject(new RefusedError('no voter has caught up'));
     const answer = await ask(other.follower, 'StepDown');
     assert.deepEqual(answer, { node_id: 'n1', error: { error_code: 'GENERIC', message: 'no voter has caught up' } });
   });
 
-  it('has no Error on the wire when a call succeeds, and one when it does not', async () => {
+  it('includes the Error field on the wire only when a call fails', async () => {
     const raw = (rpc: string, request: object = {}): Promise<number[]> =>
       send(cluster.follower, rpc, request, { read: (bytes) => fieldNumbers(bytes) });
     assert(!(await raw('GetStatus')).includes(10));
@@ -286,8 +286,8 @@ describe('managepb.ClusterManagement', () => {
   });
 });
 
-describe('managepb.ClusterManagement outside of Operational', () => {
-  it('refuses all but status and endpoints with NO_LEADER', async () => {
+describe('managepb.ClusterManagement in states other than Operational', () => {
+  it('rejects everything except status and endpoint requests with NO_LEADER', async () => {
     for (const state of ['Joining', 'Voting', 'Resharding', 'Draining', 'Stopping'] as const) {
       const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1', state })));
       for (const rpc of ['ListNodes', 'AddNode', 'RemoveNode', 'ListShards', 'StepDown']) {
@@ -304,7 +304,7 @@ describe('managepb.ClusterManagement outside of Operational', () => {
     }
   });
 
-  it('answers GetStatus with INVALID until it takes part and after', async () => {
+  it('responds to GetStatus with INVALID before the node has joined and once it is stopping', async () => {
     for (const state of ['Invalid', 'Joining', 'Starting', 'Stopping'] as const) {
       const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', state })));
       const answer = await ask(node, 'GetStatus');
@@ -314,7 +314,7 @@ describe('managepb.ClusterManagement outside of Operational', () => {
     }
   });
 
-  it('names no leader and counts nothing while Voting', async () => {
+  it('reports no leader and zero counts while Voting', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1', state: 'Voting' })));
     const answer = await ask(node, 'GetStatus');
     assert.equal(answer['error'], null);
@@ -325,7 +325,7 @@ describe('managepb.ClusterManagement outside of Operational', () => {
 });
 
 describe('forwarding to the leader', () => {
-  it('never forwards what was forwarded already', async () => {
+  it('never forwards a request that was already forwarded', async () => {
     await using cluster = await clusterOfTwo();
     const metadata = new Metadata();
     for (const hops of ['1', '7', 'x']) {
@@ -337,13 +337,13 @@ describe('forwarding to the leader', () => {
     assert.deepEqual(cluster.leader.handle.calls, []);
   });
 
-  it('ends in NO_LEADER when two nodes take each other for the leader', async () => {
+  it('fails with NO_LEADER when two nodes each consider the other the leader', async () => {
     await using cluster = await clusterOfTwo();
     cluster.leader.handle.change({ role: 'Follower', leader: cluster.follower.handle.view().id });
     assert.equal(codeOf(await ask(cluster.follower, 'AddNode', { node_id: 'n3' })), 'NO_LEADER');
   });
 
-  it('follows the hint of a leader that was deposed on the way in', async () => {
+  it('follows the hint of a leader that was deposed while the request was in flight', async () => {
     await using cluster = await clusterOfTwo();
     const { follower, leader } = cluster;
     follower.handle.change({ role: 'Leader' });
@@ -351,7 +351,7 @@ describe('forwarding to the leader', () => {
     assert.deepEqual(await ask(follower, 'RemoveNode', { node_id: 'n3' }), { node_id: 'n1', error: null });
   });
 
-  it('says NO_LEADER, with the reason, when the leader publishes no endpoint or is silent', async () => {
+  it('returns NO_LEADER with the reason when the leader publishes no endpoint or does not respond', async () => {
     await using cluster = await clusterOfTwo();
     await cluster.leader.server.close();
     const silent = await ask(cluster.follower, 'StepDown');
@@ -363,7 +363,7 @@ describe('forwarding to the leader', () => {
     assert.match(String((unpublished['error'] as Answer)['message']), /does not publish a management endpoint/);
   });
 
-  it('finds the new leader after a change', async () => {
+  it('finds the new leader after a leader change', async () => {
     await using cluster = await clusterOfTwo();
     const { leader, follower } = cluster;
     await ask(follower, 'GetStatus');
@@ -382,7 +382,7 @@ describe('forwarding to the leader', () => {
     await third.server.close();
   });
 
-  it('counts requests by method and code, and what it forwarded', async () => {
+  it('counts requests by method and code, and counts forwarded requests', async () => {
     await using cluster = await clusterOfTwo();
     await ask(cluster.follower, 'AddNode', { node_id: 'n1' });
     await ask(cluster.follower, 'ListShards');
@@ -399,14 +399,14 @@ describe('clusterpb.ClusterLeaderService', () => {
   const confirm = (node: ServedNode, index: number): Promise<Answer> =>
     ask(node, 'ConfirmShardMap', { log_index: index, node_id: 'n2' }, leaderService);
 
-  it('takes the acknowledgement of the map that is proposed, and tells its index for any other', async () => {
+  it('accepts an acknowledgment of the proposed map, and returns the current index for any other map', async () => {
     await using cluster = await clusterOfTwo();
     cluster.leader.handle.change({ pendingVersion: cluster.leader.handle.view().commitIndex });
     assert.deepEqual(await confirm(cluster.leader, 42), { success: true, current_index: '42' });
     assert.deepEqual(await confirm(cluster.leader, 41), { success: false, current_index: '42' });
   });
 
-  it('fails when the node does not lead, and when no map is proposed', async () => {
+  it('fails when the node is not the leader or no map is proposed', async () => {
     await using cluster = await clusterOfTwo();
     const refused = (words: string) => (error: ServiceError) =>
       error.details === words && error.code === status.FAILED_PRECONDITION;

@@ -1,4 +1,4 @@
-/** The contracts in `proto/`: numbers are never reused, and the types in `src/gen` are those of today's contracts. */
+/** Tests that numbers in the `proto/` contracts are never reused, and that the types in `src/gen` are up to date. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -38,7 +38,7 @@ function filesBelow(folder: string, ending: string): string[] {
     .sort();
 }
 
-/** One line per field, enum value and method, of all contracts. */
+/** Returns one line for each field, enum value and method in all contracts. */
 function contractLines(): string[] {
   const folder = join(ROOT, 'proto');
   const loaded = loadSync(filesBelow(folder, '.proto'), { includeDirs: [folder], keepCase: true });
@@ -66,14 +66,14 @@ function contractLines(): string[] {
 }
 
 describe('proto/', () => {
-  it('gives every message, field number, enum value and method what is on record: a new one is added there, an old one never changes', () => {
+  it('matches the recorded messages, field numbers, enum values and methods (record new ones, and never change old ones)', () => {
     const recorded = readFileSync(RECORD, 'utf8')
       .split('\n')
       .filter((line) => line !== '');
     assert.deepEqual(contractLines(), recorded);
   });
 
-  it('uses no map fields, which clients that ask by reflection cannot read', () => {
+  it('uses no map fields, which reflection clients cannot read', () => {
     for (const file of filesBelow(join(ROOT, 'proto'), '.proto')) {
       assert.doesNotMatch(readFileSync(join(ROOT, 'proto', file), 'utf8'), /\bmap\s*</, file);
     }
@@ -81,7 +81,7 @@ describe('proto/', () => {
 });
 
 describe('src/gen', () => {
-  it('is what the generator writes today', () => {
+  it("matches the generator's current output", () => {
     const scratch = tempDir('gen');
     execFileSync(process.execPath, [join(ROOT, 'scripts/generate-types.mjs'), scratch], { stdio: 'pipe' });
     const committed = join(ROOT, 'src/gen');

@@ -1,4 +1,4 @@
-/** A store that has only users, roles and tokens, and no cluster. */
+/** A store that holds only users, roles and tokens, and does not need a cluster. */
 import { Auth } from '../../../src/core/kv/auth.ts';
 import type { StoreAccess, StoreWatch } from '../../../src/api/store-access.ts';
 import type { AuthChange, AuthView } from '../../../src/model/auth.ts';

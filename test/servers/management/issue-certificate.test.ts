@@ -66,7 +66,7 @@ before(async () => {
     },
   };
   served = await serve(handle, { store, identity: ours.node('n1'), issuer, access });
-  // Who has only a token shows no certificate.
+  // A client that has only a token does not present a certificate.
   const material = { authorities: [authority.certificate], domain: ours.domain };
   client = grpcClient(new SecureConnect({ plain: 'refused', material }), served.address, {});
 });
@@ -76,7 +76,7 @@ after(async () => {
 });
 
 describe('IssueCertificate', () => {
-  it('gives the bearer of a token a certificate for its role; the key of the authority only to voters', async () => {
+  it("issues a certificate for the token's role, and gives the CA key only to voters", async () => {
     const voter = await issue({ token: tokenFor({ kind: 'join', role: 'voter' }), hosts: ['10.0.0.9'] });
     const certificate = new X509Certificate(voter.certificate);
     assert.match(certificate.subjectAltName ?? '', new RegExp(`^URI:spiffe://${ours.domain}/node/voter/n9/\\d+,`));
@@ -114,7 +114,7 @@ describe('IssueCertificate', () => {
     await assert.rejects(renewed('n8'), /n8 was removed from the cluster/);
   });
 
-  it('says what is wrong with a token', async () => {
+  it('reports why a token is invalid', async () => {
     const join = { kind: 'join', role: 'voter' } as const;
     const { UNAUTHENTICATED } = status;
     await refused({ token: 'hunter2' }, UNAUTHENTICATED, /is not a token/);
@@ -131,7 +131,7 @@ describe('IssueCertificate', () => {
     await refused({ token: '' }, UNAUTHENTICATED, /present the certificate/);
   });
 
-  it('spends a token for one use once, and not on a request that is refused', async () => {
+  it('accepts a single-use token once, and does not consume it for a rejected request', async () => {
     const token = tokenFor({ kind: 'join', role: 'voter' }, { isForOneUse: true });
     await refused({ token, clusterName: 'shoes' }, status.INVALID_ARGUMENT, /--cluster-name shop/);
     await refused({ token, nodeId: 'n1' }, status.FAILED_PRECONDITION, /named n1 is alive/);

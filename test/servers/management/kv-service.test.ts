@@ -1,4 +1,4 @@
-/** funk.v1.Kv and `funkctl kv`, by real connections to servers with a store of their own behind them. */
+/** Tests funk.v1.Kv and `funkctl kv` over real connections to servers that have their own store. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
@@ -43,7 +43,7 @@ describe('funk.v1.Kv', () => {
     assert.equal(await kv.get('a'), undefined);
   });
 
-  it('answers every request of a stream, hundreds at once, each its own', async () => {
+  it('matches responses to hundreds of concurrent requests on one stream', async () => {
     const keys = Array.from({ length: 500 }, (_, i) => `many/${i}`);
     await Promise.all(keys.map((key) => kv.put(key, key)));
     const values = await Promise.all(keys.map(async (key) => Buffer.from((await kv.get(key))?.value ?? NOTHING)));
@@ -55,7 +55,7 @@ describe('funk.v1.Kv', () => {
     assert.deepEqual([some.kvs.length, some.more, some.count, some.kvs[0]?.value.length], [3, true, 500, 0]);
   });
 
-  it('says what was refused, by the code of its error', async () => {
+  it('identifies the cause of a rejection by its error code', async () => {
     await assert.rejects(kv.put('', '1'), { code: 'FUNK_INVALID_KV_REQUEST' });
     await assert.rejects(kv.get(''), (error) => error instanceof CallRefusedError && /empty/.test(error.message));
     node.handle.answers.kv = () => Promise.reject(new BusyError('too much waits'));
@@ -65,29 +65,29 @@ describe('funk.v1.Kv', () => {
     delete node.handle.answers.kv;
   });
 
-  it('takes a value of a megabyte', async () => {
+  it('accepts a one-megabyte value', async () => {
     const value = new Uint8Array(1_000_000).fill(7);
     await kv.put('large', value);
     assert.equal((await kv.get('large'))?.value.length, value.length);
   });
 
-  it('sends large values that are written in one tick in several messages', async () => {
+  it('splits large values written in one tick across several messages', async () => {
     const value = new Uint8Array(1_000_000).fill(7);
     const keys = Array.from({ length: 8 }, (_, i) => `together/${i}`);
-    // The first round opens the sessions, so that the writes of the second leave together.
+    // The first round opens the sessions, so that the second round's writes are sent together.
     await Promise.all(keys.map((key) => kv.put(key, '')));
     const streams = node.server.stats().connectionsAccepted;
     await Promise.all(keys.map((key) => kv.put(key, value)));
     assert.equal(node.server.stats().connectionsAccepted, streams, 'the stream was not broken');
   });
 
-  it('answers reads whose results together exceed the limit of a message', async () => {
+  it('responds to reads whose combined results exceed the message size limit', async () => {
     await kv.put('read often', new Uint8Array(1_000_000));
     const values = await Promise.all(Array.from({ length: 100 }, () => kv.get('read often')));
     assert.ok(values.every((held) => held?.value.length === 1_000_000));
   });
 
-  it('has the calls one by one as well, refusals with status and code', async () => {
+  it('also offers unary calls, whose errors have a status and a code', async () => {
     const { put, range } = await unary(node.address);
     const answer = await put({ key: Buffer.from('u'), value: Buffer.from('1'), prevKv: true });
     assert.equal(answer.prevKv, null);
@@ -99,7 +99,7 @@ describe('funk.v1.Kv', () => {
     });
   });
 
-  it('goes on at another node when one is gone, and does nothing twice', async () => {
+  it('fails over to another node without applying a write twice', async () => {
     const one = await serve(node.handle);
     const client = connectKv([one.address, node.address]);
     await client.put('moved', '1');
@@ -113,7 +113,7 @@ describe('funk.v1.Kv', () => {
     const ask = (...args: string[]): Promise<Ended> => run(['-e', node.address, ...args]);
     const askAgain = (...args: string[]): Promise<Ended> => again(['-e', node.address, ...args]);
 
-    it('puts, gets, deletes and exchanges', async () => {
+    it('runs put, get, del and cas', async () => {
       const put = await ask('kv', 'put', 'cfg/a', 'x y');
       assert.match(put.out, /^Revision \d+\n$/);
       assert.deepEqual(await ask('kv', 'get', 'cfg/a'), { code: 0, out: 'x y\n', err: '' });
@@ -141,7 +141,7 @@ describe('funk.v1.Kv', () => {
       assert.deepEqual(await askAgain('kv', 'list', 'list/'), { code: 0, out: '', err: '' });
     });
 
-    it('ends with 4, not with 1, when it is unknown whether a key was written', async () => {
+    it('exits with 4 instead of 1 when the outcome of a write is unknown', async () => {
       const lossy = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })));
       lossy.handle.answers.kv = (input) => {
         if (input.request.kind === 'mutate') throw new OutcomeUnknownError('leadership was lost');

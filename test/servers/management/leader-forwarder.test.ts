@@ -5,7 +5,7 @@ import { TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../../src/model/tags.ts';
 import { LeaderForwarder } from '../../../src/servers/management/leader-forwarder.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 
-test('a command is not sent to a leader whose management endpoint is open on its own machine only', async () => {
+test('a command is not forwarded to a remote leader whose management endpoint listens only on loopback', async () => {
   const view = fakeView({ id: 'n2', leader: 'n1' });
   const tags = new Map([
     [TAG_EP_MANAGEMENT, 'localhost:2381'],

@@ -1,4 +1,4 @@
-/** The methods of the management port, asked from inside the node. */
+/** Tests calling the management port's methods from inside the node. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
@@ -11,8 +11,8 @@ import { failTest } from '../../fake-failures.ts';
 
 const asker = { address: '127.0.0.1:5', certificate: undefined, sent: () => undefined };
 
-describe('methods for other servers of the node', () => {
-  it('answer as by gRPC, with the same refusals and the same rights', async () => {
+describe("management methods called by the node's other servers", () => {
+  it('return the same responses and errors as over gRPC, and require the same permissions', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }));
     const asked: string[] = [];
     const access = {
@@ -61,7 +61,7 @@ describe('methods for other servers of the node', () => {
     assert.equal(answer.kind === 'refused' && answer.status, 3);
   });
 
-  it('are answered by another node when it is named', async () => {
+  it('are forwarded to another node if the call names one', async () => {
     await using cluster = await clusterOfTwo();
     const ask = (node: string): Promise<LocalAnswer> =>
       cluster.follower.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, node, asker });

@@ -1,4 +1,6 @@
-/** Management where users are enforced, by real connections: who may call what, and which keys. */
+/**
+ * Tests, over real connections, which management methods and keys each user can access when authentication is enabled.
+ */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import type { ServiceDefinition } from '@grpc/grpc-js';
@@ -15,7 +17,7 @@ import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { certified, Users } from '../access/users.ts';
 import { serve, type ServedNode } from './cluster-of-two.ts';
 
-/** The password of each user is its name. */
+/** Returns client options that log in as `user`. Each user's password is the same as the name. */
 function as(user: string): {
   readonly credentials: { authorities: string[]; login: { user: string; password: string } };
 } {
@@ -26,7 +28,7 @@ function refused(status: string): (error: CallRefusedError) => boolean {
   return (error) => error.status === status;
 }
 
-it('without a user one may ask who one is, and for a certificate', () => {
+it('allows anonymous callers only WhoAmI and IssueCertificate', () => {
   const services: readonly ServiceDefinition[] = Object.values(loadProtos());
   const paths = services.flatMap((service) => Object.values(service).map(({ path }) => path));
   assert.deepEqual(paths.filter((path) => needOfMethod(path) === undefined).sort(), [
@@ -36,7 +38,7 @@ it('without a user one may ask who one is, and for a certificate', () => {
   assert.deepEqual(needOfMethod('/funk.v2.New/Method'), { kind: 'manage', right: 'admin' });
 });
 
-describe('management of a cluster with users', () => {
+describe('the management API with authentication enabled', () => {
   const users = new Users();
   const access = users.node({ isSecured: true });
   let node: ServedNode;
@@ -59,7 +61,7 @@ describe('management of a cluster with users', () => {
     await node.server.close();
   });
 
-  it('goes by the roles of the user', async () => {
+  it("authorizes calls by the user's roles", async () => {
     await assert.rejects((await client()).status(), refused('UNAUTHENTICATED'));
     await assert.rejects((await client('ann')).status(), refused('PERMISSION_DENIED'));
     const operator = await client('op');
@@ -69,7 +71,7 @@ describe('management of a cluster with users', () => {
     await (await client('root')).removeNode('n2');
   });
 
-  it('tells who one is, and what one may do', async () => {
+  it("reports the caller's identity and permissions", async () => {
     const nobody = await (await client()).whoAmI();
     assert.deepEqual([nobody.isEnforced, nobody.user, nobody.shown, nobody.rights], [true, '', 'none', []]);
     const ann = await (await client('ann')).whoAmI();
@@ -77,7 +79,7 @@ describe('management of a cluster with users', () => {
     assert.deepEqual((await (await client('op')).whoAmI()).rights, ['read', 'operate']);
   });
 
-  it('ends a watch of the cluster when its user has lost the right', async () => {
+  it('closes a cluster watch when its user loses permission', async () => {
     await users.add('eve', '@funknode-read');
     await users.setPassword('eve', 'eve');
     const updates = (await client('eve')).watch();
@@ -88,7 +90,7 @@ describe('management of a cluster with users', () => {
     }, refused('PERMISSION_DENIED'));
   });
 
-  it('opens keys by permission', async () => {
+  it('grants access to keys according to permissions', async () => {
     const [ann, root] = [connectKv(node.address, as('ann')), connectKv(node.address, as('root'))];
     const stranger = connectKv(node.address);
     try {
@@ -104,7 +106,7 @@ describe('management of a cluster with users', () => {
     }
   });
 
-  it('leaves a session to the user who opened it, also when the keys of the nodes have changed', async () => {
+  it('restricts a session to the user who opened it, even after the gossip keys change', async () => {
     const [old, fresh] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
     const ask = async (user: string, request: KvRequest, gossipKeys = [old]): Promise<number> => {
       const issuer = { gossipKeys } as unknown as CertificateIssuer;
@@ -124,7 +126,7 @@ describe('management of a cluster with users', () => {
     await assert.rejects(ask('ann', put(4)), SessionExpiredError);
   });
 
-  it('tells a stored reply to nobody who may not read what it tells', async () => {
+  it('does not return a cached reply to a user who may not read its contents', async () => {
     const { handle } = node;
     const { result } = await handle.kv({ kind: 'openSession' });
     assert(result.kind === 'session');

@@ -1,4 +1,4 @@
-/** funk.v1.Node through the management client: readings, changes, the watch, and how calls fail. */
+/** Tests funk.v1.Node through the management client: reads, changes, the watch, and call failures. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { connect as connectHttp2 } from 'node:http2';
@@ -34,14 +34,14 @@ const refusedAs = (reason: string, status: string) => (error: unknown) => {
   return true;
 };
 
-describe('funk.v1.Node: what a node says of itself', () => {
+describe('funk.v1.Node: read-only methods', () => {
   let cluster: ClusterOfTwo;
   before(async () => {
     cluster = await clusterOfTwo();
   });
   after(() => cluster[Symbol.asyncDispose]());
 
-  it('tells its status in any state, the reason it waits and the advice included', async () => {
+  it('reports the status in any state, including the reason for waiting and the advice', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n9', state: 'Voting' })));
     const waiting = { reason: 'quorum', nodes: ['n1' as NodeId], since: 58_000, advice: 'start n1' } as const;
     node.handle.change({ waiting, shardMap: undefined, clusterId: undefined, clusterCreatedMs: undefined });
@@ -53,7 +53,7 @@ describe('funk.v1.Node: what a node says of itself', () => {
     await node.server.close();
   });
 
-  it('tells term, commit, map, lease and endpoints', async () => {
+  it('reports the term, commit index, map, lease and endpoints', async () => {
     const { status, yourAddress } = await connected(cluster.follower, (client) => client.status());
     assert.match(yourAddress, /^127\.0\.0\.1:\d+$/);
     const { nodeId, kind, role, term, leaderId, commitIndex, voterCount, memberCount, shardCount, shardsOwned } =
@@ -76,7 +76,7 @@ describe('funk.v1.Node: what a node says of itself', () => {
     assert.equal(status.endpoints['ep.clusterfunk.management'], cluster.follower.address);
   });
 
-  it('lists members with role, age and last sign of life; forgotten voters too', async () => {
+  it('lists members with their role, age and last contact, including voters that gossip has forgotten', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n2', leader: 'n1', members: [] })));
     const { configuration } = fakeView({ id: 'n2' });
     const members = [
@@ -106,7 +106,7 @@ describe('funk.v1.Node: what a node says of itself', () => {
     await node.server.close();
   });
 
-  it('lists endpoints with their service; those of the dead when asked; second names marked', async () => {
+  it('lists endpoints with their service, marks aliases, and includes dead nodes on request', async () => {
     await connected(cluster.leader, async (client) => {
       const found = (await client.endpoints({ filter: 'management' })).endpoints;
       assert.deepEqual(
@@ -124,7 +124,7 @@ describe('funk.v1.Node: what a node says of itself', () => {
     });
   });
 
-  it('answers a second name by its own tag when a node publishes one', async () => {
+  it('resolves an alias from its own tag if the node publishes one', async () => {
     const tags = { 'ep.http': '10.0.0.1:80', 'ep.metrics': '10.0.0.1:99' };
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', members: [{ name: 'n1', tags }] })));
     const found = (await connected(node, (client) => client.endpoints({ filter: 'ep.metrics' }))).endpoints;
@@ -135,7 +135,7 @@ describe('funk.v1.Node: what a node says of itself', () => {
     await node.server.close();
   });
 
-  it('gives the whole shard map, or its owners alone', async () => {
+  it('returns the whole shard map or only its owners', async () => {
     await connected(cluster.leader, async (client) => {
       const { map } = await client.shardMap();
       assert.equal(map?.ownerOf.length, 100);
@@ -150,7 +150,7 @@ describe('funk.v1.Node: what a node says of itself', () => {
     });
   });
 
-  it('carries a map of a hundred thousand shards with epochs beyond 32 bits', async () => {
+  it('transfers a map of 100,000 shards with epochs that exceed 32 bits', async () => {
     const view = fakeView({ id: 'n1', leader: 'n1', shardCount: 100_000 });
     const map = fakeShardMap(['n1', 'n2'], 100_000, 2 ** 40);
     const node = await serve(new FakeNodeHandle({ ...view, shardMap: map }));
@@ -162,7 +162,7 @@ describe('funk.v1.Node: what a node says of itself', () => {
 });
 
 describe('funk.v1.Node: Owns', () => {
-  it('O-1: is answered by the lease at that instant, with the fencing token', async () => {
+  it('O-1: reflects the lease at the time of the call, and returns the fencing token', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })));
     await connected(node, async (client) => {
       assert.deepEqual(await client.owns(3), { nodeId: 'n1', owned: true, epoch: 41, valid: true });
@@ -178,7 +178,7 @@ describe('funk.v1.Node: Owns', () => {
 });
 
 describe('funk.v1.Node: changes', () => {
-  it('adds, removes and steps down wherever it is asked, and says who did it', async () => {
+  it('adds, removes and steps down through any node, and reports which leader handled the request', async () => {
     for (const pick of ['leader', 'follower'] as const) {
       const joiner = { name: 'n4', raft: '', tags: { 'ep.raft': '10.0.0.4:7947' } } as const;
       await using cluster = await clusterOfTwo([{ name: 'n3', status: 'failed' }, joiner]);
@@ -196,13 +196,13 @@ describe('funk.v1.Node: changes', () => {
     }
   });
 
-  it('works in any state in which somebody leads: that is when dead nodes must go', async () => {
+  it('works in any state that has a leader, so that dead nodes can be removed', async () => {
     await using cluster = await clusterOfTwo();
     for (const node of [cluster.leader, cluster.follower]) node.handle.enter('Resharding');
     assert.equal(await connected(cluster.follower, (client) => client.removeNode('n3')), 'n1');
   });
 
-  it('refuses with a status and the stable code, through the follower as well', async () => {
+  it('rejects with a status and a stable error code, including through a follower', async () => {
     await using cluster = await clusterOfTwo();
     for (const node of [cluster.leader, cluster.follower]) {
       await connected(node, async (client) => {
@@ -219,7 +219,7 @@ describe('funk.v1.Node: changes', () => {
     );
   });
 
-  it('says that the outcome is unknown when the leader does', async () => {
+  it('reports an unknown outcome when the leader does', async () => {
     await using cluster = await clusterOfTwo();
     cluster.leader.handle.answers.removeNode = () => Promise.reject(new OutcomeUnknownError('lost the leadership'));
     for (const node of [cluster.leader, cluster.follower]) {
@@ -232,7 +232,7 @@ describe('funk.v1.Node: changes', () => {
     }
   });
 
-  it('tells the leader when the caller hangs up, so that it need not go on', async () => {
+  it("cancels the leader's work when the caller disconnects", async () => {
     await using cluster = await clusterOfTwo();
     let seen: AbortSignal | undefined;
     cluster.leader.handle.answers.addNode = (_node, options) => {
@@ -250,7 +250,7 @@ describe('funk.v1.Node: changes', () => {
     client.close();
   });
 
-  it('joins addresses with and without a port, and refuses what is none', async () => {
+  it('joins addresses with or without a port, and rejects invalid ones', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1' })));
     await connected(node, async (client) => {
       assert.equal(await client.join(['10.1.2.3:70', 'host.example', '[fe80::1]:9']), 3);
@@ -271,7 +271,7 @@ describe('funk.v1.Node: changes', () => {
 });
 
 describe('funk.v1.Node: Watch', () => {
-  /** Takes the next change that `wanted` holds for. */
+  /** Returns the next change of the `wanted` kind. */
   async function next(changes: AsyncIterator<WatchChange>, wanted: WatchChange['kind']): Promise<WatchChange> {
     for (;;) {
       const { value, done } = await changes.next();
@@ -297,7 +297,7 @@ describe('funk.v1.Node: Watch', () => {
     assert.equal(node.handle.listenerCount, 0);
   }
 
-  it('begins with the whole picture', async () => {
+  it('starts with the full state', async () => {
     await watching(async (changes) => {
       const kinds: string[] = [];
       while (kinds.at(-1) !== 'synced') kinds.push((await changes.next()).value?.kind ?? 'ended');
@@ -305,7 +305,7 @@ describe('funk.v1.Node: Watch', () => {
     });
   });
 
-  it('then tells each change of status, member and map, and what no view shows', async () => {
+  it('then reports each status, member and map change, and events that are not part of the view', async () => {
     await watching(async (changes, { handle }) => {
       await next(changes, 'synced');
       handle.enter('Resharding');
@@ -334,7 +334,7 @@ describe('funk.v1.Node: Watch', () => {
     });
   });
 
-  it('is silent about what changes nothing to see', async () => {
+  it('sends nothing for changes that have no visible effect', async () => {
     await watching(async (changes, { handle }) => {
       await next(changes, 'synced');
       handle.change({ commitIndex: 99 as LogIndex, appliedIndex: 99 as LogIndex });
@@ -347,7 +347,7 @@ describe('funk.v1.Node: Watch', () => {
     });
   });
 
-  it('tells of a change that came without an event', async () => {
+  it('reports a change that occurred without an event', async () => {
     await watching(async (changes, { handle }) => {
       await next(changes, 'synced');
       handle.change({ holdsLease: false });
@@ -356,7 +356,7 @@ describe('funk.v1.Node: Watch', () => {
     });
   });
 
-  it('ends with the node, after its last words', async () => {
+  it('ends after a final notice when the node stops', async () => {
     await watching(async (changes, { handle }) => {
       await next(changes, 'synced');
       handle.emit({ kind: 'stopped', reason: 'the disk failed', exitCode: 74 });
@@ -366,20 +366,20 @@ describe('funk.v1.Node: Watch', () => {
     });
   });
 
-  it('lets go of everything when the loop is left', async () => {
+  it('releases its resources when the client exits the loop', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1' })));
     const client = await connectManagement(node.address);
     for await (const change of client.watch()) if (change.kind === 'synced') break;
     while (node.server.stats().streams > 0) await new Promise((resolve) => setImmediate(resolve));
-    // The health service and the history of maps still listen, the watcher does not.
+    // The health service and the map history are still subscribed, but the watcher is not.
     assert.equal(node.handle.listenerCount, 2);
     client.close();
     await node.server.close();
   });
 
   /**
-   * A watcher that reads nothing while the map changes 38 times. By bare HTTP/2, since a gRPC client would hoard for its reader;
-   * `resume` reads on and counts the maps that arrive.
+   * Starts a watcher that reads nothing while the map changes 38 times. It uses raw HTTP/2, because a gRPC client would
+   * buffer the messages. `resume` continues reading and counts the maps that arrive.
    */
   async function stalled(
     stalledMsMax: number,
@@ -397,7 +397,7 @@ describe('funk.v1.Node: Watch', () => {
     };
     const stream = session.request(headers);
     stream.on('error', () => undefined);
-    // An empty message: uncompressed, of length 0.
+    // This is an empty, uncompressed message.
     stream.end(Buffer.alloc(5));
     try {
       while (node.server.stats().streams === 0) await new Promise((resolve) => setImmediate(resolve));
@@ -427,7 +427,7 @@ describe('funk.v1.Node: Watch', () => {
     }
   }
 
-  it('folds what a slow client has not read into the newest picture', async () => {
+  it('coalesces the updates that a slow client has not read into the latest state', async () => {
     await stalled(60_000, async (_node, resume) => {
       const read = resume();
       while (read.newest < 39) await new Promise((resolve) => setTimeout(resolve, 10));
@@ -435,7 +435,7 @@ describe('funk.v1.Node: Watch', () => {
     });
   });
 
-  it('cuts a client that reads nothing for long', async () => {
+  it('disconnects a client that stalls for too long', async () => {
     await stalled(200, async (node) => {
       while (node.server.stats().streams > 0) await new Promise((resolve) => setTimeout(resolve, 50));
       const cut = node.server.stats().requests.find((row) => row.method.endsWith('/Watch'));
@@ -445,7 +445,7 @@ describe('funk.v1.Node: Watch', () => {
 });
 
 describe('the management client', () => {
-  it('says at once that nobody answers', async () => {
+  it('fails immediately when nothing is listening', async () => {
     const free = createServer();
     const port: number = await new Promise((resolve) => {
       free.listen(0, '127.0.0.1', () => resolve((free.address() as { port: number }).port));
@@ -455,7 +455,7 @@ describe('the management client', () => {
     await assert.rejects(connectManagement('no port:'), (error) => error instanceof InvalidEndpointError);
   });
 
-  it('gives up on a port where something else listens', async () => {
+  it('gives up on a port that a different service listens on', async () => {
     const sockets: Socket[] = [];
     const mute = createServer((socket) => sockets.push(socket.on('error', () => undefined)));
     const port: number = await new Promise((resolve) => {
@@ -468,7 +468,7 @@ describe('the management client', () => {
     mute.close();
   });
 
-  it('tells a call that takes too long from one that is refused', async () => {
+  it('distinguishes a timed-out call from a rejected one', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1' })));
     node.handle.answers.drain = () => new Promise(() => undefined);
     const client = await connectManagement(node.address, { timeoutMs: 100 });
@@ -480,7 +480,7 @@ describe('the management client', () => {
     await node.server.close();
   });
 
-  it('says that the connection was lost when the node dies under a call', async () => {
+  it('reports a lost connection when the node dies during a call', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1' })), { stopGraceMs: 1 });
     node.handle.answers.drain = () => new Promise(() => undefined);
     const client = await connectManagement(node.address);

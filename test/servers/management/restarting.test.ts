@@ -1,4 +1,4 @@
-/** funk.v1.Node: drains and restart permits, asked of any node. */
+/** Tests the drain and restart permit methods of funk.v1.Node, which can be called on any node. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { CallRefusedError, connectManagement, type ManagementClient } from '../../../src/client.ts';
@@ -21,7 +21,7 @@ const refusedAs = (reason: string, status: string) => (error: unknown) => {
 };
 
 describe('funk.v1.Node: Drain and Undrain', () => {
-  it('drain the node that is asked, never another, unless it is named', async () => {
+  it('apply only to the node that was called, unless another node is named', async () => {
     await using cluster = await clusterOfTwo();
     const { leader, follower } = cluster;
     assert.equal(await connected(follower, (client) => client.drain()), 'n2');
@@ -34,7 +34,7 @@ describe('funk.v1.Node: Drain and Undrain', () => {
     assert.deepEqual([leader.handle.view().state, follower.handle.view().state], ['Operational', 'Operational']);
   });
 
-  it('say whom they cannot reach, and pass on what the other says', async () => {
+  it("report an unreachable target node, and relay the target's response", async () => {
     await using cluster = await clusterOfTwo([
       { name: 'n3', status: 'alive' },
       { name: 'n4', management: { host: '127.0.0.1', port: 9 } },
@@ -52,7 +52,7 @@ describe('funk.v1.Node: Drain and Undrain', () => {
 });
 
 describe('funk.v1.Node: the restart permit', () => {
-  it('is the leader’s to give, for the node that was asked unless another is named', async () => {
+  it('is granted by the leader, for the node that was called unless another node is named', async () => {
     await using cluster = await clusterOfTwo();
     const { leader, follower } = cluster;
     const taken = await connected(follower, (client) => client.takeRestartPermit());

@@ -1,4 +1,4 @@
-/** The server around the calls: binding, health, reflection, hostile bytes, limits, stopping. */
+/** Tests the management server itself: binding, health checks, reflection, malformed input, limits and shutdown. */
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { createRequire } from 'node:module';
@@ -49,7 +49,7 @@ function check(node: ServedNode, service: string): Promise<string> {
   });
 }
 
-/** What the server answers to these bytes before it hangs up. */
+/** Sends the bytes, and resolves with the number of bytes that the server returns before it disconnects. */
 function sendBytes(port: number, bytes: Uint8Array | string): Promise<number> {
   return new Promise((resolve) => {
     let received = 0;
@@ -64,14 +64,14 @@ function sendBytes(port: number, bytes: Uint8Array | string): Promise<number> {
 }
 
 describe('binding', () => {
-  it('takes any free port for 0 and says which', async () => {
+  it('picks a free port for port 0, and reports it', async () => {
     const { server } = await serve(aNode());
     assert.equal(server.endpoint.host, '127.0.0.1');
     assert(server.endpoint.port > 0);
     await server.close();
   });
 
-  it('names the endpoint and the reason when it cannot be had, and leaves nothing behind', async () => {
+  it('fails with the endpoint and the reason if the endpoint is unavailable, and leaks nothing', async () => {
     const { server } = await serve(aNode());
     const handle = aNode();
     for (const [endpoint, reason] of [
@@ -92,7 +92,7 @@ describe('binding', () => {
 });
 
 describe('grpc.health.v1', () => {
-  it('serves, as a whole and per service, while Operational and not otherwise', async () => {
+  it('reports SERVING, overall and per service, only while the node is Operational', async () => {
     const node = await serve(aNode('Resharding'));
     const services = ['', 'managepb.ClusterManagement', 'funk.v1.Node', 'clusterpb.ClusterLeaderService'];
     for (const service of services) assert.equal(await check(node, service), 'NOT_SERVING');
@@ -104,7 +104,7 @@ describe('grpc.health.v1', () => {
     await node.server.close();
   });
 
-  it('tells watchers of each change, and lets them go when the server stops', async () => {
+  it('notifies watchers of each change, and closes their streams when the server stops', async () => {
     const node = await serve(aNode());
     const client = clientOf(node);
     const method = healthService['watch'] ?? healthService['Watch'];
@@ -183,7 +183,7 @@ describe('server reflection', () => {
     await node.server.close();
   });
 
-  it('refuses bytes that are no message of its own, and serves on', async () => {
+  it('rejects malformed messages, and keeps serving', async () => {
     const node = await serve(aNode());
     const client = clientOf(node);
     const same = (bytes: Buffer): Buffer => bytes;
@@ -194,7 +194,7 @@ describe('server reflection', () => {
         stream.on('error', (error: ServiceError) => resolve(error)),
       );
       stream.on('data', () => undefined);
-      // There is no wire type 6.
+      // Wire type 6 does not exist.
       for (let sent = 0; sent < 3; sent++) stream.write(Buffer.from([0x7e, 0x01]));
       const { code, details } = await failed;
       assert.equal(code, status.INTERNAL);
@@ -206,8 +206,8 @@ describe('server reflection', () => {
   });
 });
 
-describe('bytes that are no request', () => {
-  it('counts garbage, logs it at a bounded rate, and serves on', async () => {
+describe('handling of malformed input', () => {
+  it('counts garbage, logs it at a limited rate, and keeps serving', async () => {
     const logger = new KeptLog();
     const node = await serve(aNode(), { logger });
     const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
@@ -231,14 +231,14 @@ describe('bytes that are no request', () => {
     await node.server.close();
   });
 
-  it('counts the garbage of somebody who is gone already, and no connection that says nothing', async () => {
+  it('counts garbage from a client that has already disconnected, but not connections that send nothing', async () => {
     const node = await serve(aNode());
     const { port } = node.server.endpoint;
     for (const bytes of ['no HTTP/2', '']) {
       for (let sent = 0; sent < 10; sent++) {
         await new Promise<void>((resolve) => {
           const socket = connect(port, '127.0.0.1', () => {
-            // Closed without reading what the server says first: the kernel resets it.
+            // Closing without reading the server's first bytes makes the kernel reset the connection.
             if (bytes === '') socket.destroy();
             else socket.write(bytes, () => socket.destroy());
           });
@@ -253,7 +253,7 @@ describe('bytes that are no request', () => {
     await node.server.close();
   });
 
-  it('does not wait at its end for connections that say nothing', async () => {
+  it('does not delay shutdown for connections that send nothing', async () => {
     const node = await serve(aNode(), { stopGraceMs: 60_000 });
     const silent = connect(node.server.endpoint.port, '127.0.0.1');
     const ended = new Promise<void>((resolve) => silent.once('close', () => resolve()));
@@ -265,9 +265,9 @@ describe('bytes that are no request', () => {
     await ended;
   });
 
-  it('bears connections that come and go, and requests that are cut short', async () => {
+  it('tolerates short-lived connections and truncated requests', async () => {
     const node = await serve(aNode());
-    // The last is a SETTINGS frame with a length that is no multiple of six: answered by GOAWAY.
+    // The last opening is a SETTINGS frame whose length is not a multiple of six, which triggers a GOAWAY.
     const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
     const badFrame = Buffer.concat([preface, Buffer.from([0, 0, 5, 4, 0, 0, 0, 0, 0, 1, 2, 3, 4, 5])]);
     const openings = ['PRI * HT', preface, badFrame];
@@ -286,7 +286,7 @@ describe('bytes that are no request', () => {
     await node.server.close();
   });
 
-  it('refuses garbled messages and ones beyond the size limit, each as a status', async () => {
+  it('rejects corrupt and oversized messages with a status', async () => {
     const node = await serve(aNode());
     const client = clientOf(node);
     const send = (bytes: Buffer): Promise<ServiceError | null> =>
@@ -308,7 +308,7 @@ describe('bytes that are no request', () => {
     await node.server.close();
   });
 
-  it('answers errors nobody foresaw with INTERNAL, tells the log and not the caller', async () => {
+  it('responds to unexpected errors with INTERNAL, and logs the details instead of sending them', async () => {
     const failures = recordFailures();
     const node = await serve(aNode(), { reportFailure: failures.report });
     node.handle.answers.drain = () => Promise.reject(new InvariantError('secret detail'));
@@ -324,8 +324,8 @@ describe('bytes that are no request', () => {
   });
 });
 
-describe('stopping', () => {
-  it('lets a call under way end, takes no new ones, and lets go of the node', async () => {
+describe('stopping the server', () => {
+  it('lets a call in progress finish, accepts no new calls, and unsubscribes from the node', async () => {
     const node = await serve(aNode());
     let finish: () => void = () => undefined;
     node.handle.answers.drain = () => new Promise((resolve) => (finish = resolve));
@@ -342,7 +342,7 @@ describe('stopping', () => {
     client.close();
   });
 
-  it('cuts what does not end in time, and says so', async () => {
+  it('aborts calls that do not finish in time, and logs that', async () => {
     const logger = new KeptLog();
     const node = await serve(aNode(), { logger, stopGraceMs: 20 });
     node.handle.answers.drain = () => new Promise(() => undefined);
@@ -354,7 +354,7 @@ describe('stopping', () => {
     client.close();
   });
 
-  it('closes its channel to the leader', async () => {
+  it('closes the channel to the leader', async () => {
     const cluster = await clusterOfTwo();
     const client = await connectManagement(cluster.follower.address);
     await client.removeNode('n3');
@@ -365,7 +365,7 @@ describe('stopping', () => {
     assert.equal(cluster.leader.server.stats().connections, 0);
   });
 
-  it('binds anew where it was', async () => {
+  it('frees the port so that it can be bound again', async () => {
     const first = await serve(aNode());
     await first.server.close();
     const again = await createManagementServer({

@@ -1,4 +1,4 @@
-/** Tokens, by the handlers of funk.v1.Security on a store in memory. */
+/** Tests tokens by calling the funk.v1.Security handlers on an in-memory store. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { CreateTokenRequest } from '../../../src/gen/funk/v1/CreateTokenRequest.ts';
@@ -18,7 +18,7 @@ const ours = new TestAuthority();
 
 function secured(): { readonly store: FakeStoreAccess; readonly context: HandlerContext } {
   const store = new FakeStoreAccess();
-  // Of the context the handlers use these two.
+  // The handlers use only these two fields of the context.
   return { store, context: { store, identity: ours.node('n1') } as unknown as HandlerContext };
 }
 
@@ -35,8 +35,8 @@ function userIn({ users }: AuthView, name: string): readonly string[] | undefine
   return users.find((user) => user.name === name)?.roles;
 }
 
-describe('tokens of a secured cluster', () => {
-  it('are for a node role, last a day, and leave only a hash in the store', async () => {
+describe('tokens in a secured cluster', () => {
+  it('can grant a node role, are valid for a day, and are stored only as a hash', async () => {
     const { store, context } = secured();
     const { token = '', created } = await create(context, { nodeRole: 'voter' });
     const parts = parseToken(token);
@@ -55,7 +55,7 @@ describe('tokens of a secured cluster', () => {
     assert.ok(!JSON.stringify(kept).includes(token.slice(-29)));
   });
 
-  it('make the user that they are for, with rights that it does not have yet', async () => {
+  it('create their user if necessary, and grant any roles that the user lacks', async () => {
     const { store, context } = secured();
     await create(context, { user: 'ann', roles: ['funknode-operate'], lastsMs: HOUR_MS, isForOneUse: true });
     assert.deepEqual(userIn(await readAuth(store), 'ann'), ['funknode-operate']);
@@ -69,7 +69,7 @@ describe('tokens of a secured cluster', () => {
     assert.equal(userIn(await readAuth(store), 'bob'), undefined);
   });
 
-  it('are listed until they end or are revoked', async () => {
+  it('are listed until they expire or are revoked', async () => {
     const { store, context } = secured();
     await create(context, { nodeRole: 'voter', lastsMs: 1 });
     await new Promise((resolve) => setTimeout(resolve, 2));
@@ -88,7 +88,7 @@ describe('tokens of a secured cluster', () => {
     assert.deepEqual((await listTokens(context, asking({}))).tokens, []);
   });
 
-  it('are refused with the reason', async () => {
+  it('are not created for an invalid request, and the error gives the reason', async () => {
     const { context } = secured();
     const invalid = (request: CreateTokenRequest, text: RegExp): Promise<void> =>
       assert.rejects(create(context, request), (e) => e instanceof InvalidRequestError && text.test(e.message));

@@ -1,4 +1,4 @@
-/** Users and roles by `funkctl`, before a node of a cluster that enforces them. */
+/** Tests managing users and roles with `funkctl` on a cluster that has authentication enabled. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
@@ -57,7 +57,7 @@ describe('users and roles', () => {
     assert.deepEqual(JSON.parse(await done('--json', 'role', 'list')), { roles: [] });
   });
 
-  it('are refused with the reason, and nobody takes the last way in away', async () => {
+  it('reject invalid changes with the reason, including any that would lock out root', async () => {
     const table: readonly (readonly [string, RegExp])[] = [
       ['user add root', /user root already exists/],
       ['user delete eve', /user eve does not exist/],
@@ -75,7 +75,7 @@ describe('users and roles', () => {
     }
   });
 
-  it('end with all that was open when a user is deleted', async () => {
+  it('lose all open streams when the user is deleted', async () => {
     await done('user', 'add', 'eve', '--right', 'read');
     await users.setPassword('eve', 'eve');
     const eve = await connectManagement(node.address, as('eve'));

@@ -1,4 +1,6 @@
-/** The dashboard and the alert rules that ship with the package: whole, tidy, and naming nothing that is not there. */
+/**
+ * Tests that the bundled dashboard and alert rules are complete and well laid out, and refer only to things that exist.
+ */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -45,7 +47,7 @@ function expressionsOf(dashboard: Dashboard): string[] {
   return dashboard.panels.flatMap(({ targets }) => (targets ?? []).map(({ expr }) => expr));
 }
 
-/** What Prometheus would be asked, with Grafana's variables filled in. */
+/** Substitutes Grafana's variables to get the query that Prometheus would receive. */
 function filledIn(expression: string): string {
   return expression
     .replaceAll('$__rate_interval', '1m')
@@ -58,14 +60,14 @@ function overlap(a: GridPos, b: GridPos): boolean {
   return a.x < b.x + b.w && b.x < a.x + a.w && a.y < b.y + b.h && b.y < a.y + a.h;
 }
 
-describe('grafana: the dashboard', () => {
-  it('ids are unique, in it and among dashboards', () => {
+describe('the Grafana dashboard', () => {
+  it('has a unique UID and unique panel IDs', () => {
     assert.ok(dashboards.length >= 1);
     assert.equal(new Set(dashboards.map(({ uid }) => uid)).size, dashboards.length);
     for (const { panels } of dashboards) assert.equal(new Set(panels.map(({ id }) => id)).size, panels.length);
   });
 
-  it('no panel lies on another or beyond the edge, and every row has panels', () => {
+  it('has no overlapping or out-of-bounds panels, and no empty rows', () => {
     for (const { panels } of dashboards) {
       for (const [at, panel] of panels.entries()) {
         const { x, w, h } = panel.gridPos;
@@ -79,7 +81,7 @@ describe('grafana: the dashboard', () => {
     }
   });
 
-  it('every panel has a unit, a title of its own and something to show', () => {
+  it('gives every panel a unit, a unique title and at least one query', () => {
     for (const { panels } of dashboards) {
       assert.equal(new Set(panels.map(({ title }) => title)).size, panels.length);
       for (const panel of panels.filter(({ type }) => type !== 'row')) {
@@ -90,7 +92,7 @@ describe('grafana: the dashboard', () => {
     }
   });
 
-  it('every variable it uses is defined', () => {
+  it('defines every variable that it uses', () => {
     for (const dashboard of dashboards) {
       const defined = new Set(dashboard.templating.list.map(({ name }) => name));
       const used = JSON.stringify(dashboard).matchAll(/\$\{?([a-z]\w*)\}?/g);
@@ -98,14 +100,14 @@ describe('grafana: the dashboard', () => {
     }
   });
 
-  it('every metric in an expression exists, with the labels that are asked for, and every room is shown', async () => {
+  it('uses only metrics and labels that exist, and covers every subsystem', async () => {
     const metrics = sampleMetrics();
     const { body } = await metrics.render('text');
     const families = await metrics.describe();
     metrics.close();
     const samples = body.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
     const series = new Set(samples.map((line) => line.slice(0, line.search(/[{ ]/))));
-    // Garbage collection has no sample before the first collection; its family is there.
+    // The garbage collection family exists, but has no samples before the first collection.
     for (const { name, type } of families) {
       if (type === 'histogram') for (const part of ['bucket', 'sum', 'count']) series.add(`${name}_${part}`);
     }
@@ -149,7 +151,7 @@ describe('grafana: the dashboard', () => {
       );
   });
 
-  it('promtool parses every expression', (test) => {
+  it('has only expressions that promtool can parse', (test) => {
     const promtool = peerOrSkip(test, 'promtool');
     if (promtool === undefined) return;
     const folder = tempDir('rules');
@@ -157,13 +159,13 @@ describe('grafana: the dashboard', () => {
       .flatMap(expressionsOf)
       .map((expr, at) => ({ record: `dashboard:expression:${at}`, expr: filledIn(expr) }));
     const file = join(folder, 'rules.yml');
-    // JSON is YAML.
+    // JSON is valid YAML.
     writeFileSync(file, JSON.stringify({ groups: [{ name: 'dashboard', rules }] }));
     const checked = spawnSync(promtool, ['check', 'rules', file], { encoding: 'utf8', timeout: 20_000 });
     assert.equal(checked.status, 0, `${checked.stdout}${checked.stderr}`);
   });
 
-  it('alerts fire in trouble, and are silent for a healthy cluster', (test) => {
+  it('comes with alerts that fire on problems and stay silent for a healthy cluster', (test) => {
     const promtool = peerOrSkip(test, 'promtool');
     if (promtool === undefined) return;
     const tested = spawnSync(promtool, ['test', 'rules', ALERT_CASES], { encoding: 'utf8', timeout: 20_000 });

@@ -1,4 +1,4 @@
-/** The HTTP endpoint over real sockets on loopback. */
+/** Tests the HTTP endpoint over real sockets on loopback. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -41,7 +41,7 @@ async function serve(handle: FakeNodeHandle, metrics?: MetricsSource, reportFail
   return { server, base: `http://127.0.0.1:${server.local.port}`, logger };
 }
 
-/** Sends bytes as they are; answers with what came back until the other side closed. */
+/** Sends raw bytes, and resolves with everything received until the server closes the connection. */
 function raw(port: number, bytes: string | Uint8Array): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect({ host: '127.0.0.1', port });
@@ -56,7 +56,7 @@ function raw(port: number, bytes: string | Uint8Array): Promise<string> {
 }
 
 describe('http: pages', () => {
-  it('/metrics answers in the form that is asked for', async () => {
+  it('/metrics responds in the requested format', async () => {
     const handle = sampleNode();
     const metrics = sampleMetrics(handle);
     const { server, base } = await serve(handle, metrics);
@@ -74,7 +74,7 @@ describe('http: pages', () => {
     metrics.close();
   });
 
-  it('the header decides between the two forms', () => {
+  it('the Accept header selects between the two formats', () => {
     assert.equal(formatFor(''), 'text');
     assert.equal(formatFor('*/*'), 'text');
     assert.equal(formatFor('application/openmetrics-text;version=1.0.0;q=0.4,text/plain;q=0.9'), 'text');
@@ -82,7 +82,7 @@ describe('http: pages', () => {
     assert.equal(formatFor('text/plain;q=0.5, Application/OpenMetrics-Text'), 'openmetrics');
   });
 
-  it('with the sink off there are no metrics, and everything else is there', async () => {
+  it('with metrics disabled, the metrics pages return 404 and all other pages work', async () => {
     const { server, base } = await serve(sampleNode());
     for (const path of ['/metrics', '/metrics/clusterfunk']) {
       const answer = await fetch(base + path);
@@ -93,7 +93,7 @@ describe('http: pages', () => {
     await server.close();
   });
 
-  it('ready means Operational and nothing else; otherwise it says why', async () => {
+  it('/readyz succeeds only while Operational, and otherwise gives the reason', async () => {
     const handle = sampleNode();
     const { server, base } = await serve(handle);
     const states: NodeState[] = ['Invalid', 'Starting', 'Joining', 'Voting', 'Resharding', 'Draining', 'Stopping'];
@@ -120,7 +120,7 @@ describe('http: pages', () => {
     await server.close();
   });
 
-  it('ready tells of a certificate that is not renewed', async () => {
+  it('/readyz reports a certificate that is overdue for renewal', async () => {
     const handle = sampleNode();
     const ours = new TestAuthority();
     const answerWith = async (lifeMs: number): Promise<Record<string, unknown>> => {
@@ -133,7 +133,7 @@ describe('http: pages', () => {
     assert.match(String(overdue['advice']), /expires soon and has not been renewed/);
   });
 
-  it('healthy means that the loop turns', async () => {
+  it('the node is healthy as long as its loop is running', async () => {
     const handle = sampleNode();
     const watch = new LoopWatch(handle);
     const loop = handle.stats().loop;
@@ -162,7 +162,7 @@ describe('http: pages', () => {
     assert.equal(other.listenerCount, 0);
   });
 
-  it('the index names the node in safe HTML and forbids every script', async () => {
+  it('the index page escapes names and forbids all scripts', async () => {
     const handle = sampleNode();
     handle.change({ clusterName: '<script>alert(1)</script>' });
     const { server, base } = await serve(handle);
@@ -174,7 +174,7 @@ describe('http: pages', () => {
   });
 });
 
-describe('http: whom Prometheus should scrape', () => {
+describe('http: Prometheus service discovery', () => {
   const view = fakeView({
     id: 'n1',
     members: [
@@ -190,7 +190,7 @@ describe('http: whom Prometheus should scrape', () => {
     ],
   });
 
-  it('every member by ep.metrics, or else ep.http, that has not left, nor somebody in its place', () => {
+  it('lists members by ep.metrics or else ep.http, except those that have left or been replaced', () => {
     assert.deepEqual(
       scrapeTargets(view).map(({ targets, labels }) => [
         labels['node'],
@@ -208,7 +208,7 @@ describe('http: whom Prometheus should scrape', () => {
     );
   });
 
-  it('after a restart the others count as they were, until gossip tells of them', async () => {
+  it('keeps the previous targets after a restart, until gossip reports on them', async () => {
     const folder = tempDir('scraped');
     const path = join(folder, 'SCRAPED');
     const memory = { path, wall: () => 1_800_000_000_000 };
@@ -228,7 +228,7 @@ describe('http: whom Prometheus should scrape', () => {
       after.targets().map(({ targets }) => targets[0]),
       ['10.0.0.1:7950', '10.0.0.33:7950', '10.0.0.4:7950', 'db.internal:9187'],
     );
-    // Gossip has forgotten it in the end.
+    // Gossip eventually forgets the member.
     handle.change({ members: alone([self]).members });
     assert.deepEqual(named(after), ['n1', 'n4', 'n6']);
     await after.close();
@@ -242,7 +242,7 @@ describe('http: whom Prometheus should scrape', () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('promtool reads the list over HTTP and makes targets of it', { timeout: 30_000 }, async (test) => {
+  it('serves a list that promtool can fetch and turn into targets', { timeout: 30_000 }, async (test) => {
     const promtool = peerOrSkip(test, 'promtool');
     if (promtool === undefined) return;
     const { server, base } = await serve(new FakeNodeHandle(view));
@@ -266,8 +266,8 @@ describe('http: whom Prometheus should scrape', () => {
   });
 });
 
-describe('http: what does not belong there', () => {
-  it('only GET and HEAD are answered; HEAD without a body', async () => {
+describe('http: invalid requests and failures', () => {
+  it('only GET and HEAD are allowed, and HEAD returns no body', async () => {
     const { server, base } = await serve(sampleNode());
     for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS', 'PATCH']) {
       const answer = await fetch(`${base}/sd`, { method, ...(method === 'POST' ? { body: 'x'.repeat(100) } : {}) });
@@ -284,7 +284,7 @@ describe('http: what does not belong there', () => {
     await server.close();
   });
 
-  it('garbage is counted and logged once in ten seconds, and the next scrape is answered', {
+  it('garbage is counted, is logged once every ten seconds, and does not affect the next scrape', {
     timeout: 30_000,
   }, async () => {
     const handle = sampleNode();
@@ -322,7 +322,9 @@ describe('http: what does not belong there', () => {
     await server.close();
   });
 
-  it('a request with a body is answered and its connection closed, the body unread', { timeout: 20_000 }, async () => {
+  it('a request with a body gets a response, and its connection is closed without reading the body', {
+    timeout: 20_000,
+  }, async () => {
     const { server } = await serve(sampleNode());
     const answer = await raw(server.local.port, `GET /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello`);
     assert.match(answer, /^HTTP\/1\.1 200 OK\r\n/);
@@ -330,7 +332,9 @@ describe('http: what does not belong there', () => {
     await server.close();
   });
 
-  it('a silent connection keeps neither a scraper out nor the server from closing', { timeout: 20_000 }, async () => {
+  it('stalled connections neither block a scraper nor prevent the server from closing', {
+    timeout: 20_000,
+  }, async () => {
     const { server, base } = await serve(sampleNode());
     const silent = Array.from({ length: 40 }, () => connect({ host: '127.0.0.1', port: server.local.port }));
     for (const socket of silent) {
@@ -344,7 +348,7 @@ describe('http: what does not belong there', () => {
     for (const socket of silent) socket.destroy();
   });
 
-  it('closes a connection that pipelines more requests than it answers at once', async () => {
+  it('a connection that pipelines too many requests is closed', async () => {
     const render = mock.fn(() => new Promise<never>(() => undefined));
     const { server } = await serve(sampleNode(), { render, renderClusterfunk: render });
     const socket = connect(server.local).on('error', () => undefined);
@@ -354,7 +358,7 @@ describe('http: what does not belong there', () => {
     await server.close();
   });
 
-  it('a metrics source that fails is a 500 that is logged, not a crash', async () => {
+  it('a failing metrics source causes a logged 500, not a crash', async () => {
     const broken: MetricsSource = {
       render: () => Promise.reject(new Error('no reading')),
       renderClusterfunk: () => Promise.reject(new Error('no reading')),
@@ -369,7 +373,7 @@ describe('http: what does not belong there', () => {
     await server.close();
   });
 
-  it('a port that is taken is an error that names it, and leaves nothing behind', async () => {
+  it('a port that is in use causes an error that names it, and nothing is leaked', async () => {
     const handle = sampleNode();
     const { server } = await serve(handle);
     const again = new FakeNodeHandle(fakeView({ id: 'n2' }));

@@ -1,11 +1,11 @@
-/** `/healthz` with `--healthz-lease`: fails when the node has had no lease for that long. */
+/** Tests `/healthz` with `--healthz-lease`, which fails when the node has had no lease for the configured time. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { LeaseWatch } from '../../../src/servers/metrics/lease-watch.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 
 describe('a node without a lease', () => {
-  it('is lost for good after the time given, not by a short loss, and well again with a lease', () => {
+  it('is unhealthy after the configured time but not after a brief loss, and recovers with a new lease', () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }));
     const watch = new LeaseWatch(handle, 60_000);
     handle.monotonicMs += 100_000;
@@ -21,7 +21,7 @@ describe('a node without a lease', () => {
     watch.close();
   });
 
-  it('is lost when it never got one, unless it is a node that gets none, or there is no limit', () => {
+  it('is unhealthy if it never got one, unless its role gets no lease or there is no limit', () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }));
     handle.change({ holdsLease: false });
     const [watch, unlimited] = [new LeaseWatch(handle, 1_000), new LeaseWatch(handle, 0)];

@@ -5,7 +5,7 @@ import { DOCUMENT, metricsDocument } from './metrics-document.ts';
 import { sampleMetrics } from './sample-node.ts';
 
 describe('docs/metrics.md', () => {
-  it('is what the metrics say of themselves', async () => {
+  it('matches the metric definitions', async () => {
     assert.equal(
       readFileSync(DOCUMENT, 'utf8'),
       await metricsDocument(),
@@ -13,7 +13,7 @@ describe('docs/metrics.md', () => {
     );
   });
 
-  it('leaves no family of ours out', async () => {
+  it('lists every funknode metric family', async () => {
     const metrics = sampleMetrics();
     const names = (await metrics.describe()).map(({ name }) => name).filter((name) => name.startsWith('funknode_'));
     metrics.close();

@@ -1,6 +1,6 @@
 /**
- * Writes `docs/metrics.md` from the metrics themselves. As a program it writes the file:
- * `npx tsc -p . && node dist/test/servers/metrics/metrics-document.js`.
+ * Generates `docs/metrics.md` from the metric definitions. To write the file, run `npx tsc -p . && node
+ * dist/test/servers/metrics/metrics-document.js`.
  */
 import { writeFileSync } from 'node:fs';
 import { argv } from 'node:process';

@@ -7,7 +7,7 @@ import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../../fake-n
 import { peerOrSkip } from '../../peers/peer.ts';
 import { countingStats, sampleMetrics, sampleNode, waitForQuorum } from './sample-node.ts';
 
-/** Sample lines by series, comments left out. */
+/** Parses a scrape into a map from series to value, skipping comments. */
 function series(body: string): Map<string, string> {
   const lines = body.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
   return new Map(lines.map((line) => [line.slice(0, line.lastIndexOf(' ')), line.slice(line.lastIndexOf(' ') + 1)]));
@@ -20,7 +20,10 @@ async function scrape(handle: FakeNodeHandle): Promise<Map<string, string>> {
   return series(body);
 }
 
-/** From the family's name to the field it must show: a wrong wire would show another number. */
+/**
+ * Maps each series to the stats field that it must report. A series wired to the wrong field would show a different
+ * number.
+ */
 const FIELDS: Readonly<Record<string, (stats: ReturnType<typeof countingStats>) => number | undefined>> = {
   'funknode_swim_members{state="alive"}': ({ swim }) => swim.membersAlive,
   'funknode_swim_members{state="suspect"}': ({ swim }) => swim.membersSuspect,
@@ -109,14 +112,14 @@ const FIELDS: Readonly<Record<string, (stats: ReturnType<typeof countingStats>) 
   funknode_loop_delay_p99_seconds: ({ loop }) => loop.delayP99Ms / 1_000,
 };
 
-describe('metrics: what a scrape says', () => {
-  it('each number of the node is told under its own name', async () => {
+describe('metrics: scrape contents', () => {
+  it('each node statistic is exported under its own name', async () => {
     const told = await scrape(sampleNode());
     const stats = countingStats();
     for (const [name, field] of Object.entries(FIELDS)) assert.equal(told.get(name), String(field(stats)), name);
   });
 
-  it('a scrape reads the node as it is then, and counters may be read any number of times', async () => {
+  it('a scrape reports current values, and repeated scrapes do not change counters', async () => {
     const handle = sampleNode();
     const metrics = sampleMetrics(handle);
     await metrics.render('text');
@@ -130,7 +133,7 @@ describe('metrics: what a scrape says', () => {
     metrics.close();
   });
 
-  it('exactly one state and one role is 1', async () => {
+  it('exactly one state and one role have the value 1', async () => {
     const told = await scrape(sampleNode());
     const ones = [...told].filter(([name, value]) => /^funknode_node_(state|role)\{/.test(name) && value === '1');
     assert.deepEqual(
@@ -140,7 +143,7 @@ describe('metrics: what a scrape says', () => {
     assert.equal([...told.keys()].filter((name) => name.startsWith('funknode_node_state{')).length, 8);
   });
 
-  it('a node that waits says for what and for how long', async () => {
+  it('a waiting node reports the reason and the duration', async () => {
     const handle = sampleNode();
     waitForQuorum(handle);
     const told = await scrape(handle);
@@ -150,7 +153,7 @@ describe('metrics: what a scrape says', () => {
     assert.equal(told.get('funknode_node_leader_known'), '0');
   });
 
-  it('a node without a log and a disk has no samples of them, and no zeros either', async () => {
+  it('a node without a log or disk omits those samples instead of reporting zeros', async () => {
     const handle = sampleNode();
     handle.setStats({ raft: undefined, storage: undefined });
     handle.change({ clusterCreatedMs: undefined, clusterId: undefined });
@@ -162,7 +165,7 @@ describe('metrics: what a scrape says', () => {
     assert.ok(names.includes('funknode_node_info{node="n1",cluster="demo",cluster_id="",kind="voter"}'));
   });
 
-  it('of the process itself, lag is measured at the scrape, and nothing is sampled by a timer of its own', async () => {
+  it('event loop lag is measured during the scrape, and no process metric uses a timer', async () => {
     const names = [...(await scrape(sampleNode())).keys()];
     assert.ok(names.some((name) => name.startsWith('process_cpu_seconds_total')));
     assert.deepEqual(
@@ -171,7 +174,7 @@ describe('metrics: what a scrape says', () => {
     );
   });
 
-  it('a number that is none spoils its own family only', async () => {
+  it('a NaN value affects only its own family', async () => {
     const handle = sampleNode();
     const stats = countingStats();
     handle.setStats({ loop: { ...stats.loop, delayP99Ms: Number.NaN, inputs: Number.NaN } });
@@ -181,7 +184,7 @@ describe('metrics: what a scrape says', () => {
     assert.equal(told.get('funknode_loop_turns_total'), '1');
   });
 
-  it('the disk histogram is cumulative, in seconds, and ends in infinity', async () => {
+  it('the disk histogram is cumulative, is in seconds, and ends with a +Inf bucket', async () => {
     const told = await scrape(sampleNode());
     const name = 'funknode_storage_sync_duration_seconds';
     assert.deepEqual(
@@ -196,7 +199,7 @@ describe('metrics: what a scrape says', () => {
     );
   });
 
-  it('reasons and peers beyond their bound become one label value', async () => {
+  it('reasons and peers beyond the cardinality limit are merged into one label value', async () => {
     const handle = sampleNode();
     const stats = countingStats();
     const dropped = Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`reason${at}`, 1]));
@@ -206,7 +209,7 @@ describe('metrics: what a scrape says', () => {
     assert.deepEqual(told.at(-1), ['funknode_swim_dropped_total{reason="other"}', '452']);
   });
 
-  it('names from outside cannot break out of a label', async () => {
+  it('externally supplied names are escaped in labels', async () => {
     const handle = sampleNode();
     handle.change({ clusterName: 'a"} 1\nb\\' });
     const metrics = sampleMetrics(handle);
@@ -216,8 +219,8 @@ describe('metrics: what a scrape says', () => {
   });
 });
 
-describe('metrics: what only events tell', () => {
-  it('time in states, entries into them, and the length of a resharding', async () => {
+describe('metrics: values derived from events', () => {
+  it('time spent in each state, state transitions and resharding duration are recorded', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', state: 'Joining' }));
     const metrics = sampleMetrics(handle);
     handle.monotonicMs += 2_000;
@@ -243,7 +246,7 @@ describe('metrics: what only events tell', () => {
     assert.equal(handle.listenerCount, 0);
   });
 
-  it('a member that fails and is back within a minute flaps; a later return is none', async () => {
+  it('a failed member counts as flapping only if it returns within a minute', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const metrics = sampleMetrics(handle);
     const member = fakeMember({ name: 'n2' });
@@ -257,7 +260,7 @@ describe('metrics: what only events tell', () => {
     metrics.close();
   });
 
-  it('two clusters of one name are counted loudly', async () => {
+  it('a conflict between two clusters with the same name is counted', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const metrics = sampleMetrics(handle);
     const [ours, theirs] = ['A'.repeat(22) as ClusterId, 'B'.repeat(22) as ClusterId];
@@ -269,7 +272,7 @@ describe('metrics: what only events tell', () => {
 });
 
 describe('metrics: names and formats', () => {
-  it('every family of ours is funknode_<room>_<what>, has a sentence of help, and ends in _total if and only if it counts', async () => {
+  it('every funknode family is named funknode_<subsystem>_<name>, has a help sentence, and ends in _total if and only if it is a counter', async () => {
     const metrics = sampleMetrics();
     const families = await metrics.describe();
     metrics.close();
@@ -287,7 +290,7 @@ describe('metrics: names and formats', () => {
     }
   });
 
-  it('promtool has nothing to say against the names', (test) => {
+  it('promtool accepts the metric names', (test) => {
     const promtool = peerOrSkip(test, 'promtool');
     if (promtool === undefined) return;
     return sampleMetrics()
@@ -298,7 +301,7 @@ describe('metrics: names and formats', () => {
       });
   });
 
-  it('OpenMetrics and plain text say the same, each in its own form, in any order of asking', async () => {
+  it('OpenMetrics and plain text report the same values in their own syntax, in any request order', async () => {
     const metrics = sampleMetrics();
     for (let i = 0; i < 2; i++) {
       const open = await metrics.render('openmetrics');
@@ -316,7 +319,7 @@ describe('metrics: names and formats', () => {
   });
 
   it('no two families claim the same name, in either format', async () => {
-    // OpenMetrics 1.0, "Suffixes": a family reserves its own name and these.
+    // According to OpenMetrics 1.0, "Suffixes", a family reserves its own name and the name with these suffixes.
     const suffixes = new Map([
       ['counter', ['_total', '_created']],
       ['histogram', ['_bucket', '_count', '_sum', '_created']],
@@ -334,13 +337,13 @@ describe('metrics: names and formats', () => {
       );
       assert.match(body, /^funknode_management_connections \d/m);
       assert.match(body, /^funknode_management_connections_total\{outcome="accepted"\} \d/m);
-      // OpenMetrics would need an escape here that the text format does not have.
+      // OpenMetrics requires quotes in help text to be escaped, and the text format has no such escape.
       assert.doesNotMatch(body, /^# HELP .*"/m);
     }
     metrics.close();
   });
 
-  it("clusterfunk's five series keep their names and labels, and stay apart", async () => {
+  it("clusterfunk's five series keep their names and labels, and are served separately", async () => {
     const metrics = sampleMetrics();
     const told = series((await metrics.renderClusterfunk()).body);
     assert.deepEqual(

@@ -1,4 +1,4 @@
-/** A node in the middle of its life: every family has a sample, and no two numbers of a room are equal. */
+/** A sample running node. Every metric family has a sample, and all values within a subsystem are distinct. */
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { NodeStats } from '../../../src/model/node-stats.ts';
 import { NodeMetrics } from '../../../src/servers/metrics/node-metrics.ts';
@@ -8,7 +8,7 @@ import { TestAuthority } from '../../io/tls/test-authority.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { zeroStats } from '../../fake-node-stats.ts';
 
-/** Unix milliseconds of every reading; the fake cluster was created 90 s before. */
+/** The Unix time of every reading, in milliseconds. The fake cluster was created 90 s earlier. */
 export const WALL_MS = 1_700_000_090_000;
 
 export const SAMPLE_SERVERS: ServerStats = {
@@ -46,7 +46,7 @@ export const SAMPLE_SERVERS: ServerStats = {
   ],
 };
 
-/** Numbers 1, 2, 3, ... in the order of the fields: what is read from the wrong field shows. */
+/** Returns stats whose fields are numbered 1, 2, 3, ... in order, so that reading the wrong field is detected. */
 export function countingStats(): NodeStats {
   const rooms = Object.entries(zeroStats()).map(([room, numbers]) => [room, counting(numbers)]);
   const stats = Object.fromEntries(rooms) as NodeStats;

@@ -1,4 +1,4 @@
-/** The page of who is there. */
+/** Tests the status page, which lists the members. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { statusHtml, statusReading } from '../../../src/servers/metrics/status-page.ts';
@@ -15,7 +15,7 @@ const view = fakeView({
 });
 
 describe('the status page', () => {
-  it('reads who is there first, with what they publish', () => {
+  it('lists live members first, with the data that they publish', () => {
     const { node, leader, counts, members } = statusReading(view, 70_000);
     assert.deepEqual([node, leader, counts], ['n1', 'n1', { alive: 2, failed: 1 }]);
     assert.deepEqual(
@@ -29,7 +29,7 @@ describe('the status page', () => {
     assert.deepEqual(members[1]?.endpoints, { 'ep.serf': '10.0.0.3:7946', 'ep.x"': 'a&b' });
   });
 
-  it('escapes what members say, and takes nothing from elsewhere', () => {
+  it('escapes member-supplied text, and loads no external resources', () => {
     const page = statusHtml(statusReading(view, 70_000), ['/metrics']);
     assert.doesNotMatch(page, /<script|https?:|src=|style=/i);
     assert.match(page, /&lt;script&gt;alert\(1\)&lt;\/script&gt;/);
@@ -43,7 +43,7 @@ describe('the status page', () => {
     assert.match(statusHtml(reading, []), /Leader: <strong>none[\s\S]*<td>drained/);
   });
 
-  it('does not grow without end', () => {
+  it('limits the number of rows', () => {
     const many = fakeView({ id: 'm0', members: Array.from({ length: 2_100 }, (_, at) => ({ name: `m${at}` })) });
     const page = statusHtml(statusReading(many, 70_000), []);
     assert.equal(page.split('<tr><td>').length - 1, 2_000);

@@ -1,6 +1,6 @@
 /**
- * Certificates for tests, valid for a hundred years and for nothing else: an authority, one certificate of it for every node (owner.test and
- * 127.0.0.1, as server and as client), and the certificate of an authority that nobody trusts.
+ * Test-only certificates that are valid for 100 years: a CA, a certificate from that CA that all nodes share (for
+ * owner.test and 127.0.0.1, as server and client), and the certificate of an untrusted CA.
  */
 export const AUTHORITY = `-----BEGIN CERTIFICATE-----
 MIIBiDCCAS+gAwIBAgIUQ1AKP7IGLyHdQREZkIruXKlJlZMwCgYIKoZIzj0EAwIw

@@ -1,4 +1,7 @@
-/** The shard functions that the manual and the examples show give each key one shard, however its URL is spelled. */
+/**
+ * Tests that the shard functions in the documentation and examples map each key to one shard, however its URL is
+ * encoded.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { compileFunction } from 'node:vm';

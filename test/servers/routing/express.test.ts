@@ -1,4 +1,4 @@
-/** Routers behind and in front of Express. */
+/** Tests routers mounted inside Express and in front of it. */
 import assert from 'node:assert/strict';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { createRequire } from 'node:module';
@@ -9,7 +9,7 @@ import { type HttpPair, httpPair, OWNED } from './http-rig.ts';
 type ParsedRequest = IncomingMessage & { body?: unknown; rawBody?: Buffer; originalUrl?: string };
 type Middleware = (request: ParsedRequest, response: ServerResponse, next: () => void) => void;
 
-/** The part of Express that is used here. */
+/** The subset of the Express API that these tests use. */
 interface Express extends Record<'json' | 'urlencoded' | 'text' | 'raw', (options?: object) => Middleware> {
   (): RequestListener & { use(...pathAndMiddleware: readonly (string | Middleware)[]): void };
 }
@@ -17,7 +17,7 @@ interface Express extends Record<'json' | 'urlencoded' | 'text' | 'raw', (option
 const require = createRequire(import.meta.url);
 const express = require('express') as Express;
 
-/** The router is mounted at `/x`, behind `parser`. */
+/** Starts a pair of nodes with the router mounted at `/x`, after `parser`. */
 function behind(context: TestContext, parser: Middleware): Promise<HttpPair> {
   return httpPair(context, (routing) => {
     const app = express();
@@ -82,7 +82,7 @@ describe('routing with Express', { timeout: 60_000 }, () => {
     }
   });
 
-  it('answers 502 and names the cause when middleware has consumed the body', async (t) => {
+  it('responds with 502 and names the cause when middleware has consumed the body', async (t) => {
     const { forwarder } = await behind(t, (request, _response, next) => request.resume().on('end', next));
     const { status, body } = await forwarder.raw('POST /x HTTP/1.1', ['content-length: 2'], 'ab');
     assert.equal(status, 502);
@@ -90,7 +90,7 @@ describe('routing with Express', { timeout: 60_000 }, () => {
     assert.equal(forwarder.errors.length, 1);
   });
 
-  it('forwards a body to which middleware listens', async (t) => {
+  it('forwards a body that middleware is listening to', async (t) => {
     const { forwarder } = await httpPair(t, (routing) => {
       const app = express();
       app.use((request, _response, next) => {
@@ -103,7 +103,7 @@ describe('routing with Express', { timeout: 60_000 }, () => {
     assert.equal(String((await forwarder.raw('POST / HTTP/1.1', ['content-length: 2'], 'ab')).body), 'ab');
   });
 
-  it('takes an application as the handler, which answers 404 itself', async (t) => {
+  it('accepts an Express application as the handler, which sends its own 404 responses', async (t) => {
     const { forwarder, owner } = await httpPair(t, (routing) => routing.handler(OWNED, express()));
     for (const node of [owner, forwarder]) assert.equal((await node.raw('GET /none HTTP/1.1')).status, 404);
   });

@@ -1,10 +1,13 @@
-/** Nodes that agree because a test says so: each a fake handle, with views, events and maps that a test moves. Everything happens in the call. */
+/**
+ * A cluster of fake node handles whose views, events and shard maps are controlled by the test. All changes take effect
+ * synchronously.
+ */
 import { type Endpoint, formatEndpoint } from '../../../src/model/endpoint.ts';
 import type { LogIndex, NodeId } from '../../../src/model/ids.ts';
 import type { ShardMap } from '../../../src/model/shard-map.ts';
 import { FakeNodeHandle, fakeShardMap, fakeView } from '../../fake-node-handle.ts';
 
-/** Its time is real: routers count on it, and their bounds are short in tests. */
+/** A fake handle that uses the real clock, because routers depend on it and their timeouts are short in tests. */
 class TimedHandle extends FakeNodeHandle {
   override now(): number {
     return performance.now();
@@ -16,7 +19,7 @@ export class FakeCluster {
   readonly #handles: Map<string, FakeNodeHandle> = new Map();
   #map: ShardMap;
 
-  /** Shards are dealt in turn: shard 0 to the first node, shard 1 to the second. */
+  /** Assigns shards round-robin: shard 0 to the first node, shard 1 to the second, and so on. */
   constructor(ids: readonly string[], shardCount = 12) {
     this.shardCount = shardCount;
     this.#map = fakeShardMap(ids, shardCount);
@@ -38,7 +41,9 @@ export class FakeCluster {
     return this.#map.version;
   }
 
-  /** `ep.<service>` of a node, for all nodes or `only` some; undefined withdraws it. */
+  /**
+   * Publishes a node's `ep.<service>` endpoint to all nodes, or to those in `only`. An undefined endpoint withdraws it.
+   */
   publish(node: string, service: string, endpoint: Endpoint | undefined, only?: readonly string[]): void {
     const name = `ep.${service}`;
     for (const [id, handle] of this.#handles) {
@@ -66,7 +71,7 @@ export class FakeCluster {
     }
   }
 
-  /** A new map in which `shards` are of `to`. It becomes known to all nodes, or to `only` some. */
+  /** Creates a new map that assigns `shards` to `to`, and delivers it to all nodes or to those in `only`. */
   move(shards: readonly number[], to: string, only?: readonly string[]): void {
     const version = (this.#map.version + 10) as LogIndex;
     const owner = this.#map.owners.findIndex(({ node }) => node === to);
@@ -80,7 +85,7 @@ export class FakeCluster {
     this.tell(only ?? [...this.#handles.keys()]);
   }
 
-  /** These hear of the newest map. */
+  /** Delivers the latest map to the given nodes. */
   tell(ids: readonly string[]): void {
     for (const id of ids) {
       this.handle(id).change({ shardMap: this.#map });
@@ -88,7 +93,7 @@ export class FakeCluster {
     }
   }
 
-  /** The node serves nothing any more: its shards are on their way, or its lease is over. */
+  /** Stops the node from serving, as if its shards were moving or its lease had expired. */
   pause(id: string): void {
     this.handle(id).change({ holdsLease: false });
     this.handle(id).emit({ kind: 'leaseLost' });
@@ -103,7 +108,7 @@ export class FakeCluster {
     this.handle(id).emit({ kind: 'stopped', reason: 'left gracefully', exitCode: 0 });
   }
 
-  /** The node that the newest map names. */
+  /** Returns the shard's owner in the latest map. */
   ownerOf(shard: number): NodeId | undefined {
     return this.#map.owners[this.#map.ownerOf[shard] as number]?.node;
   }

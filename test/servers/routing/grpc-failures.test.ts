@@ -1,4 +1,4 @@
-/** An error or cancellation in one routed gRPC call affects only that call. */
+/** Tests that an error or cancellation in a routed gRPC call affects only that call. */
 import { Metadata, status as Status } from '@grpc/grpc-js';
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -20,7 +20,7 @@ const WORD = frameOf(Buffer.from(JSON.stringify({ shard: 1, text: 'hello' })));
 interface GrpcPair {
   readonly forwarder: WordServer;
   readonly owner: WordServer;
-  /** Calls the forwarder. Shard 1 is the owner's. */
+  /** A client of the forwarder. Shard 1 belongs to the owner. */
   readonly client: WordClient;
   readonly errors: unknown[];
 }
@@ -38,7 +38,7 @@ async function grpcPair(context: TestContext, options: Parameters<typeof wordSer
   return { forwarder, owner, client, errors };
 }
 
-/** A call on a connection of its own, with headers that grpc-js would not send. */
+/** Starts a call on a dedicated connection, with headers that grpc-js would not send. */
 function rawCall(
   context: TestContext,
   to: WordServer,
@@ -51,8 +51,8 @@ function rawCall(
   return session.request({ ...base, ...headers }).on('error', () => undefined);
 }
 
-describe('errors in gRPC routing', { timeout: 60_000 }, () => {
-  it('ends only the call whose listener throws', async (t) => {
+describe('error handling in gRPC routing', { timeout: 60_000 }, () => {
+  it('fails only the call whose listener throws', async (t) => {
     const { owner, client, errors } = await grpcPair(t);
     owner.handlers.talk = (call) => {
       call.on('data', ({ text }) => (text === 'bad' ? fail() : call.write(owner.echo(call.metadata, text))));
@@ -74,13 +74,13 @@ describe('errors in gRPC routing', { timeout: 60_000 }, () => {
     assert.deepEqual(errors, [BUG]);
   });
 
-  it('refuses a key that cannot be quoted in a header as it is', async (t) => {
+  it('rejects a key that cannot be included verbatim in a header', async (t) => {
     const { client } = await grpcPair(t);
     for (const key of ['\ud800', 'k'.repeat(200_000)])
       assert.equal((await client.say(key as never, 'hello')).error?.code, Status.INVALID_ARGUMENT);
   });
 
-  it('passes on the authority, unusual metadata and an unknown status code', async (t) => {
+  it('forwards the authority, unusual metadata and an unknown status code', async (t) => {
     const { forwarder, owner } = await grpcPair(t);
     owner.handlers.say = (call, callback) => {
       const metadata = new Metadata();
@@ -95,7 +95,7 @@ describe('errors in gRPC routing', { timeout: 60_000 }, () => {
     assert.deepEqual([answer['grpc-status'], answer['grpc-message'], answer.date], ['99', 'shop.test+a+b', 'today']);
   });
 
-  it('gives a method without a route no fencing token, whatever the caller claims', async (t) => {
+  it('gives an unrouted method no fencing token, even if the caller supplies one', async (t) => {
     const { client } = await grpcPair(t);
     const metadata = new Metadata();
     metadata.set('funknode-shard', '0');
@@ -115,7 +115,7 @@ describe('errors in gRPC routing', { timeout: 60_000 }, () => {
     assert.equal(echo?.epoch, 0);
   });
 
-  it('does not let a hand-over wait for calls that ended before their handler could respond', async (t) => {
+  it('does not delay a handover for calls that ended before their handler could respond', async (t) => {
     const { owner } = await grpcPair(t);
     for (const { path } of [WORDS.Say, WORDS.Gather]) {
       const call = rawCall(t, owner, path, { 'grpc-timeout': '100m' });
@@ -135,7 +135,7 @@ describe('errors in gRPC routing', { timeout: 60_000 }, () => {
     await until(() => isCancelled);
   });
 
-  it('opens further connections when the owner limits the streams of each', async (t) => {
+  it('opens additional connections when the owner limits the streams per connection', async (t) => {
     const { forwarder, owner, client } = await grpcPair(t, { serverOptions: { 'grpc.max_concurrent_streams': 2 } });
     const waiting: (() => void)[] = [];
     owner.handlers.say = (call, callback) => waiting.push(() => callback(null, owner.echo(call.metadata, '')));

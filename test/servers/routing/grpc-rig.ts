@@ -1,4 +1,4 @@
-/** A sharded gRPC service on every node of a fake cluster, and a client of it. */
+/** A sharded gRPC service that runs on every node of a fake cluster, and a client for it. */
 import {
   type ChannelCredentials,
   Client,
@@ -42,7 +42,10 @@ const method = (name: string, requestStream: boolean, responseStream: boolean): 
   responseDeserialize: fromBytes,
 });
 
-/** `Tell` is routed by metadata `shard`, `Here` not at all, all others by their first message. */
+/**
+ * `Tell` is routed by the `shard` metadata, `Here` is not routed, and all other methods are routed by their first
+ * message.
+ */
 type WordMethod = 'Say' | 'Gather' | 'Recite' | 'Talk' | 'Tell' | 'Here';
 
 export const WORDS: Readonly<Record<WordMethod, MethodDefinition<Word, Echo>>> = {
@@ -56,7 +59,7 @@ export const WORDS: Readonly<Record<WordMethod, MethodDefinition<Word, Echo>>> =
 
 const byShard = { shardOf: ({ shard }: Word): number => shard };
 
-/** What handlers of a test do instead of echoing. */
+/** Handlers that a test can set to replace the default echo behavior. */
 export interface WordHandlers {
   say?: (call: ServerUnaryCall<Word, Echo>, callback: sendUnaryData<Echo>) => void;
   recite?: (call: ServerWritableStream<Word, Echo>) => void;
@@ -73,7 +76,7 @@ export class WordServer {
   readonly router: ShardRouter;
   readonly routing: GrpcRouting;
   readonly handlers: WordHandlers = {};
-  /** Requests that handlers have seen. */
+  /** The requests that the handlers have received. */
   readonly seen: string[] = [];
   readonly #credentials: ServerCredentials;
   readonly #serverOptions: ServerOptions;
@@ -101,7 +104,7 @@ export class WordServer {
     );
   }
 
-  /** As a killed process would. */
+  /** Shuts the server down abruptly, as if its process had been killed. */
   kill(): void {
     this.#server.forceShutdown();
   }
@@ -172,7 +175,7 @@ export class WordServer {
   }
 }
 
-/** Servers on nodes of a fake cluster, all published. */
+/** Starts a server on each of the given nodes, and publishes their endpoints. */
 export async function wordServers(
   cluster: FakeCluster,
   ids: readonly string[],
@@ -200,7 +203,7 @@ export class WordClient {
     const { host, port } = server.endpoint;
     this.client = new Client(`${host}:${port}`, channelCredentials, {
       'grpc.use_local_subchannel_pool': 1,
-      // Node.js 26 takes no address for the name of a server.
+      // Node.js 26 does not accept an IP address as the TLS server name.
       'grpc.ssl_target_name_override': 'owner.test',
     });
   }

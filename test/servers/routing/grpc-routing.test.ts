@@ -8,7 +8,7 @@ import { FakeCluster } from './fake-cluster.ts';
 import { sumReports } from './report-totals.ts';
 import { type Echo, type Said, WordClient, type WordServer, wordServers, WORDS } from './grpc-rig.ts';
 
-/** Of shard 0, 1, 2 in turn. */
+/** The owners of shards 0, 1 and 2, in that order. */
 const NODES = ['n1', 'n2', 'n3'];
 
 let cluster: FakeCluster;
@@ -42,18 +42,18 @@ function routed(values: Readonly<Record<string, string>>): Metadata {
   return metadata;
 }
 
-describe('routing of gRPC calls', () => {
+describe('gRPC routing', () => {
   beforeEach(() => open());
   afterEach(() => close());
 
-  it('serves what this node owns, with the token in the handler’s hands and in the answer', async () => {
+  it('serves owned shards locally, and passes the fencing token to the handler and in the response', async () => {
     const said = await client.say(0, 'hello', { metadata: routed({ [headers.HEADER_EPOCH]: '999999' }) });
     assert.deepEqual(said.echo, { node: 'n1', text: 'hello', epoch: 41 });
     assert.equal(said.metadata.get(headers.HEADER_OWNER)[0], 'n1');
     assert.equal(said.metadata.get(headers.HEADER_EPOCH)[0], '41');
   });
 
-  it('brings any shard to its owner from any node', async () => {
+  it('forwards a call for any shard to its owner', async () => {
     const all = await Promise.all(Array.from({ length: 12 }, (_, shard) => client.say(shard, `w${shard}`)));
     assert.deepEqual(
       all.map(({ echo }) => echo?.node),
@@ -63,7 +63,7 @@ describe('routing of gRPC calls', () => {
     assert.equal(n1.routing.connections, 2);
   });
 
-  it('carries metadata both ways, binary too, and trailers', async () => {
+  it('forwards text and binary metadata in both directions, and trailers', async () => {
     const binary = Buffer.from([0, 1, 254, 255]);
     n2.handlers.say = (call, callback) => {
       const answer = new Metadata();
@@ -84,7 +84,7 @@ describe('routing of gRPC calls', () => {
     assert.deepEqual(said.trailers.get('x-last-bin')[0], binary);
   });
 
-  it('carries the application’s errors: status, text and trailers', async () => {
+  it('relays application errors with their status, message and trailers', async () => {
     n2.handlers.say = (_call, callback) => {
       const metadata = new Metadata();
       metadata.set('x-why', 'because');
@@ -97,7 +97,7 @@ describe('routing of gRPC calls', () => {
     assert.equal(error.metadata.get(headers.HEADER_OWNER)[0], 'n2');
   });
 
-  it('streams to the owner: many words, one answer', async () => {
+  it('routes client-streaming calls', async () => {
     for (const shard of [0, 1]) {
       const { path, requestSerialize, responseDeserialize } = WORDS.Gather;
       const echo = await new Promise<Echo>((resolve, reject) => {
@@ -114,7 +114,7 @@ describe('routing of gRPC calls', () => {
     }
   });
 
-  it('streams from the owner: one word, many answers', async () => {
+  it('routes server-streaming calls', async () => {
     for (const shard of [0, 1]) {
       const { path, requestSerialize, responseDeserialize } = WORDS.Recite;
       const call = client.client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, {
@@ -127,7 +127,7 @@ describe('routing of gRPC calls', () => {
     }
   });
 
-  it('talks with the owner, by the first message or by metadata', async () => {
+  it('routes bidirectional streams by their first message or by metadata', async () => {
     for (const [method, shard] of [
       ['Talk', 0],
       ['Talk', 2],
@@ -149,7 +149,7 @@ describe('routing of gRPC calls', () => {
     }
   });
 
-  it('holds a fast sender back when the owner reads slowly', async () => {
+  it('applies backpressure to a fast sender when the owner reads slowly', async () => {
     const { promise: hasBegun, resolve: begin } = withResolvers<() => void>();
     n2.handlers.talk = (call) => {
       call.pause();
@@ -168,7 +168,7 @@ describe('routing of gRPC calls', () => {
     for (let i = 0; i < 400; i++) call.write({ shard: 1, text }, () => (taken += 1));
     const resume = await hasBegun;
     await new Promise((resolve) => setTimeout(resolve, 300));
-    // Windows of both connections, and a few messages between them: far from the 25 MB that were offered.
+    // Only the windows of both connections and a few messages in between are buffered, far less than the 25 MB offered.
     assert.ok(taken < 200, `${taken} of 400 messages of 64 KiB left though nobody reads`);
     const ended = once(call, 'end');
     resume();
@@ -177,14 +177,14 @@ describe('routing of gRPC calls', () => {
     assert.equal(taken, 400);
   });
 
-  it('passes an answer of many bytes on whole', async () => {
+  it('forwards a large response intact', async () => {
     const long = 'y'.repeat(3_000_000);
     n2.handlers.say = (call, callback) => callback(null, n2.echo(call.metadata, long));
     const said = await client.say(1, 'z'.repeat(2_000_000));
     assert.equal(said.echo?.text, long);
   });
 
-  it('tells the owner when the caller has gone, and of the deadline', async () => {
+  it('propagates cancellation and the deadline to the owner', async () => {
     const { promise, resolve } = withResolvers<{ cancelled: Promise<unknown>; deadline: number }>();
     n2.handlers.say = (call) => resolve({ cancelled: once(call, 'cancelled'), deadline: Number(call.getDeadline()) });
     const controller = new AbortController();
@@ -197,13 +197,13 @@ describe('routing of gRPC calls', () => {
     assert.equal((await said).error?.code, Status.CANCELLED);
   });
 
-  it('ends at the deadline when the owner does not answer', async () => {
+  it('fails at the deadline when the owner does not respond', async () => {
     n2.handlers.say = () => undefined;
     const said = await client.say(1, 'hello', { timeoutMs: 100 });
     assert.equal(said.error?.code, Status.DEADLINE_EXCEEDED);
   });
 
-  it('waits while a shard is on its way, and goes to the new owner', async () => {
+  it('waits while a shard is moving, and then forwards to the new owner', async () => {
     cluster.pause('n2');
     const said = client.say(1, 'patient');
     await until(() => n2.router.waiting === 1);
@@ -212,7 +212,7 @@ describe('routing of gRPC calls', () => {
     assert.deepEqual([n2.seen, n3.seen], [[], ['patient']]);
   });
 
-  it('waits for its own lease, and serves', async () => {
+  it('waits for its own lease, and then serves the call', async () => {
     cluster.pause('n1');
     const said = client.say(0, 'patient');
     await until(() => n1.router.waiting === 1);
@@ -220,9 +220,9 @@ describe('routing of gRPC calls', () => {
     assert.equal((await said).echo?.node, 'n1');
   });
 
-  it('waits until it knows the map that the sender knows, so that stale maps cannot loop', async () => {
+  it("waits until its map is as recent as the sender's, so that stale maps cannot cause loops", async () => {
     cluster.move([1], 'n1', ['n1']);
-    // n2 still believes to own it and serves: its lease says so. n3 is behind, and n1 owns it.
+    // n1 is the new owner. n2 still holds a lease and considers itself the owner, and n3 also has the old map.
     const stale = new WordClient(n3);
     const said = stale.say(1, 'newer', { metadata: routed({ [headers.HEADER_MAP]: String(cluster.mapVersion) }) });
     await until(() => n3.router.waiting === 1);
@@ -231,7 +231,7 @@ describe('routing of gRPC calls', () => {
     stale.close();
   });
 
-  it('answers "moved" to a sender that wants no proxy, with all it needs to go there', async () => {
+  it('responds with "moved" and the owner\'s details when the sender asks for a redirect', async () => {
     const said = await client.say(1, 'hello', { metadata: routed({ [headers.HEADER_REDIRECT]: '1' }) });
     assert.equal(said.error?.code, Status.FAILED_PRECONDITION);
     const answer = headers.readRouteAnswer((name) => said.error?.metadata.get(name)[0]?.toString());
@@ -242,12 +242,12 @@ describe('routing of gRPC calls', () => {
       map: 40,
       reason: 'moved',
     });
-    // An owner serves whoever asks for no proxy.
+    // The owner serves the call even if the sender asked for a redirect.
     const there = await client.say(0, 'hello', { metadata: routed({ [headers.HEADER_REDIRECT]: '1' }) });
     assert.equal(there.echo?.node, 'n1');
   });
 
-  it('refuses a request that has passed too many routers, and names the limit', async () => {
+  it('rejects a request that has passed through too many routers, and names the limit', async () => {
     for (const hops of ['3', '4', 'garbled']) {
       const said = await client.say(1, 'hello', { metadata: routed({ [headers.HEADER_HOPS]: hops }) });
       assert.equal(said.error?.code, Status.UNAVAILABLE);
@@ -255,11 +255,11 @@ describe('routing of gRPC calls', () => {
       assert.match(said.error.details, /the limit is 3/);
     }
     assert.equal((await client.say(1, 'hello', { metadata: routed({ [headers.HEADER_HOPS]: '2' }) })).echo?.node, 'n2');
-    // Where it belongs it is served, however long its way was.
+    // The owner serves the request regardless of its hop count.
     assert.equal((await client.say(0, 'hello', { metadata: routed({ [headers.HEADER_HOPS]: '9' }) })).echo?.node, 'n1');
   });
 
-  it('refuses a call whose shard cannot be told: negative, fractional, beyond the count, no message at all', async () => {
+  it('rejects a call whose shard is negative, fractional or out of range, or that has no message', async () => {
     for (const shard of [-1, 0.5, 12, Number.NaN]) {
       const said = await client.say(shard, 'hello');
       assert.equal(said.error?.code, Status.INVALID_ARGUMENT, `${shard}`);
@@ -275,7 +275,7 @@ describe('routing of gRPC calls', () => {
     assert.deepEqual(n1.seen, []);
   });
 
-  it('leaves methods without a route alone', async () => {
+  it('does not intercept methods without a route', async () => {
     const { path, requestSerialize, responseDeserialize } = WORDS.Here;
     const echo = await new Promise<Echo | undefined>((resolve) => {
       const word = { shard: 1, text: 'here' };
@@ -286,7 +286,7 @@ describe('routing of gRPC calls', () => {
     assert.deepEqual(echo, { node: 'n1', text: 'here', epoch: 0 });
   });
 
-  it('tries again while nothing was sent: an owner that comes back at its endpoint is reached without a failed call', async () => {
+  it('retries while nothing has been sent, so that a call survives an owner restart at the same endpoint', async () => {
     assert.equal((await client.say(1, 'before')).echo?.node, 'n2');
     n2.kill();
     const said = client.say(1, 'during');
@@ -296,7 +296,7 @@ describe('routing of gRPC calls', () => {
     assert.deepEqual(n2.seen, ['before', 'during']);
   });
 
-  it('goes elsewhere when the map moves the shard of an owner that does not answer', async () => {
+  it('forwards to the new owner when the map moves a shard away from an unresponsive node', async () => {
     n2.kill();
     const said = client.say(1, 'hello');
     await until(() => n1.router.waiting === 1);
@@ -304,7 +304,7 @@ describe('routing of gRPC calls', () => {
     assert.equal((await said).echo?.node, 'n3');
   });
 
-  it('does not repeat what the owner may have seen: its death is told, and the handler ran once', async () => {
+  it('does not retry a call that the owner may have received, and reports the broken connection', async () => {
     n2.handlers.say = () => n2.kill();
     const said = await client.say(1, 'once');
     assert.equal(said.error?.code, Status.UNAVAILABLE);
@@ -312,7 +312,7 @@ describe('routing of gRPC calls', () => {
     assert.deepEqual(n2.seen, ['once']);
   });
 
-  it('ends a stream whose owner dies', async () => {
+  it('fails a stream whose owner dies', async () => {
     const { path, requestSerialize, responseDeserialize } = WORDS.Recite;
     n2.handlers.recite = (call) => call.write(n2.echo(call.metadata, 'first'));
     const word = { shard: 1, text: '' };
@@ -326,28 +326,28 @@ describe('routing of gRPC calls', () => {
     assert.equal(error.metadata.get(headers.HEADER_REASON)[0], 'broken');
   });
 
-  it('takes "moved" from an owner as news: the call is repeated where the newer map says', async () => {
+  it('retries a call with the newer map when the owner responds with "moved"', async () => {
     cluster.move([1], 'n3', ['n3']);
     n2.handlers.say = (_call, callback) => {
       const news = { [headers.HEADER_REASON]: 'moved', [headers.HEADER_MAP]: String(cluster.mapVersion) };
       callback({ code: Status.FAILED_PRECONDITION, details: 'moved', metadata: routed(news) });
     };
     const said = client.say(1, 'hello');
-    // What n1 does not know yet it waits for.
+    // n1 waits for the map that it has not received yet.
     await until(() => n2.seen.length === 1 && n1.router.waiting === 1);
     cluster.tell(['n1']);
     assert.equal((await said).echo?.node, 'n3');
     assert.deepEqual([n2.seen, n3.seen], [['hello'], ['hello']]);
   });
 
-  it('passes on what a router in between refuses, with its reason', async () => {
+  it('relays a rejection from an intermediate router, with its reason', async () => {
     cluster.move([1], 'n3', ['n2']);
     cluster.publish('n3', 'words', undefined, ['n2']);
     const said = await client.say(1, 'hello', { timeoutMs: 8_000 });
     assert.equal(reasonOf(said), 'no-endpoint');
   });
 
-  it('lets a hand-over wait for what is being served', async () => {
+  it('delays a handover until the calls in progress finish', async () => {
     const { promise, resolve } = withResolvers<() => void>();
     n1.handlers.say = (call, callback) => resolve(() => callback(null, n1.echo(call.metadata, 'done')));
     const said = client.say(0, 'slow');
@@ -362,7 +362,7 @@ describe('routing of gRPC calls', () => {
     assert.equal((await said).echo?.text, 'done');
   });
 
-  it('refuses what waits when the node leaves, and still brings to others what is theirs', async () => {
+  it('rejects waiting calls when the node is stopping, but still forwards calls for other owners', async () => {
     cluster.pause('n1');
     const waiting = client.say(0, 'waits');
     await until(() => n1.router.waiting === 1);
@@ -374,7 +374,7 @@ describe('routing of gRPC calls', () => {
     assert.equal((await client.say(1, 'hello')).echo?.node, 'n2');
   });
 
-  it('refuses at once when the node has stopped, and what waited with it', async () => {
+  it('rejects waiting and new calls immediately when the node has stopped', async () => {
     cluster.pause('n1');
     const waiting = client.say(0, 'waits');
     await until(() => n1.router.waiting === 1);
@@ -385,7 +385,7 @@ describe('routing of gRPC calls', () => {
     }
   });
 
-  it('closes a connection when its endpoint goes, and keeps no listener', async () => {
+  it('closes a connection when its endpoint is withdrawn, and leaks no listeners', async () => {
     for (let round = 0; round < 20; round++) {
       assert.equal((await client.say(1, `r${round}`)).echo?.node, 'n2');
       const endpoint = n2.endpoint;
@@ -396,7 +396,7 @@ describe('routing of gRPC calls', () => {
     assert.equal(cluster.handle('n1').listenerCount, 1);
   });
 
-  it('counts by destination and full method, and tells the node', async () => {
+  it('counts calls by destination and full method name, and reports them to the node', async () => {
     await client.say(0, 'a');
     await client.say(1, 'b');
     await client.say(1, 'c');
@@ -412,10 +412,10 @@ describe('routing of gRPC calls', () => {
   });
 });
 
-describe('routing of gRPC calls within bounds', () => {
+describe('gRPC routing with limits', () => {
   afterEach(() => close());
 
-  it('refuses when its time is over, with the reason', async () => {
+  it('rejects a call with the reason when its wait times out', async () => {
     await open({ waitMsMax: 60 });
     cluster.pause('n1');
     assert.equal(reasonOf(await client.say(0, 'moving')), 'moving');
@@ -428,7 +428,7 @@ describe('routing of gRPC calls within bounds', () => {
     assert.equal(reasonOf(await client.say(1, 'ahead', ahead)), 'map-behind');
   });
 
-  it('refuses one more than may wait, and at once', async () => {
+  it('rejects a call immediately when the wait queue is full', async () => {
     await open({ waitingMax: 2 });
     cluster.pause('n1');
     const waiting = [client.say(0, 'a'), client.say(0, 'b')];
@@ -438,13 +438,13 @@ describe('routing of gRPC calls within bounds', () => {
     for (const said of await Promise.all(waiting)) assert.equal(said.echo?.node, 'n1');
   });
 
-  it('refuses more bytes than may wait', async () => {
+  it("rejects a call that exceeds the wait queue's byte limit", async () => {
     await open({ waitingBytesMax: 1_000 });
     cluster.pause('n1');
     assert.equal(reasonOf(await client.say(0, 'x'.repeat(2_000))), 'queue-full');
   });
 
-  it('lets go of a waiting request whose caller has gone or whose deadline has passed', async () => {
+  it('drops a waiting request when its caller disconnects or its deadline passes', async () => {
     await open();
     cluster.pause('n1');
     const controller = new AbortController();

@@ -1,4 +1,4 @@
-/** An error while one HTTP request is routed or handled fails only that request, and is reported and counted. */
+/** Tests that an error in routing or handling an HTTP request fails only that request, and is reported and counted. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
@@ -17,8 +17,8 @@ const fail = (): never => {
   throw BUG;
 };
 
-describe('errors of the application in HTTP routing', { timeout: 60_000 }, () => {
-  it('answers 500 when a handler throws or rejects, without its text or headers', async (t) => {
+describe('HTTP routing after an application error', { timeout: 60_000 }, () => {
+  it("responds with 500 when a handler throws or rejects, without the error text or the handler's headers", async (t) => {
     const { forwarder, owner } = await httpPair(t, (routing) =>
       routing.handler(OWNED, ({ url }, response) => {
         response.setHeader('content-encoding', 'gzip');
@@ -37,7 +37,7 @@ describe('errors of the application in HTTP routing', { timeout: 60_000 }, () =>
     assert.deepEqual(owner.refusals(), { 'handler-failed': 4 });
   });
 
-  it('breaks off a response that has begun, and keeps one that has ended', async (t) => {
+  it('aborts a response that has started, and preserves one that has finished', async (t) => {
     const { forwarder, owner } = await httpPair(t, (routing) =>
       routing.handler(OWNED, ({ url }, response) => {
         if (url === '/late') return response.end('whole').write('more');
@@ -50,7 +50,7 @@ describe('errors of the application in HTTP routing', { timeout: 60_000 }, () =>
     assert.equal(owner.errors.length, 2);
   });
 
-  it('answers 500 when an upgrade handler throws', async (t) => {
+  it('responds with 500 when an upgrade handler throws', async (t) => {
     const { forwarder, owner } = await httpPair(t, (routing, server) => {
       server.on('upgrade', routing.upgrade(OWNED, fail));
       return fail;
@@ -60,7 +60,7 @@ describe('errors of the application in HTTP routing', { timeout: 60_000 }, () =>
     assert.deepEqual(owner.errors, [BUG, BUG]);
   });
 
-  it('answers 400 whatever the shard function throws or returns', async (t) => {
+  it('responds with 400 for any exception or invalid result from the shard function', async (t) => {
     const results: Readonly<Record<string, () => unknown>> = {
       '/throws': fail,
       '/unprintable': () => {
@@ -86,14 +86,14 @@ describe('errors of the application in HTTP routing', { timeout: 60_000 }, () =>
     assert.deepEqual(forwarder.errors, [BUG]);
   });
 
-  it('answers 502 when the TLS settings cannot be read', async (t) => {
+  it('responds with 502 when the TLS settings cannot be read', async (t) => {
     const { forwarder } = await httpPair(t, (routing) => routing.handler(OWNED, fail), { tls: fail, forwardedMax: 1 });
     for (let round = 0; round < 2; round++) assert.equal((await forwarder.raw('GET / HTTP/1.1')).status, 502);
     assert.deepEqual(forwarder.errors, [BUG, BUG]);
     assert.deepEqual(forwarder.refusals(), { 'not-forwardable': 2 });
   });
 
-  it('warns at a limited rate, in one line, without onError or when onError throws', async (t) => {
+  it('emits rate-limited, single-line warnings when onError is missing or throws', async (t) => {
     const warn = t.mock.method(process, 'emitWarning', () => undefined);
     for (const options of [{}, { onError: fail }]) {
       warn.mock.resetCalls();
@@ -109,8 +109,8 @@ describe('errors of the application in HTTP routing', { timeout: 60_000 }, () =>
   });
 });
 
-describe('requests and responses that HTTP routing cannot pass on', { timeout: 60_000 }, () => {
-  it('answers 502 for an invalid status or an unrequested switch of protocols', async (t) => {
+describe('HTTP routing in forwarding edge cases', { timeout: 60_000 }, () => {
+  it('responds with 502 for an invalid status or an unrequested protocol switch', async (t) => {
     const { forwarder } = await httpPair(t, (routing) =>
       routing.handler(OWNED, ({ url, socket }) =>
         socket.end(url === '/low' ? 'HTTP/1.1 099 Low\r\n\r\n' : `HTTP/1.1 101 Go\r\n${UPGRADE.join('\r\n')}\r\n\r\n`),
@@ -121,7 +121,7 @@ describe('requests and responses that HTTP routing cannot pass on', { timeout: 6
     assert.deepEqual(forwarder.refusals(), { 'not-forwardable': 2 });
   });
 
-  it('answers 502 in routing.fetch for a body that was read, a wrong length, or a status above 599', async (t) => {
+  it('responds with 502 from routing.fetch for a consumed body, a wrong length, or a status above 599', async (t) => {
     const { forwarder } = await httpPair(t, (routing) =>
       routing.handler(OWNED, (request, response) => request.resume().on('end', () => response.writeHead(999).end())),
     );
@@ -145,7 +145,7 @@ describe('requests and responses that HTTP routing cannot pass on', { timeout: 6
     assert.equal(forwarder.errors.length, 5);
   });
 
-  it('lets the caller of routing.fetch cancel a body while it arrives', async (t) => {
+  it('lets the caller of routing.fetch cancel a body while it is arriving', async (t) => {
     let closed = 0;
     const { forwarder } = await httpPair(t, (routing) =>
       routing.handler(OWNED, (_request, response) => {
@@ -157,7 +157,7 @@ describe('requests and responses that HTTP routing cannot pass on', { timeout: 6
     for (let round = 0; round < 5; round++) {
       const { body } = await serve(new Request('http://shop/'));
       const reader = (body as ReadableStream).getReader();
-      // The buffers fill up, and a read starts the flow again.
+      // The buffers fill up, and a read resumes the flow.
       for (let turn = 0; turn < 10; turn++) await nextTurn();
       for (let read = 0; read <= round; read++) await reader.read();
       await reader.cancel();
@@ -166,7 +166,7 @@ describe('requests and responses that HTTP routing cannot pass on', { timeout: 6
     assert.deepEqual(forwarder.errors, []);
   });
 
-  it('refuses more than forwardedMax requests and tunnels at once, until one ends', async (t) => {
+  it('rejects concurrent requests and tunnels beyond forwardedMax until one finishes', async (t) => {
     const { forwarder } = await httpPair(
       t,
       (routing, server) => {
@@ -189,7 +189,7 @@ describe('requests and responses that HTTP routing cannot pass on', { timeout: 6
     assert.equal((await forwarder.raw('GET / HTTP/1.1')).status, 200);
   });
 
-  it('does not let a hand-over wait for pipelined requests of a caller that has gone', async (t) => {
+  it('does not delay a handover for pipelined requests from a disconnected caller', async (t) => {
     let served = 0;
     const { owner } = await httpPair(t, (routing) => routing.handler(OWNED, () => served++));
     const socket = owner.connect();

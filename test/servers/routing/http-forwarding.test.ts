@@ -1,4 +1,4 @@
-/** A node that forwards an HTTP request answers as the owner does. */
+/** Tests that a node that forwards an HTTP request responds in the same way as the owner. */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type IncomingMessage, request as httpRequest, type ServerResponse } from 'node:http';
@@ -31,8 +31,8 @@ function upgrading(context: TestContext, handle: (socket: Duplex) => unknown): P
   });
 }
 
-describe('forwarded HTTP headers', { timeout: 60_000 }, () => {
-  it('passes on headers that are named like properties of objects, in both directions', async (t) => {
+describe('HTTP header forwarding', { timeout: 60_000 }, () => {
+  it('forwards headers named after Object properties, in both directions', async (t) => {
     const sent = ['__proto__: a', '__proto__: b', 'constructor: 1', 'tostring: 2'];
     const { forwarder, owner } = await serving(t, ({ rawHeaders }, response) => {
       for (const line of sent) response.appendHeader(...(line.split(': ') as [string, string]));
@@ -61,7 +61,7 @@ describe('forwarded HTTP headers', { timeout: 60_000 }, () => {
       assert.equal(String((await forwarder.raw('GET / HTTP/1.1', headers)).body), 'shop undefined', headers[0]);
   });
 
-  it('passes a response with trailers on to an HTTP/1.0 caller', async (t) => {
+  it('relays a response with trailers to an HTTP/1.0 caller', async (t) => {
     const { forwarder } = await serving(t, (_request, response) => {
       response.writeHead(200, { trailer: 'x-sum' }).addTrailers({ 'x-sum': '1' });
       response.end('body');
@@ -69,7 +69,7 @@ describe('forwarded HTTP headers', { timeout: 60_000 }, () => {
     assert.equal(String((await forwarder.raw('GET / HTTP/1.0')).body), 'body');
   });
 
-  it('keeps bytes above 127, large headers, and a response with an invalid reason phrase', async (t) => {
+  it('preserves bytes above 127, large headers, and a response with an invalid reason phrase', async (t) => {
     const sent = [
       'content-length: 0',
       'content-disposition: inline; filename="\xe9"',
@@ -86,7 +86,7 @@ describe('forwarded HTTP headers', { timeout: 60_000 }, () => {
     );
   });
 
-  it('passes on 102 and 103, except to an HTTP/1.0 caller', async (t) => {
+  it('relays 102 and 103 responses, except to an HTTP/1.0 caller', async (t) => {
     const { forwarder, owner } = await serving(t, (_request, response) => {
       response.writeProcessing();
       response.writeEarlyHints({ link: ['</a.css>; rel=preload', '</b.js>; rel=preload'], 'x-hint': '1' });
@@ -98,7 +98,7 @@ describe('forwarded HTTP headers', { timeout: 60_000 }, () => {
     assert.deepEqual((await forwarder.raw('GET / HTTP/1.0')).interim, []);
   });
 
-  it('does not repeat a request because the application copied a routing header into its response', async (t) => {
+  it('does not retry a request when the application copies a routing header into its response', async (t) => {
     let served = 0;
     const { forwarder } = await serving(
       t,
@@ -108,7 +108,7 @@ describe('forwarded HTTP headers', { timeout: 60_000 }, () => {
     assert.equal(String((await forwarder.raw('GET / HTTP/1.1')).body), '1');
   });
 
-  it('appends the caller to X-Forwarded-For in routing.fetch, or "unknown"', async (t) => {
+  it('appends the caller\'s address, or "unknown", to X-Forwarded-For in routing.fetch', async (t) => {
     const { forwarder } = await serving(t, ({ headers }, response) => response.end(headers['x-forwarded-for']));
     const serve = forwarder.routing.fetch(OWNED, () => assert.fail('not the owner'));
     const address = '192.0.2.7';
@@ -128,8 +128,8 @@ describe('forwarded HTTP headers', { timeout: 60_000 }, () => {
   });
 });
 
-describe('forwarded HTTP streams', { timeout: 60_000 }, () => {
-  it('sends the headers of a request and of its response before their bodies', async (t) => {
+describe('HTTP stream forwarding', { timeout: 60_000 }, () => {
+  it('sends request and response headers without waiting for the body', async (t) => {
     const { forwarder } = await serving(t, ({ headers }, response) =>
       response.writeHead(200, { 'content-type': 'text/event-stream', 'x-name': headers['x-name'] }).write('', 'latin1'),
     );
@@ -139,7 +139,7 @@ describe('forwarded HTTP streams', { timeout: 60_000 }, () => {
     socket.destroy();
   });
 
-  it('serves further requests after a HEAD whose handler has not ended', async (t) => {
+  it('serves subsequent requests after a HEAD whose handler has not finished', async (t) => {
     const { forwarder } = await serving(t, ({ url }, response) =>
       url === '/events' ? response.setHeader('content-length', 9).flushHeaders() : response.end('next'),
     );
@@ -147,7 +147,7 @@ describe('forwarded HTTP streams', { timeout: 60_000 }, () => {
     assert.equal(String((await forwarder.raw('GET / HTTP/1.1')).body), 'next');
   });
 
-  it('does not count the time of an upload against answerTimeoutMs', async (t) => {
+  it('does not count upload time against answerTimeoutMs', async (t) => {
     const { forwarder, owner } = await serving(t, async (request, response) => response.end(await text(request)), {
       answerTimeoutMs: 30_000,
     });
@@ -162,7 +162,7 @@ describe('forwarded HTTP streams', { timeout: 60_000 }, () => {
     assert.deepEqual([response.statusCode, await text(response)], [200, 'ab']);
   });
 
-  it('answers 504 when the owner stops reading an upload', async (t) => {
+  it('responds with 504 when the owner stops reading an upload', async (t) => {
     const { forwarder } = await serving(t, () => undefined, { answerTimeoutMs: 100 });
     const chunk = Buffer.alloc(256 * 1024);
     const body = new ReadableStream({ pull: (controller) => controller.enqueue(chunk) });
@@ -170,7 +170,7 @@ describe('forwarded HTTP streams', { timeout: 60_000 }, () => {
     assert.equal((await serve(new Request('http://shop/', { method: 'POST', body, duplex: 'half' }))).status, 504);
   });
 
-  it('delivers the rest of an upload after the response, and its abort', async (t) => {
+  it('delivers the rest of an upload after the response, and propagates an abort', async (t) => {
     const size = 2_000_000;
     let received = 0;
     const { forwarder } = await serving(t, (request, response) => {
@@ -190,7 +190,7 @@ describe('forwarded HTTP streams', { timeout: 60_000 }, () => {
   });
 });
 
-describe('forwarded upgrades', { timeout: 60_000 }, () => {
+describe('upgrade forwarding', { timeout: 60_000 }, () => {
   it('delivers the last bytes to a slow reader after the owner has closed', async (t) => {
     let isOwnerClosed = false;
     const { forwarder } = await upgrading(t, (socket) =>
@@ -199,7 +199,7 @@ describe('forwarded upgrades', { timeout: 60_000 }, () => {
         .end(`${SWITCH}last bytes`)
         .once('close', () => (isOwnerClosed = true)),
     );
-    // The caller's connection takes nothing more until the test lets it.
+    // The caller's connection accepts no more data until the test opens the gate.
     const gate = new EventEmitter();
     const opened = once(gate, 'open');
     let received = '';
@@ -218,14 +218,14 @@ describe('forwarded upgrades', { timeout: 60_000 }, () => {
     t.after(() => socket.destroy());
     socket.write(UPGRADE);
     await until(() => isOwnerClosed);
-    // A few turns, in which the forwarding node reads the end of the owner's stream.
+    // Give the forwarding node a few turns to read the end of the owner's stream.
     for (let turn = 0; turn < 20; turn++) await nextTurn();
     gate.emit('open');
     await until(() => slow.destroyed && forwarder.routing.connections === 0);
     assert.equal(received, `${SWITCH}last bytes`);
   });
 
-  it('keeps the direction to the owner open after the owner has finished sending', async (t) => {
+  it('keeps forwarding to the owner after the owner has finished sending', async (t) => {
     let heard = '';
     const { forwarder } = await upgrading(t, (socket) => socket.end(SWITCH).on('data', (chunk) => (heard += chunk)));
     const socket = forwarder.connect();
@@ -236,7 +236,7 @@ describe('forwarded upgrades', { timeout: 60_000 }, () => {
     assert.equal(heard, 'still here');
   });
 
-  it('does not make a complete response of a refusal that breaks off', async (t) => {
+  it('does not turn a truncated rejection into a complete response', async (t) => {
     const { forwarder } = await upgrading(t, (socket) =>
       socket.end('HTTP/1.1 403 No\r\nX-Name: \xe9\r\nTransfer-Encoding: chunked\r\n\r\n4\r\nhalf\r\n', 'latin1'),
     );

@@ -1,4 +1,4 @@
-/** Two HTTP servers with routers, on a fake cluster in which every routed request belongs to the second. */
+/** Two HTTP servers with routers, on a fake cluster in which the second server owns every routed request. */
 import { once } from 'node:events';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
@@ -8,7 +8,7 @@ import { ShardRouter, type ShardRouterOptions } from '../../../src/servers/routi
 import { FakeCluster } from './fake-cluster.ts';
 import { rawExchange, type RawResponse } from './raw-http.ts';
 
-/** The shard of the owner. */
+/** A shard function that always returns the owner's shard. */
 export const OWNED = (): number => 1;
 
 export interface HttpNode {
@@ -17,12 +17,12 @@ export interface HttpNode {
   readonly server: Server;
   readonly port: number;
   readonly url: string;
-  /** What `onError` received. */
+  /** The errors passed to `onError`. */
   readonly errors: unknown[];
   connect(): Socket;
-  /** Sends a request line, `Host`, further header lines, and a body. */
+  /** Sends a request line, a `Host` header, any additional header lines, and a body. */
   raw(line: string, headers?: readonly string[], body?: string): Promise<RawResponse>;
-  /** Closes the router and returns its refusals by reason. */
+  /** Closes the router and returns its rejection counts by reason. */
   refusals(): Record<string, number>;
 }
 
@@ -31,7 +31,7 @@ export interface HttpPair {
   readonly owner: HttpNode;
 }
 
-/** `application` is called for each node; it may also add listeners to the server. */
+/** Starts both nodes. `application` is called once for each node, and may also add listeners to the server. */
 export async function httpPair(
   context: TestContext,
   application: (routing: HttpRouting, server: Server) => RequestListener,

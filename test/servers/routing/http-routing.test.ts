@@ -22,7 +22,7 @@ import { sumReports } from './report-totals.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 
-/** `/<shard>/...` */
+/** Reads the shard from a path of the form `/<shard>/...`. */
 const shardOf = ({ url }: { readonly url?: string | undefined }, shardCount: number): number | undefined => {
   if (shardCount === 0) throw new Error('no shards');
   const [, first = ''] = new URL(url ?? '/', 'http://any').pathname.split('/');
@@ -190,11 +190,11 @@ function reasonOf({ body }: Answer): string {
   return (JSON.parse(body) as { reason: string }).reason;
 }
 
-describe('routing of HTTP requests', () => {
+describe('HTTP routing', () => {
   beforeEach(() => open());
   afterEach(() => close());
 
-  it('serves what this node owns, and brings the rest to its owner, with the owner and the token in the answer', async () => {
+  it('serves owned shards and forwards the rest, with the owner and fencing token in the response', async () => {
     for (const [shard, node] of [
       [0, 'n1'],
       [1, 'n2'],
@@ -207,13 +207,13 @@ describe('routing of HTTP requests', () => {
     }
   });
 
-  it('serves what is of no shard where it comes', async () => {
+  it('serves a request without a shard locally', async () => {
     const answer = await ask('/status');
     assert.equal(answer.body, 'n1 GET /status ');
     assert.equal(answer.headers[headers.HEADER_EPOCH], undefined);
   });
 
-  it('passes headers on, repeated ones too, and keeps those of the connection to it', async () => {
+  it('forwards headers, including repeated ones, but strips hop-by-hop headers', async () => {
     let seen: IncomingHttpHeaders = {};
     n2.handle = (request, response) => {
       seen = request.headers;
@@ -242,7 +242,7 @@ describe('routing of HTTP requests', () => {
     assert.deepEqual([answer.headers['x-private'], answer.headers['x-own']], [undefined, 'n2']);
   });
 
-  it('passes trailers on, both ways', async () => {
+  it('forwards trailers in both directions', async () => {
     n2.handle = (request, response) => {
       request.resume();
       request.on('end', () => {
@@ -256,7 +256,7 @@ describe('routing of HTTP requests', () => {
     assert.deepEqual([answer.body, answer.trailers['x-sum']], ['body', '3']);
   });
 
-  it('streams bodies in both directions while they come', async () => {
+  it('streams bodies in both directions as they arrive', async () => {
     n2.handle = (request, response) => request.pipe(response);
     const request = httpRequest({ ...n1.endpoint, method: 'POST', path: '/1' });
     request.write('one');
@@ -272,7 +272,7 @@ describe('routing of HTTP requests', () => {
     assert.equal(heard, 'onetwo');
   });
 
-  it('passes answers without a body on: HEAD, 204, 304', async () => {
+  it('relays responses without a body: HEAD, 204 and 304', async () => {
     n2.handle = (request, response) => {
       if (request.method === 'HEAD') response.setHeader('content-length', '12');
       else response.statusCode = request.url === '/1/a' ? 204 : 304;
@@ -283,7 +283,7 @@ describe('routing of HTTP requests', () => {
     assert.equal((await ask('/1/b')).status, 304);
   });
 
-  it('tells the owner when the caller has gone', async () => {
+  it('notifies the owner when the caller disconnects', async () => {
     const closed = new Promise((resolve) => {
       n2.handle = (_request, response) => response.once('close', () => resolve(response.writableFinished));
     });
@@ -295,7 +295,7 @@ describe('routing of HTTP requests', () => {
     assert.equal(await closed, false);
   });
 
-  it('does not make a whole answer of one that breaks off', async () => {
+  it('does not turn a truncated response into a complete one', async () => {
     n2.handle = (_request, response) => {
       response.write('half');
       setImmediate(() => n2.kill());
@@ -303,7 +303,7 @@ describe('routing of HTTP requests', () => {
     await assert.rejects(ask('/1'));
   });
 
-  it('waits while a shard is on its way, and goes to the new owner', async () => {
+  it('waits while a shard is moving, and then forwards to the new owner', async () => {
     cluster.pause('n2');
     const asked = ask('/1', { method: 'POST', body: 'patient' });
     await until(() => n2.router.waiting === 1);
@@ -312,7 +312,7 @@ describe('routing of HTTP requests', () => {
     assert.deepEqual(n2.seen, []);
   });
 
-  it('tries again while nothing was sent, the body not yet read; counts waits and errors by owner', async () => {
+  it('retries while nothing has been sent and the body is unread, and counts waits and errors by owner', async () => {
     n2.kill();
     const asked = ask('/1', { method: 'POST', body: 'hello' });
     await until(() => n1.router.waiting === 1);
@@ -326,14 +326,14 @@ describe('routing of HTTP requests', () => {
     assert.equal(rows.at(-1)?.lastError, 'broken');
   });
 
-  it('does not repeat what the owner may have seen', async () => {
+  it('does not retry a request that the owner may have received', async () => {
     n2.handle = () => n2.kill();
     const answer = await ask('/1');
     assert.deepEqual([answer.status, reasonOf(answer)], [502, 'broken']);
     assert.deepEqual(n2.seen, ['GET /1']);
   });
 
-  it('refuses with JSON: moved, loops, bad keys, a node that stops', async () => {
+  it('rejects with a JSON body for moved shards, loops, bad keys and a stopping node', async () => {
     const moved = await ask('/1', { headers: { [headers.HEADER_REDIRECT]: '1' } });
     assert.deepEqual([moved.status, reasonOf(moved)], [421, 'moved']);
     assert.equal(moved.headers[headers.HEADER_ENDPOINT], `127.0.0.1:${n2.endpoint.port}`);
@@ -349,7 +349,7 @@ describe('routing of HTTP requests', () => {
     assert.deepEqual([n1.seen, n2.seen], [[], []]);
   });
 
-  it('waits for the first map, whatever the key function says to no shards at all', async () => {
+  it('waits for the first map, even if the shard function throws for a shard count of 0', async () => {
     const { shardMap } = cluster.handle('n1').view();
     cluster.handle('n1').change({ shardMap: undefined });
     cluster.handle('n1').emit({ kind: 'eventsForgotten', count: 1 });
@@ -360,7 +360,7 @@ describe('routing of HTTP requests', () => {
     assert.equal((await said).status, 201);
   });
 
-  it('lets a hand-over wait for what is being served', async () => {
+  it('delays a handover until the requests in progress finish', async () => {
     let finish: () => void = () => undefined;
     n1.handle = (_request, response) => {
       finish = () => response.end('done');
@@ -376,7 +376,7 @@ describe('routing of HTTP requests', () => {
     assert.equal((await asked).body, 'done');
   });
 
-  it('keeps connections, and closes them when their endpoint goes', async () => {
+  it('reuses connections, and closes them when their endpoint is withdrawn', async () => {
     for (let round = 0; round < 20; round++) {
       await ask('/1');
       await ask('/1');
@@ -388,7 +388,7 @@ describe('routing of HTTP requests', () => {
     assert.equal(cluster.handle('n1').listenerCount, 1);
   });
 
-  it('in the style of fetch: here, away, refused', async () => {
+  it('serves, forwards and rejects requests through the fetch-style API', async () => {
     const here = await n1.fetch(new Request('http://shop/0/a', { method: 'POST', body: 'hi' }));
     assert.deepEqual([here.status, await here.text()], [201, 'n1 fetched 41 hi']);
     assert.equal(here.headers.get(headers.HEADER_OWNER), 'n1');
@@ -400,7 +400,7 @@ describe('routing of HTTP requests', () => {
     assert.equal(((await refused.json()) as { code: string }).code, 'FUNK_ROUTE');
   });
 
-  it('counts by destination and method', async () => {
+  it('counts requests by destination and method', async () => {
     await ask('/0');
     await ask('/1', { method: 'POST', body: 'x' });
     await ask('/x');
@@ -414,7 +414,7 @@ describe('routing of HTTP requests', () => {
   });
 });
 
-describe('routing of upgrades', () => {
+describe('upgrade routing', () => {
   beforeEach(() => open());
   afterEach(() => close());
 
@@ -429,7 +429,7 @@ describe('routing of upgrades', () => {
     return { socket, head };
   }
 
-  it('serves or joins them, byte by byte, until either side ends', async () => {
+  it('serves an upgrade locally or tunnels its bytes until either side closes', async () => {
     for (const [shard, node] of [
       [0, 'n1'],
       [1, 'n2'],
@@ -446,7 +446,7 @@ describe('routing of upgrades', () => {
     await until(() => n1.routing.connections === 0);
   });
 
-  it('ends with the owner, and with the routing', async () => {
+  it('closes a tunnel when the owner dies or routing is closed', async () => {
     for (const end of [() => n2.kill(), () => n1.routing.close()]) {
       const { socket } = await upgraded('/1');
       const closed = once(socket, 'close');
@@ -456,14 +456,14 @@ describe('routing of upgrades', () => {
     }
   });
 
-  it('refuses in the same words', async () => {
+  it('rejects upgrades with the same errors as requests', async () => {
     const { head, socket } = await upgraded('/nothing');
     assert.match(head, /^HTTP\/1\.1 400 Bad Request\r\n/);
     assert.match(head, /funknode-reason: bad-key/);
     socket.destroy();
   });
 
-  it('waits for the owner, as requests do', async () => {
+  it('waits for the owner, as it does for requests', async () => {
     cluster.pause('n2');
     const asked = upgraded('/1');
     await until(() => n2.router.waiting === 1);
@@ -474,10 +474,10 @@ describe('routing of upgrades', () => {
   });
 });
 
-describe('routing of HTTP requests within bounds', () => {
+describe('HTTP routing with limits', () => {
   afterEach(() => close());
 
-  it('refuses when its time is over', async () => {
+  it('rejects a request when its wait times out', async () => {
     await open({ waitMsMax: 60 });
     cluster.pause('n1');
     const moving = await ask('/0');
@@ -486,7 +486,7 @@ describe('routing of HTTP requests within bounds', () => {
     assert.equal(reasonOf(await ask('/2')), 'unreachable');
   });
 
-  it('refuses when the owner does not begin to answer', async () => {
+  it('times out when the owner does not start to respond', async () => {
     await open({ answerTimeoutMs: 60 });
     n2.handle = () => undefined;
     const answer = await ask('/1');

@@ -1,4 +1,4 @@
-/** Calls on one HTTP/2 connection to an owner. */
+/** Tests calls on a single HTTP/2 connection to an owner. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, createServer, type ServerHttp2Stream } from 'node:http2';
@@ -18,10 +18,10 @@ const request = {
   messageBytesMax: 1_000,
 } as const;
 
-/** A server of Node.js ends a connection with more resets in a short time. */
+/** A Node.js server closes a connection that exceeds this many resets in a short time. */
 const RESETS_MAX = 1_000;
 
-/** Answers each call with its status in the trailers. */
+/** Responds to each call with the status in the trailers. */
 function answer(stream: ServerHttp2Stream): void {
   stream.on('error', () => undefined);
   stream.resume().on('end', () => {
@@ -47,7 +47,7 @@ describe('OwnerCall', () => {
     server.close();
   });
 
-  it('ends a call that was answered without a reset', async () => {
+  it('does not reset the stream of a completed call', async () => {
     for (let count = 0; count < 1.2 * RESETS_MAX; count++) {
       const end = await new Promise<OwnerCallEnd>((ended) => {
         const call = new OwnerCall(session, request, {

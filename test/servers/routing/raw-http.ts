@@ -4,15 +4,15 @@ import type { Socket } from 'node:net';
 import { Duplex, finished } from 'node:stream';
 
 export interface RawResponse {
-  /** 0 if the connection closed before a response. */
+  /** The status code, or 0 if the connection closed before a response arrived. */
   readonly status: number;
   readonly phrase: string;
-  /** `name: value` with lower-case names, sorted by name; repeated headers keep their order. */
+  /** The headers as `name: value` with lowercase names, sorted by name. Repeated headers keep their order. */
   readonly headers: readonly string[];
   readonly trailers: readonly string[];
-  /** Status and headers of each 1xx response. */
+  /** The status and headers of each 1xx response. */
   readonly interim: readonly string[];
-  /** After a 101, all that came until the server closed its side. */
+  /** The body. After a 101, it is everything received until the server closed its side. */
   readonly body: Buffer;
   readonly isComplete: boolean;
 }
@@ -28,12 +28,15 @@ export function headerOf({ headers }: RawResponse, name: string): string | undef
   return headers.find((line) => line.startsWith(`${name}: `))?.slice(name.length + 2);
 }
 
-/** Writes `bytes`, a string as Latin-1, and closes the socket after the response. `onUpgrade` is called after a 101. */
+/**
+ * Writes `bytes`, encoding a string as Latin-1, and closes the socket after the response. `onUpgrade` is called after
+ * a 101.
+ */
 export function rawExchange(socket: Socket, bytes: string | Buffer, onUpgrade?: () => void): Promise<RawResponse> {
-  // The parser's own request goes nowhere.
+  // The request that Node's client writes is discarded.
   const reader = new Duplex({ read: () => undefined, write: (_chunk, _encoding, done) => done() });
   socket.on('data', (chunk) => reader.push(chunk));
-  // A reset shows as a response that is missing or incomplete.
+  // A reset shows up as a missing or incomplete response.
   socket.on('error', () => undefined);
   for (const event of ['end', 'close']) socket.once(event, () => reader.readableEnded || reader.push(null));
   socket.write(bytes, 'latin1');

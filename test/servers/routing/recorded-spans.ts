@@ -1,6 +1,6 @@
 /**
- * Spans of a test, made by OpenTelemetry's own SDK. It is loaded when a test needs it, and declared here as far as tests use it: so the project compiles
- * where the package is not installed.
+ * Records a test's spans with the real OpenTelemetry SDK. The SDK is loaded on demand, and the parts that tests use are
+ * declared here so that the project compiles without the package.
  */
 import { context, propagation, type SpanStatusCode, trace } from '@opentelemetry/api';
 import { createRequire } from 'node:module';
@@ -29,7 +29,7 @@ interface Sdk {
 export class RecordedSpans implements Disposable {
   readonly #exporter: Exporter;
 
-  /** Registers a tracer, as an application does. */
+  /** Registers a tracer, as an application would. */
   constructor() {
     const sdk = createRequire(import.meta.url)('@opentelemetry/sdk-trace-node') as Sdk;
     this.#exporter = new sdk.InMemorySpanExporter();
@@ -37,7 +37,7 @@ export class RecordedSpans implements Disposable {
     new sdk.NodeTracerProvider({ spanProcessors }).register();
   }
 
-  /** Those that have ended, by name. */
+  /** Returns the finished spans with the given name. */
   named(name: string): RecordedSpan[] {
     return this.#exporter.getFinishedSpans().filter((span) => span.name === name);
   }

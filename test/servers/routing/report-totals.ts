@@ -1,4 +1,7 @@
-/** A router reports once a second, so on a slow machine a few requests span several reports. */
+/**
+ * The totals of several routing reports. A router reports once a second, so on a slow machine even a few requests can
+ * span several reports.
+ */
 import type { RoutingReport } from '../../../src/model/routing-report.ts';
 
 type Totals = Pick<RoutingReport, 'requests' | 'refusals' | 'connections'>;

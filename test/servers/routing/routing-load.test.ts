@@ -1,4 +1,4 @@
-/** Routers with many open or cancelled requests. */
+/** Tests routers with many open or canceled requests. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -10,7 +10,7 @@ import { WordClient, type WordServer, wordServers, WORDS } from './grpc-rig.ts';
 import { httpPair, OWNED } from './http-rig.ts';
 
 describe('routing under load', { timeout: 300_000 }, () => {
-  it('forwards a request while more than 1,024 responses of its owner are open', async (t) => {
+  it('forwards a request while more than 1,024 responses from its owner are open', async (t) => {
     const streams = budget({ full: 1_100, long: 4_000 });
     const { forwarder } = await httpPair(t, (routing) =>
       routing.handler(OWNED, ({ url }, response) => (url === '/events' ? response.write('a') : response.end('next'))),
@@ -25,11 +25,11 @@ describe('routing under load', { timeout: 300_000 }, () => {
     assert.equal(String((await forwarder.raw('GET / HTTP/1.1')).body), 'next');
   });
 
-  it("keeps other callers' gRPC calls alive while thousands are cancelled at once", async (t) => {
+  it("keeps other callers' gRPC calls alive while thousands are canceled at the same time", async (t) => {
     const ids = ['n1', 'n2'];
     const servers = await wordServers(new FakeCluster(ids), ids, { waitMsMax: 60_000 });
     const [forwarder, owner] = servers as [WordServer, WordServer];
-    // Each caller stays below the limit of resets on its own connection.
+    // Each caller stays below the reset limit on its own connection.
     const callers = Array.from({ length: budget({ full: 6, long: 60 }) }, () => new WordClient(forwarder));
     const bystander = new WordClient(forwarder);
     t.after(() => [bystander, ...callers, ...servers].map((each) => each.close()));

@@ -1,4 +1,4 @@
-/** Routing between nodes that speak TLS, each to each with certificates of one authority. */
+/** Tests routing between nodes that use mutual TLS with certificates from the same CA. */
 import { credentials, ServerCredentials, status as Status } from '@grpc/grpc-js';
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -50,7 +50,7 @@ interface Page {
   readonly body: string;
 }
 
-/** Three shops that serve `/<shard>` by HTTPS; answers how to ask the first. */
+/** Starts three shops that serve `/<shard>` over HTTPS, and returns a function that sends a request to the first. */
 async function openShops(tls: OwnerTls, waitMsMax = 500): Promise<(path: string, host?: string) => Promise<Page>> {
   const cluster = new FakeCluster(NODES);
   const ports: number[] = [];
@@ -83,8 +83,8 @@ async function openShops(tls: OwnerTls, waitMsMax = 500): Promise<(path: string,
   };
 }
 
-describe('routing by TLS', () => {
-  it('brings gRPC calls to their owners, who know each other by their certificates', async () => {
+describe('routing over TLS', () => {
+  it('forwards gRPC calls to their owners with mutual authentication', async () => {
     const client = await openWords(TRUSTED, 30_000);
     const said = await Promise.all([0, 1, 2].map((shard) => client.say(shard, 'hello')));
     assert.deepEqual(
@@ -93,14 +93,14 @@ describe('routing by TLS', () => {
     );
   });
 
-  it('brings HTTP requests to their owners', async () => {
+  it('forwards HTTP requests to their owners', async () => {
     const ask = await openShops(TRUSTED, 30_000);
     assert.deepEqual(await ask('/0'), { status: 200, body: 'n1 0' });
     assert.deepEqual(await ask('/1'), { status: 200, body: 'n2 1' });
     assert.deepEqual(await ask('/2'), { status: 200, body: 'n3 1' });
   });
 
-  it('checks the certificate against the address of the owner, whatever Host the caller sends', async () => {
+  it("verifies the certificate against the owner's address, regardless of the caller's Host header", async () => {
     const { servername: _servername, ...byAddress } = TRUSTED;
     const ask = await openShops(byAddress, 30_000);
     for (const host of ['shop.example', '[', 'h'.repeat(300)])
@@ -112,7 +112,7 @@ describe('routing by TLS', () => {
     ['an owner of another name', { ...TRUSTED, servername: 'somebody.else' }],
     ['an owner that asks for a certificate, without one', { ca: AUTHORITY, servername: 'owner.test' }],
   ] as const) {
-    it(`brings nothing to ${what}, and says that it does not answer`, async () => {
+    it(`sends nothing to ${what}, and reports it as unavailable`, async () => {
       const client = await openWords(tls);
       const { echo, error } = await client.say(1, 'secret');
       assert.equal(echo, undefined);
@@ -124,7 +124,7 @@ describe('routing by TLS', () => {
     });
   }
 
-  it('takes settings anew for each connection, so that renewed certificates are used', async () => {
+  it('reads the settings again for each connection, so that renewed certificates are used', async () => {
     let settings: OwnerTlsSettings = { ...TRUSTED, ca: STRANGE_AUTHORITY };
     const client = await openWords(() => settings);
     const ask = await openShops(() => settings);

@@ -1,4 +1,7 @@
-/** The agent's RPC before a node that a test plays: order, keys, streams, slow readers and hostile bytes. serf-wire.md 20. */
+/**
+ * Tests the Serf agent RPC against a fake node: ordering, auth keys, streams, slow readers and malformed input. See
+ * serf-wire.md 20.
+ */
 import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
 import { after, describe, it } from 'node:test';
@@ -30,7 +33,7 @@ interface Setup {
   readonly left: () => number;
 }
 
-/** Everything is told at once. */
+/** Coalescing periods with which every event is delivered immediately. */
 const AT_ONCE = { windowMs: 0, quietMs: 0 };
 
 async function serve(
@@ -94,7 +97,7 @@ function plain(value: MsgpackValue): unknown {
   return Array.isArray(value) ? value.map(plain) : value;
 }
 
-/** A client that shows every value that came. */
+/** A client that records every value it receives. */
 class Client {
   readonly values: Fields[] = [];
   readonly socket: Socket;
@@ -132,7 +135,7 @@ class Client {
       try {
         reader.skip();
       } catch {
-        // The rest of the value comes with the next chunk.
+        // The rest of the value arrives in the next chunk.
         return;
       }
       this.values.push(plain(new MsgpackReader(this.#unread).value()) as Fields);
@@ -143,10 +146,10 @@ class Client {
 
 const HELLO = encode(1, 'handshake', { Version: 1 });
 
-describe('the agent’s RPC', { timeout: 60_000 }, () => {
-  it('serves several requests in flight in their order', async () => {
+describe('the Serf agent RPC', { timeout: 60_000 }, () => {
+  it('serves pipelined requests in order', async () => {
     const client = new Client(await serve());
-    // The last one is cut in two between its header and its body.
+    // The last request is split between its header and its body.
     const [stop, stopHead] = [encode(5, 'stop', { Stop: 9 }), encode(5, 'stop')];
     client.send(HELLO, encode(2, 'members'), encode(3, 'stats'), encode(4, 'event', { Name: 'x' }), stopHead);
     await client.until('six values', (values) => values.length >= 6);
@@ -158,7 +161,7 @@ describe('the agent’s RPC', { timeout: 60_000 }, () => {
     await client.until('the last', (values) => values.some((value) => value['Seq'] === 5));
   });
 
-  it('wants a handshake first, and closes after it was left out', async () => {
+  it('requires a handshake first, and closes the connection if it is missing', async () => {
     const setup = await serve();
     const client = new Client(setup);
     client.send(encode(7, 'members'));
@@ -174,7 +177,7 @@ describe('the agent’s RPC', { timeout: 60_000 }, () => {
     assert.deepEqual(second.values.at(-1), { Error: 'Unsupported command', Seq: 3 });
   });
 
-  it('lets nobody in without the key, and gives up on who guesses', async () => {
+  it('requires the auth key, and disconnects a client that keeps guessing', async () => {
     const setup = await serve('sekret');
     const client = new Client(setup);
     client.send(HELLO, encode(2, 'members'), encode(3, 'auth', { AuthKey: 'wrong' }));
@@ -191,7 +194,7 @@ describe('the agent’s RPC', { timeout: 60_000 }, () => {
     assert.equal(setup.server.stats().wrongKeys, 9);
   });
 
-  it('streams what passes the filter, and lets a client answer a query once', async () => {
+  it('streams events that match the filter, and lets a client respond to a query only once', async () => {
     const asked: GossipRequest[] = [];
     const setup = await serve(undefined, (request) => {
       asked.push(request);
@@ -229,7 +232,7 @@ describe('the agent’s RPC', { timeout: 60_000 }, () => {
     await client.until('the next answer', (values) => values.length === 13);
   });
 
-  it('19.2: streams bursts as one record, as an agent does, to those too who came meanwhile', async () => {
+  it('19.2: streams a burst as one record like a Serf agent, including to clients that subscribed during the burst', async () => {
     const setup = await serve(undefined, undefined, { windowMs: 2_000, quietMs: 150 });
     const tell = (name: string, kind: 'memberJoined' | 'memberFailed'): void =>
       setup.handle.emit({ kind, member: { ...(setup.handle.view().members[0] as Member), name } });
@@ -256,7 +259,7 @@ describe('the agent’s RPC', { timeout: 60_000 }, () => {
     assert.ok(setup.log.recent('INFO').some((line) => line.includes('agent: Received event: member-join')));
   });
 
-  it('gives a query its answers behind its acceptance, and a refusal as an error', async () => {
+  it("sends a query's responses after accepting it, and reports a rejection as an error", async () => {
     const setup = await serve(undefined, (request) => {
       if (request.kind !== 'query') return Promise.resolve({ kind: 'refused', reason: 'no such query' });
       if (request.parameters.name === 'bad') return Promise.resolve({ kind: 'refused', reason: 'too long' });
@@ -286,7 +289,7 @@ describe('the agent’s RPC', { timeout: 60_000 }, () => {
     assert.equal(setup.handle.listenerCount, 2, 'only the log and what streams carry listen when no query is open');
   });
 
-  it('drops records for a client that does not read, and tells a monitor how many', async () => {
+  it('drops records for a client that does not read, and reports the count to a monitor', async () => {
     const setup = await serve();
     const client = new Client(setup);
     client.send(HELLO, encode(2, 'monitor', { LogLevel: 'info' }), encode(3, 'monitor', { LogLevel: 'info' }));
@@ -302,7 +305,7 @@ describe('the agent’s RPC', { timeout: 60_000 }, () => {
     await client.until('an answer', (values) => values.some((value) => value['Seq'] === 4));
   });
 
-  it('closes on bytes that are no request, and serves the others', async () => {
+  it('closes a connection on malformed input, and keeps serving other clients', async () => {
     const setup = await serve();
     const honest = new Client(setup);
     honest.send(HELLO);
@@ -325,7 +328,7 @@ describe('the agent’s RPC', { timeout: 60_000 }, () => {
     assert.equal(setup.server.stats().open, 1);
   });
 
-  it('begins to leave when it is told to, and says so when that is done', async () => {
+  it('starts leaving on request, and responds when the node has left', async () => {
     const setup = await serve();
     const client = new Client(setup);
     client.send(HELLO, encode(2, 'leave'));

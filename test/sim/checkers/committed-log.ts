@@ -1,6 +1,7 @@
 /**
- * I-3, I-5, I-6, Raft §5.3 and §5.4: what any process calls committed is the same entry everywhere, for ever; a new leader holds all of
- * it (I-4). Reads the logs as they were written, so it does not rely on what the core says of itself.
+ * Checks I-3, I-5, I-6 and Raft §5.3 and §5.4: an entry that any process reports as committed is the same everywhere
+ * and never changes, and a new leader has all committed entries (I-4). The checker reads the logs as they were written,
+ * so it does not rely on the core's own reports.
  */
 import { crc32c } from '../../../src/base/crc32c.ts';
 import type { Entry } from '../../../src/model/log.ts';
@@ -37,7 +38,7 @@ export class CommittedLog implements Checker {
     }
     const looked = this.#looked.get(process);
     const from = looked?.clusterId === clusterId ? looked.through : 0;
-    // What is committed may take the place of an old tail that the disk has not been told to cut yet.
+    // Committed entries may replace an old tail that the disk has not yet been asked to truncate.
     const through = Math.min(standing.commitIndex, standing.durableIndex, written.lastIndex);
     if (through <= from) return;
     for (let index = Math.max(from + 1, written.firstIndex); index <= through; index++)
@@ -45,7 +46,7 @@ export class CommittedLog implements Checker {
     this.#looked.set(process, { clusterId, through });
   }
 
-  /** All committed entries from the first on; undefined when one was never seen in a log. */
+  /** Returns all committed entries in order, or undefined if any of them was never seen in a log. */
   entriesOf(clusterId: string | undefined): readonly Entry[] | undefined {
     const log: readonly (Committed | undefined)[] = this.#committed.get(clusterId ?? '') ?? [];
     const first = log[1] === undefined ? log.findIndex((known) => known !== undefined) : 1;

@@ -1,6 +1,7 @@
 /**
- * What disks must show: terms never fall and a term has one vote (I-7, I-8), restarts included, and what a leader newly calls committed
- * is durable with a majority of its voters at that moment (I-13). Reads the durable images, not what the core says of them.
+ * Checks durability guarantees. Terms never decrease and a node votes once per term (I-7, I-8), even across restarts.
+ * An entry is durable on a majority of voters at the moment when a leader commits it (I-13). The checker reads the
+ * durable images instead of relying on the core's reports.
  */
 import { memberId, type MemberId } from '../../../src/model/ids.ts';
 import type { Configuration, HardState } from '../../../src/model/log.ts';
@@ -19,7 +20,7 @@ interface Seen {
 
 export class DurablePromises implements Checker {
   readonly #seen: WeakMap<SimulatedProcess, Seen> = new WeakMap();
-  /** The image that was checked last: each write makes a new object. */
+  /** The most recently checked hard state. Each write creates a new object. */
   readonly #found: WeakMap<SimulatedProcess, HardState> = new WeakMap();
   readonly #termOf: Map<MemberId, number> = new Map();
   readonly #voteOf: Map<string, string> = new Map();
@@ -40,7 +41,7 @@ export class DurablePromises implements Checker {
     if (isSame && (term < before.term || commitIndex < before.commitIndex))
       throw new Violation(`I-7: ${process.name} went back to term ${term}, commit index ${commitIndex}`);
     if (!isSame || commitIndex <= before.commitIndex || standing.role !== 'leader') return;
-    // The turn that commits may append the next configuration, which counts from then on.
+    // The turn that commits may also append the next configuration, which takes effect immediately.
     this.#checkQuorum(simulation, process, {
       index: commitIndex,
       configurations: [before.configuration, configuration],
@@ -64,7 +65,7 @@ export class DurablePromises implements Checker {
     process: SimulatedProcess,
     { index, configurations }: { readonly index: number; readonly configurations: readonly Configuration[] },
   ): void {
-    // A disk that was lost may have held it.
+    // The entry may have been on a disk that was lost.
     if ((['freshDisk', 'rot'] as const).some((loss) => simulation.options.faults.includes(loss))) return;
     const term = process.directory.written.entryAt(index)?.term;
     if (term === undefined) return;

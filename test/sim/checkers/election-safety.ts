@@ -1,4 +1,4 @@
-/** I-1, Raft §5.2: a term of one cluster has at most one leader, ever. */
+/** Checks I-1 and Raft §5.2: a cluster never has more than one leader in a term. */
 import type { Checker } from '../checkers.ts';
 import type { SimulatedProcess } from '../process.ts';
 import type { Simulation } from '../simulation.ts';

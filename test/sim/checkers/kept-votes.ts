@@ -1,6 +1,7 @@
 /**
- * I-35: a graceful stop is never less safe than a crash. A leader reduces the number of voters only on an operator's request, to make it odd, or when a stop
- * would cost the quorum; and never below a declared minimum, except on an operator's request.
+ * Checks I-35: a graceful stop is never less safe than a crash. A leader reduces the number of voters only at an
+ * operator's request, to make the number odd, or when a stop would lose the quorum. It goes below a declared minimum
+ * only at an operator's request.
  */
 import { type MemberId, nodeIdOf } from '../../../src/model/ids.ts';
 import type { Checker } from '../checkers.ts';
@@ -9,9 +10,11 @@ import type { SimulatedProcess } from '../process.ts';
 import type { Machine, Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
 
-/** The leader may take this long to notice that a node is back, and a request of a stopping node may be this old. */
+/**
+ * The maximum time for the leader to notice that a node is back, and the maximum age of a request from a stopping node.
+ */
 const NOTICED_MS = 4_000;
-/** Under these faults the leader can tell exactly which nodes run. */
+/** The faults under which the leader knows exactly which nodes are running. */
 const VISIBLE_FAULTS: readonly FaultFamily[] = ['leave', 'kill', 'stepDown', 'drain', 'configure', 'churn'];
 
 export class KeptVotes implements Checker {
@@ -48,7 +51,7 @@ export class KeptVotes implements Checker {
       return now - ((machine && times.get(machine)) ?? Number.NEGATIVE_INFINITY) <= NOTICED_MS;
     };
     const isStopping = (voter: MemberId): boolean => wasLately(this.#stoppingAt, voter);
-    // The only voter hands its vote over by way of two voters.
+    // A sole voter hands over its vote through an intermediate configuration with two voters.
     if (before.length === 2 && removed.every(isStopping)) return undefined;
     if (before.length - removed.length < options.votersMin) return `${options.votersMin} are declared`;
     if (before.length % 2 === 0) return undefined;

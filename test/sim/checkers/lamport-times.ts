@@ -1,4 +1,7 @@
-/** G-8: no Lamport clock of a process falls, and a user event reaches its application at most once, however often it comes. */
+/**
+ * Checks G-8: a process's Lamport clocks never decrease, and a user event is delivered to the application at most once,
+ * however often it is received.
+ */
 import { fromUtf8 } from '../../../src/base/bytes.ts';
 import type { NodeEvent } from '../../../src/model/node-event.ts';
 import type { SerfStats } from '../../../src/model/node-stats.ts';
@@ -7,7 +10,7 @@ import type { SimulatedProcess } from '../process.ts';
 import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
 
-/** The statistics object is created anew for each call. */
+/** The clocks are sampled at this interval, because each read allocates a new statistics object. */
 const TURNS_BETWEEN_LOOKS = 32;
 const CLOCKS = ['memberClock', 'eventClock', 'queryClock'] as const;
 
@@ -15,7 +18,7 @@ export class LamportTimes implements Checker {
   readonly #clocks: WeakMap<SimulatedProcess, Readonly<Pick<SerfStats, (typeof CLOCKS)[number]>>> = new WeakMap();
   readonly #delivered: WeakMap<SimulatedProcess, Set<string>> = new WeakMap();
   #turns = 0;
-  /** Events that reached an application. */
+  /** The number of events delivered to an application. */
   deliveries = 0;
 
   afterTurn(_simulation: Simulation, process: SimulatedProcess): void {

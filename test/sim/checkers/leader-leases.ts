@@ -1,4 +1,4 @@
-/** I-33, raft.md 7.4: at any true instant at most one leader lease of a cluster runs. */
+/** Checks I-33 (raft.md 7.4): at any instant of true time, a cluster has at most one valid leader lease. */
 import type { Checker } from '../checkers.ts';
 import type { SimulatedProcess } from '../process.ts';
 import type { Simulation } from '../simulation.ts';

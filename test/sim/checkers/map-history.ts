@@ -1,6 +1,7 @@
 /**
- * The maps of a cluster are one history: the same commit is the same map everywhere (SH-2), no process goes back (SH-3), and a shard's
- * epoch rises exactly when its owner pair changes (SO-7, ownership.md 7).
+ * Checks that a cluster's shard maps form a single history. The same commit yields the same map everywhere (SH-2), no
+ * process returns to an older map (SH-3), and a shard's epoch increases exactly when its (node, boot) owner changes
+ * (SO-7, ownership.md 7).
  */
 import type { NodeEvent } from '../../../src/model/node-event.ts';
 import { type ShardMap, sharedShards } from '../../../src/model/shard-map.ts';
@@ -28,10 +29,11 @@ export class MapHistory implements Checker {
     if (event.kind !== 'shardMapChanged') return;
     const { map } = event;
     const clusterId = process.cluster.clusterId ?? '';
-    // A turn that changed the cluster may tell of a map of the one before, and the event does not say which.
+    // A turn that switched clusters may report a map of the previous cluster, and the event does not identify the
+    // cluster.
     if (this.#clusterBefore.get(process) !== clusterId) return;
     const before = this.#newest.get(process);
-    // A node that changes its cluster becomes another owner within its process.
+    // A node that switches clusters becomes a different owner within the same process.
     const owner = `${clusterId} ${process.cluster.view(process.clock.monotonic()).boot}`;
     if (before?.owner === owner && map.committedAt < before.at)
       throw new Violation(`SH-3: ${process.name} went from the map of ${before.at} back to that of ${map.committedAt}`);

@@ -1,7 +1,8 @@
 /**
- * SH-4 and SH-5: when a map is first seen committed, no process that loses a shard by it would still serve that shard. It has let go, or its
- * lease has run out, whatever it has heard: also when it is cut off, stood still, or its clock went wrong. SO-1 asks the same of the next owner's
- * first turn; this does not wait for the next owner.
+ * Checks SH-4 and SH-5: when a map is first seen as committed, no process would still serve a shard that it loses in
+ * that map. The process must have released the shard or its lease must have expired, whatever messages it has received,
+ * and even if it is partitioned, was paused or has a faulty clock. SO-1 checks the same thing in the next owner's first
+ * turn, but this checker does not wait for the next owner.
  */
 import type { ShardId } from '../../../src/model/ids.ts';
 import type { NodeEvent } from '../../../src/model/node-event.ts';
@@ -14,7 +15,7 @@ import { Violation } from '../violation.ts';
 export class ReleasedFirst implements Checker {
   readonly #maps: WeakMap<SimulatedProcess, ShardMap> = new WeakMap();
   readonly #seen: Set<string> = new Set();
-  /** A turn that changes the cluster may tell of a map of the one before. */
+  /** Each process's cluster before the turn. A turn that switches clusters may report a map of the previous cluster. */
   readonly #clusterBefore: WeakMap<SimulatedProcess, string | undefined> = new WeakMap();
 
   afterTurn(_simulation: Simulation, process: SimulatedProcess): void {

@@ -1,7 +1,8 @@
 /**
- * SO-1, ownership.md 7: no two (node, boot) pass the test of `owns()` for one shard at one true instant. A process begins to own only
- * in a turn of its own, so each turn compares it with all others: a few shards always, all of them when something has changed. While the
- * number of shards changes, a shard is one number of one numbering, wherever it stands in whose map.
+ * Checks SO-1 (ownership.md 7): `owns()` never succeeds for the same shard on two (node, boot) pairs at the same
+ * instant of true time. A process gains ownership only during its own turns, so each turn compares it with all other
+ * processes. A few shards are always compared, and all shards after a change. While the shard count is changing, a
+ * shard is identified by its number within its numbering, regardless of its position in any node's map.
  */
 import type { ShardId } from '../../../src/model/ids.ts';
 import type { NodeEvent } from '../../../src/model/node-event.ts';

@@ -1,6 +1,6 @@
 /**
- * What must hold in every history of gossip, one promise each (testing.md 4, G-1 to G-4, G-10). They watch from outside: every event
- * of every machine, and what the machines show.
+ * The invariants of every gossip history (testing.md 4, G-1 to G-4, G-10). The checkers observe the state machines from
+ * outside, through their events and their public state.
  */
 import { strict as assert } from 'node:assert';
 import { equalBytes } from '../../../src/base/bytes.ts';
@@ -13,25 +13,28 @@ interface Held {
   readonly state: SwimMember['state'];
 }
 
-/** Most bytes of a datagram of ours (memberlist's UDPBufferSize). */
+/** The maximum size of an outgoing datagram in bytes (memberlist's UDPBufferSize). */
 const DATAGRAM_BYTES_MAX = 1_400;
 
-/** For so long an answer may be on its way, retransmits of TCP included. */
+/** The maximum time that a response can be in flight, including TCP retransmissions. */
 const ANSWER_MS = 2_000;
 
-/** What the checkers need of a world while it runs. */
+/** The parts of a world that the checkers need while it runs. */
 export type Watched = Pick<GossipWorld, 'nodes' | 'watch'>;
 
 export class GossipCheckers {
-  /** What each process last said it holds of each member. */
+  /** The state that each process last reported for each member. */
   readonly #held: WeakMap<GossipNode, Map<string, Held>> = new WeakMap();
-  /** The highest incarnation that any process of a name gave itself. */
+  /** The highest incarnation that any process with a given name has assigned to itself. */
   readonly #own: Map<string, number> = new Map();
-  /** What each process forgot, a while after the death. */
+  /** The members that each process has forgotten some time after their death. */
   readonly #forgotten: WeakMap<GossipNode, Map<string, number>> = new WeakMap();
-  /** Those that were seen to come back long after their row had been dropped: themselves, not by the word of one that slept. */
+  /**
+   * The number of members that returned long after their entry was dropped. They must have returned themselves, and not
+   * through stale gossip from a paused node.
+   */
   forgottenReturns = 0;
-  /** Moves from dead or left to alive, each by a new incarnation of the member's own. */
+  /** The number of transitions from dead or left to alive, each with a new incarnation chosen by the member itself. */
   returns = 0;
   events = 0;
   mostQueued = 0;
@@ -40,7 +43,7 @@ export class GossipCheckers {
     world.watch((seen) => this.#onEvent(world, seen));
   }
 
-  /** G-10, and what each machine says of itself. */
+  /** Checks G-10, and runs each state machine's self-check. */
   atRest(world: GossipWorld): void {
     const names = world.nodes.length;
     for (const { swim, name } of world.up) {
@@ -73,7 +76,7 @@ export class GossipCheckers {
     if (before === undefined) {
       const old = this.#forgotten.get(observer)?.get(member.name);
       if (old === undefined || member.state !== 'alive') return;
-      // Its answer may have been under way when it ended.
+      // The member's response may have been in flight when it exited.
       const isThere = world.nodes.some(
         ({ name, isUp, endedAt }) => name === member.name && (isUp || at - endedAt < ANSWER_MS),
       );
@@ -84,12 +87,12 @@ export class GossipCheckers {
       this.forgottenReturns += 1;
       return;
     }
-    // G-3.
+    // Check G-3.
     assert.ok(
       member.incarnation >= before.incarnation,
       `${observer.name} lowered ${member.name} from incarnation ${before.incarnation} to ${member.incarnation}`,
     );
-    // G-2.
+    // Check G-2.
     if (event.kind !== 'memberJoined') return;
     assert.ok(before.state === 'dead' || before.state === 'left', `${member.name} joined while ${before.state}`);
     assert.ok(
@@ -99,10 +102,13 @@ export class GossipCheckers {
     this.returns += 1;
   }
 
-  /** G-3: only the member itself makes new incarnations; nobody may hold one that it never had. */
+  /**
+   * Checks G-3: only a member itself creates its incarnations, so no node may hold an incarnation that the member never
+   * had.
+   */
   #ownIncarnation(world: Watched, observer: GossipNode, event: SwimEvent & { readonly member: SwimMember }): void {
     const { name, incarnation } = event.member;
-    // New metadata raise it without an event of its own.
+    // A metadata update raises the incarnation without emitting a local event.
     if (incarnation > (this.#own.get(name) ?? 0)) {
       for (const node of world.nodes) if (node.name === name) this.#raise(name, node.swim.self.incarnation);
     }
@@ -118,10 +124,13 @@ export class GossipCheckers {
   }
 }
 
-/** Whether all living hold exactly the living for alive, at their address, with their metadata; incarnations may differ. */
+/**
+ * Returns whether every live node considers exactly the live nodes alive, with the correct addresses and metadata.
+ * Incarnations may differ.
+ */
 export function isAgreed(world: GossipWorld): boolean {
   const { up } = world;
-  // The cheap question first.
+  // Do the cheap check first.
   if (up.some(({ swim }) => swim.stats.membersAlive !== up.length || swim.stats.membersSuspect > 0)) return false;
   return up.every(({ swim }) =>
     up.every((node) => {
@@ -131,7 +140,7 @@ export function isAgreed(world: GossipWorld): boolean {
   );
 }
 
-/** G-1: the same, in the same incarnations. */
+/** Returns whether the nodes agree as in `isAgreed`, and on incarnations as well (G-1). */
 export function isConverged(world: GossipWorld): boolean {
   const { up } = world;
   return (
@@ -140,7 +149,7 @@ export function isConverged(world: GossipWorld): boolean {
   );
 }
 
-/** Says who believes what when they do not. */
+/** Throws with the nodes' differing views if they have not converged. */
 export function assertConverged(world: GossipWorld): void {
   const faults = world.up.flatMap(({ name, swim }) =>
     world.nodes.flatMap((node) => {

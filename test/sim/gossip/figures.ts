@@ -1,4 +1,4 @@
-/** The study as tables and plots, theory beside measurement. */
+/** Renders the study as tables and plots that compare theory with measurement. */
 import type { Plot, Series } from '../../tools/svg-plot.ts';
 import type { Cell, SlownessCell } from './study.ts';
 import {
@@ -36,20 +36,20 @@ export function percent(share: number): string {
   return `${Math.round(share * 100)} %`;
 }
 
-/** When the k-th of a sorted list of times is `share` of all members, the one that told the news included. */
+/** Returns the time, from a sorted list, at which `share` of all members were informed, counting the source. */
 function timeAt(times: readonly number[], nodes: number, share: number): number {
   const informed = Math.max(2, Math.round(share * nodes));
   return times[Math.min(times.length, informed - 1) - 1] ?? Number.NaN;
 }
 
-/** The same by theory. */
+/** Returns the theoretical time at which `share` of all members are informed. */
 function theoryAt({ nodes, loss }: Cell, share: number): number {
   return expectedSpreadMs(contactRate(LAN, loss), nodes, Math.max(2, Math.round(share * nodes)));
 }
 
 export function spreadTable(cells: readonly Cell[]): string {
   const rows = cells.map((cell): Row => {
-    // Medians: one change that somebody missed waits for a push/pull, up to minutes, and would be all that a mean shows.
+    // Use medians, because a single missed update waits up to minutes for a push/pull and would dominate the mean.
     const at = (share: number): number =>
       percentile(
         cell.spreads.map((times) => timeAt(times, cell.nodes, share)),
@@ -152,7 +152,7 @@ export function slownessTable(cells: readonly SlownessCell[]): string {
   return table([...head, 'node-hours'], rows);
 }
 
-/** File name to plot. */
+/** Returns the plots by file name. */
 export function plotsOf(cells: readonly Cell[], slowness: readonly SlownessCell[]): ReadonlyMap<string, Plot> {
   const plots = new Map<string, Plot>();
   const sizes = [...new Set(cells.map(({ nodes }) => nodes))];
@@ -167,7 +167,7 @@ export function plotsOf(cells: readonly Cell[], slowness: readonly SlownessCell[
   return plots;
 }
 
-/** Share that knows over time, for one size. */
+/** Plots the share of informed members over time, for one cluster size. */
 function spreadPlot(cells: readonly Cell[]): Plot {
   const shares = [0.02, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 0.95, 0.98, 0.99, 1];
   const nodes = cells[0]?.nodes ?? 0;

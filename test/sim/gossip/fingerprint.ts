@@ -1,4 +1,7 @@
-/** A running hash (FNV-1a, 32 bits twice) of every effect, its instant and its node: two runs are one history when it is the same. */
+/**
+ * A running hash (two 32-bit FNV-1a hashes) of every effect with its time and node. Two runs with the same hash have
+ * the same history.
+ */
 import type { NetworkEffect } from './node.ts';
 
 export class Fingerprint {
@@ -10,7 +13,7 @@ export class Fingerprint {
   }
 
   add(at: number, node: string, effect: NetworkEffect): void {
-    // Microseconds, in two halves: virtual days fit.
+    // Hash the time in microseconds as two words, so that days of virtual time fit.
     const micros = Math.round(at * 1_000);
     this.#word(micros % 0x1_0000_0000);
     this.#word(Math.floor(micros / 0x1_0000_0000));

@@ -1,4 +1,7 @@
-/** Gossip alone in virtual time: its promises in histories that seeds draw, and its figures against the formulae of the papers. */
+/**
+ * Tests gossip on its own in virtual time: its invariants in seeded random histories, and its measured behavior against
+ * the formulas in the papers.
+ */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -37,7 +40,7 @@ function assertWithin(value: number, expected: number, share: number, what: stri
 }
 
 describe('simulated gossip: histories', () => {
-  it('are the same from the same seed, byte for byte, and others from others', () => {
+  it('are identical for the same seed, and differ between seeds', () => {
     const limits = { nodesLeast: 8, nodesMost: 20, lossMost: 0.3 };
     const hashes = [1, 2, 3].map((seed) => runSwarm(seed, limits).hash);
     assert.deepEqual(
@@ -47,7 +50,7 @@ describe('simulated gossip: histories', () => {
     assert.equal(new Set(hashes).size, 3);
   });
 
-  it(`of ${SWARM.seeds} seeds raise nobody from the dead, never fall back, keep their limits, and heal (G-1 to G-4, G-10)`, (t) => {
+  it(`from ${SWARM.seeds} seeds never resurrect a member or lower an incarnation, stay within limits, and converge (G-1 to G-4, G-10)`, (t) => {
     const failures: string[] = [];
     const healed: number[] = [];
     const agreed: number[] = [];
@@ -78,7 +81,7 @@ describe('simulated gossip: histories', () => {
   });
 });
 
-describe('the checkers of simulated gossip', () => {
+describe('the gossip checkers', () => {
   const { swim } = new GossipWorld({ seed: 1 }).start(1);
   const member = (state: SwimMember['state'], incarnation: number): SwimMember => ({
     ...swim.self,
@@ -87,7 +90,7 @@ describe('the checkers of simulated gossip', () => {
     incarnation,
   });
 
-  /** Shows the checkers these events, as seen by one node about n2, which had incarnations up to 5 itself. */
+  /** Feeds the checkers these events about n2, as observed by one node. n2 itself has had incarnations up to 5. */
   function show(...events: readonly SwimEvent[]): void {
     let tell: (seen: Observation) => void = () => undefined;
     const world = new GossipWorld({ seed: 1 });
@@ -104,7 +107,7 @@ describe('the checkers of simulated gossip', () => {
     for (const event of events) tell({ at: 1, observer, event });
   }
 
-  it('accept a death and a return under a higher incarnation of its own', () => {
+  it('accept a death followed by a return with a higher incarnation', () => {
     show(
       { kind: 'memberJoined', member: member('alive', 3) },
       { kind: 'memberLeft', member: member('dead', 3) },
@@ -112,7 +115,7 @@ describe('the checkers of simulated gossip', () => {
     );
   });
 
-  it('catch a resurrection without refutation, an incarnation that falls, and one that nobody gave itself', () => {
+  it('detect a resurrection without refutation, a decreasing incarnation, and an incarnation that the member never had', () => {
     const dead: SwimEvent = { kind: 'memberLeft', member: member('dead', 3) };
     const joined: SwimEvent = { kind: 'memberJoined', member: member('alive', 3) };
     assert.throws(() => show(joined, dead, joined), /without a refutation/);
@@ -121,10 +124,10 @@ describe('the checkers of simulated gossip', () => {
   });
 });
 
-describe('simulated gossip: figures', () => {
+describe('simulated gossip: measurements', () => {
   const NODES = 48;
 
-  it('a change reaches all as fast as an epidemic of that contact rate, give or take a tenth', (t) => {
+  it('an update spreads as fast as an epidemic with the same contact rate, to within 10%', (t) => {
     for (const loss of [0, 0.3]) {
       const times: number[] = [];
       for (const seed of [1]) {
@@ -142,7 +145,7 @@ describe('simulated gossip: figures', () => {
     }
   });
 
-  it('a death is probed, suspected and judged when SWIM and Lifeguard say', (t) => {
+  it('a dead member is probed, suspected and declared dead at the times that SWIM and Lifeguard predict', (t) => {
     const formed = form(NODES, { seed: 5 });
     const deaths = Array.from({ length: 24 }, (_, i) => measureDeath(formed, i));
     const periods = mean(deaths.map(({ probedMs }) => Math.ceil(probedMs / LAN.probeIntervalMs)));
@@ -150,7 +153,7 @@ describe('simulated gossip: figures', () => {
     const expected = expectedVerdictMs(LAN, NODES);
     t.diagnostic(`first probed in period ${periods.toFixed(2)} (SWIM: ${expectedDetectionPeriods(NODES).toFixed(2)})`);
     t.diagnostic(`first verdict after ${verdict.toFixed(0)} ms (theory ${expected.toFixed(0)} ms)`);
-    // The mean of 24 draws of a geometric law spreads by a fifth of a period.
+    // The mean of 24 samples from this geometric distribution has a standard error of a fifth of a period.
     assertWithin(periods, expectedDetectionPeriods(NODES), 0.3, 'periods until a probe hits the dead');
     assertWithin(verdict, expected, 0.1, 'time until the first verdict');
     for (const { suspectedMs, probedMs, firstMs, allMs } of deaths) {
@@ -159,8 +162,8 @@ describe('simulated gossip: figures', () => {
     }
   });
 
-  it('a death is known to all in about a second where the host refuses, and a quick restart is no death', () => {
-    // Lost questions are asked again.
+  it('all members learn of a death in about a second if the host refuses connections, and a quick restart is not reported as a death', () => {
+    // Lost probes are retried, so the limit is higher with packet loss.
     for (const [loss, withinMs] of [
       [0, 1_100],
       [0.1, 1_500],
@@ -173,12 +176,12 @@ describe('simulated gossip: figures', () => {
     }
   });
 
-  it('a firewall that refuses one member, or all for a moment, kills nobody', () => {
+  it('a firewall that rejects one member, or briefly rejects all, causes no false deaths', () => {
     for (const whom of ['one', 'all'] as const)
       assert.equal(measureRejection({ nodes: 10, seeds: 3, forMs: whom === 'one' ? 20_000 : 800, whom }), 0);
   });
 
-  it('probes of the living fail as often as the paper reckons, and nobody dies of it', (t) => {
+  it('probes of live members fail at the rate that the paper predicts, without causing false deaths', (t) => {
     const formed = form(NODES, { seed: 9, loss: 0.3, settings: { tcpPing: false, awarenessMaxMultiplier: 1 } });
     const alarms = measureAlarms(formed, 60);
     const share = alarms.probesFailed / alarms.probes;
@@ -194,7 +197,7 @@ describe('simulated gossip: figures', () => {
     assert.equal(lossy.deaths, 0);
   });
 
-  it('slow members get healthy ones killed under plain SWIM, and not under Lifeguard', (t) => {
+  it('slow members cause false deaths of healthy members with plain SWIM, but not with Lifeguard', (t) => {
     const slowness = { count: 32, slow: 6, slowMs: 16_000, wellMs: 1_000, seconds: 80, how: 'clogged' } as const;
     const swim = measureSlowness({ seed: 3, settings: DETECTORS.swim }, slowness);
     const lifeguard = measureSlowness({ seed: 3, settings: DETECTORS.lifeguard }, slowness);
@@ -205,12 +208,12 @@ describe('simulated gossip: figures', () => {
     assert.ok(lifeguard.deaths * 20 <= swim.deaths);
   });
 
-  it('members that stand still accuse nobody when they wake', () => {
+  it('paused members do not suspect others when they resume', () => {
     const slowness = { count: 32, slow: 6, slowMs: 3_000, wellMs: 1_000, seconds: 60, how: 'paused' } as const;
     assert.equal(measureSlowness({ seed: 4 }, slowness).suspicions, 0);
   });
 
-  it('come as tables and plots from a command line', () => {
+  it('the command line produces tables and plots', () => {
     const lines: string[] = [];
     const folder = tempDir('gossip');
     const words = '--nodes 6,8 --loss 0,0.1 --seeds 1 --spreads 2 --deaths 1 --seconds 5 --plots';
@@ -226,7 +229,7 @@ describe('simulated gossip: figures', () => {
     );
   });
 
-  it('100 members find each other by one address, and agree', (t) => {
+  it('100 members join through one address and converge', (t) => {
     const { world, formedMs } = form(100, { seed: 1 });
     t.diagnostic(`all saw all ${formedMs} ms after the last start`);
     assert.ok(isConverged(world));

@@ -1,6 +1,6 @@
 /**
- * The study from a command line: `npm run sim:gossip -- --nodes 1000 --loss 0.1 --seeds 5`. Prints the tables; with `--plots bench` it
- * draws the plots into that folder. Long: a thousand members cost minutes per seed.
+ * Runs the study from the command line: `npm run sim:gossip -- --nodes 1000 --loss 0.1 --seeds 5`. It prints the
+ * tables, and `--plots bench` writes the plots to that directory. A thousand members take minutes per seed.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,14 +15,14 @@ const OPTIONS = {
   nodes: { type: 'string', default: '10,30,100' },
   loss: { type: 'string', default: '0,0.1,0.3' },
   seeds: { type: 'string', default: '2' },
-  /** Changes of metadata, and deaths, per cluster and loss. */
+  /** The number of metadata changes for each cluster and loss rate. `deaths` is counted in the same way. */
   spreads: { type: 'string', default: '5' },
   deaths: { type: 'string', default: '3' },
-  /** How long each cluster is watched for false alarms. */
+  /** How long each cluster is observed for false alarms. */
   seconds: { type: 'string', default: '30' },
-  /** Compare SWIM with Lifeguard, too. */
+  /** Also compares SWIM with Lifeguard. */
   slow: { type: 'boolean', default: false },
-  /** Only what becomes of members whose hosts refuse, by restart, death or firewall. */
+  /** Measures only members whose hosts refuse connections because of a restart, a death or a firewall. */
   refusals: { type: 'boolean', default: false },
   plots: { type: 'string' },
 } as const;
@@ -36,7 +36,7 @@ function numbers(word: string, text: string, [least, most]: readonly [number, nu
   return values;
 }
 
-/** Runs what `args` ask for. */
+/** Runs the command given by `args`. */
 export function runCommandLine(args: readonly string[], print: (text: string) => void): void {
   const { values } = parseArgs({ args: [...args], options: OPTIONS });
   const one = (word: 'seeds' | 'spreads' | 'deaths' | 'seconds', most: number): number =>

@@ -1,4 +1,4 @@
-/** What is measured in a world of gossip, each against what theory says of it: see theory.ts and bench/gossip.md. */
+/** Measurements of a gossip world, each of which is compared with theory. See theory.ts and bench/gossip.md. */
 import { strict as assert } from 'node:assert';
 import type { SwimConfig } from '../../../src/core/swim/config.ts';
 import { decodePacket } from '../../../src/wire/memberlist/packet.ts';
@@ -13,11 +13,11 @@ const SETTLE_LIMIT_MS = 600_000;
 const SPREAD_LIMIT_MS = 300_000;
 const VERDICT_LIMIT_MS = 300_000;
 
-/** A world in which all see all and nothing is left to say, under the eyes of the checkers. */
+/** A world in which all members see each other and no broadcasts are queued, with the checkers attached. */
 export interface Formed {
   readonly world: GossipWorld;
   readonly checkers: GossipCheckers;
-  /** From the last start until all saw all. */
+  /** The time from the last start until all members saw each other. */
   readonly formedMs: number;
 }
 
@@ -32,7 +32,7 @@ export function form(count: number, options: WorldOptions): Formed {
   return { world, checkers, formedMs };
 }
 
-/** Waits until all are alive in all eyes and nobody has news. */
+/** Waits until every member sees all members as alive and no broadcasts are queued. */
 export function settle({ world, checkers }: Pick<Formed, 'world' | 'checkers'>): number {
   const isQuiet = (): boolean => world.up.every(({ swim }) => swim.stats.broadcastsQueued === 0);
   const tookMs = world.runUntil(() => isQuiet() && isAllAlive(world), { limitMs: SETTLE_LIMIT_MS, everyMs: 500 });
@@ -48,12 +48,15 @@ export function isAllAlive(world: GossipWorld): boolean {
 }
 
 export interface Spread {
-  /** Of each other member, sorted: from the change until it knew. Those that missed it and had it by push/pull are in. */
+  /**
+   * The sorted times that the change took to reach each other member, including members that missed the gossip and got
+   * it by push/pull.
+   */
   readonly times: readonly number[];
   readonly bytes: number;
 }
 
-/** One member changes its metadata; when does who know? */
+/** Changes one member's metadata, and measures when each other member learns of it. */
 export function measureSpread({ world }: Formed, index: number): Spread {
   const source = world.nodes[index % world.nodes.length] as GossipNode;
   const before = source.swim.self.meta[0] ?? 0;
@@ -73,15 +76,18 @@ export function measureSpread({ world }: Formed, index: number): Spread {
 }
 
 export interface Death {
-  /** From the end of the process, of each step: the first ping that it could not answer, ... */
+  /** The time of the first unanswered ping. All times are measured from the end of the process. */
   readonly probedMs: number;
   readonly suspectedMs: number;
-  /** ... the first verdict, and the last. */
+  /** The time at which the first member declared it dead. `allMs` is the time at which the last one did. */
   readonly firstMs: number;
   readonly allMs: number;
 }
 
-/** A member falls silent with its machine at a random instant. Waits for all verdicts, and lets it come back. */
+/**
+ * Cuts the power to a member's machine at a random time, waits until all members have declared it dead, and restarts
+ * it.
+ */
 export function measureDeath(formed: Formed, index: number): Death {
   const { world } = formed;
   const count = world.nodes.length;
@@ -119,18 +125,21 @@ export function measureDeath(formed: Formed, index: number): Death {
 
 export interface FalseAlarms {
   readonly nodeHours: number;
-  /** Different accusations: by subject and incarnation. */
+  /** The number of distinct suspicions, by member and incarnation. */
   readonly suspicions: number;
-  /** Live members that somebody declared dead: by subject and incarnation. */
+  /** The number of times that a live member was declared dead, by member and incarnation. */
   readonly deaths: number;
   readonly probes: number;
   readonly probesFailed: number;
-  /** UDP payload and TCP content that a node sends per second. */
+  /** The UDP and TCP payload bytes that a node sends per second. */
   readonly bytesPerSecond: number;
   readonly datagramsPerSecond: number;
 }
 
-/** Lets the cluster alone for a while, and counts who was wronged: anybody that runs, or those that `isHealthy`. */
+/**
+ * Runs the cluster for a while, and counts false alarms about running members or, with a disturbance, about those that
+ * satisfy `isHealthy`.
+ */
 export function measureAlarms({ world }: Formed, seconds: number, disturbance?: Disturbance): FalseAlarms {
   const suspicions = new Set<string>();
   const deaths = new Set<string>();
@@ -166,7 +175,7 @@ export function measureAlarms({ world }: Formed, seconds: number, disturbance?: 
 
 export interface Disturbance {
   readonly turnMs: number;
-  /** Called so often, with the time since the beginning. */
+  /** Called every `turnMs` with the time since the start. */
   disturb(ms: number): void;
   isHealthy(name: string): boolean;
 }
@@ -187,25 +196,31 @@ function totals(world: GossipWorld): {
   return { probes, probesFailed, bytes };
 }
 
-/** Failure detectors to compare: with what Lifeguard adds to SWIM, and without. */
+/** The failure detectors to compare: SWIM with and without the Lifeguard extensions. */
 export const DETECTORS: Readonly<Record<'swim' | 'lifeguard', Partial<SwimConfig>>> = {
-  // No local health, and a suspicion of fixed length, whoever confirms it.
+  // Plain SWIM has no local health awareness, and its suspicion timeout does not depend on confirmations.
   swim: { awarenessMaxMultiplier: 1, suspicionMaxTimeoutMult: 1 },
   lifeguard: {},
 };
 
 export interface Slowness {
   readonly count: number;
-  /** How many members are clogged at a time, how long, and how long they are well in between. */
+  /**
+   * The number of members that are slow at a time. They alternate between `slowMs` of slowness and `wellMs` of normal
+   * operation.
+   */
   readonly slow: number;
   readonly slowMs: number;
   readonly wellMs: number;
   readonly seconds: number;
-  /** `paused`: the process stands still; `clogged`: only its network does. */
+  /** `paused` stalls the whole process, and `clogged` stalls only its network I/O. */
   readonly how: 'paused' | 'clogged';
 }
 
-/** Lifeguard §V: some members are slow again and again, all at the same time; how many healthy ones are wronged? */
+/**
+ * Slows down a group of members repeatedly and simultaneously, and counts false alarms about the healthy ones
+ * (Lifeguard §V).
+ */
 export function measureSlowness(options: WorldOptions, slowness: Slowness): FalseAlarms {
   const formed = form(slowness.count, options);
   const { world } = formed;

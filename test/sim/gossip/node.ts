@@ -1,4 +1,7 @@
-/** One machine of the gossip world, with what its process holds: its streams' numbers and, while it stands still, its sockets. */
+/**
+ * One machine in the gossip world, with its process's stream IDs and the socket data that is buffered while the process
+ * is paused.
+ */
 import { EMPTY_BYTES } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
@@ -15,11 +18,11 @@ export class GossipNode {
   readonly endpoint: Endpoint;
   readonly swim: Swim;
   isUp = true;
-  /** When its process ended. */
+  /** The time at which the process exited. */
   endedAt: number = Number.POSITIVE_INFINITY;
   isPaused = false;
   isClogged = false;
-  /** Datagrams that found its socket full while it stood still. */
+  /** The number of datagrams dropped because the socket buffer was full while the process was paused. */
   overflowed = 0;
   #nextAccepted = 1;
   #waiting: SwimInput[] = [];
@@ -64,7 +67,7 @@ export class GossipNode {
     return waiting;
   }
 
-  /** What this node believes of those present, as sorted words. */
+  /** Returns this node's view of the alive and suspect members, as sorted text. */
   view(): string {
     return this.swim
       .members()
@@ -78,7 +81,7 @@ export class GossipNode {
   }
 }
 
-/** Nothing above gossip: no user messages, no state of another layer, nobody refused. */
+/** Creates a delegate with no layer above gossip. It has no user messages or extra state, and rejects no members. */
 function delegateOf(onEvent: (event: SwimEvent) => void): SwimDelegate {
   return {
     onEvent,

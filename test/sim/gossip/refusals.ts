@@ -1,4 +1,7 @@
-/** What becomes of members whose hosts refuse packets and connections: because the process has ended, starts again, or a firewall says so. */
+/**
+ * Measures what happens to members whose hosts refuse packets and connections because the process has exited or is
+ * restarting, or because of a firewall.
+ */
 import { percent, percentile, table } from './figures.ts';
 import { form, settle } from './measures.ts';
 import type { GossipNode } from './node.ts';
@@ -6,27 +9,32 @@ import type { StudyPlan } from './study.ts';
 import type { GossipWorld } from './world.ts';
 
 const VERDICT_LIMIT_MS = 300_000;
-/** Verdicts that a restart or a firewall causes have come by then. */
+/** Any death declarations caused by a restart or a firewall occur within this time. */
 const AFTER_MS = 10_000;
 const SECOND = 1_000;
-/** Members that a node asks to let it in. */
+/** The number of members that a node contacts in order to join. */
 const JOINED = 3;
 
 export interface RefusalPlan {
   readonly nodes: number;
   readonly loss: number;
   readonly seeds: number;
-  /** Ends of processes for each seed. */
+  /** The number of process exits per seed. */
   readonly each: number;
-  /** After which each process starts again; infinite: only when all know of its death. */
+  /**
+   * The delay before each process restarts. With Infinity, it restarts only after all members have learned of its
+   * death.
+   */
   readonly forMs: number;
 }
 
 export interface Refused {
   readonly ended: number;
-  /** Members that anybody declared dead. */
+  /** The number of members that at least one node declared dead. */
   readonly reported: number;
-  /** Of each: from the end until the first knew, and the last. */
+  /**
+   * For each death, the time from the exit until the first member knew. `allMs` has the times until the last one knew.
+   */
   readonly firstMs: readonly number[];
   readonly allMs: readonly number[];
 }
@@ -47,7 +55,8 @@ export function measureRefusals({ nodes, loss, seeds, each, forMs }: RefusalPlan
         world.runUntil(() => verdicts.times.length >= nodes - 1, { limitMs: VERDICT_LIMIT_MS });
       else world.run(forMs);
       const again = world.start(Number(victim.name.slice(1)));
-      // Like a node whose `--join` names several: a single exchange may get lost.
+      // Join through several members, like a node with several `--join` addresses, because a single exchange can be
+      // lost.
       for (const other of world.up.filter((node) => node !== again).slice(0, JOINED)) world.join(again, other);
       if (forMs !== Number.POSITIVE_INFINITY) world.run(AFTER_MS);
       verdicts.end();
@@ -65,11 +74,11 @@ export interface RejectionPlan {
   readonly nodes: number;
   readonly seeds: number;
   readonly forMs: number;
-  /** `one`: the firewall of one member refuses one other; `all`: every firewall refuses everything. */
+  /** With `one`, one member's firewall rejects one other member. With `all`, every firewall rejects everything. */
   readonly whom: 'one' | 'all';
 }
 
-/** How many living members are declared dead. */
+/** Returns the number of live members that are declared dead. */
 export function measureRejection({ nodes, seeds, forMs, whom }: RejectionPlan): number {
   const wronged = new Set<string>();
   for (let seed = 1; seed <= seeds; seed++) {
@@ -104,7 +113,7 @@ function watchVerdicts(
 const RESTARTS_MS: readonly number[] = [500, 900, 1_500, 3_000];
 const REJECTIONS_MS: readonly number[] = [500, 900, 1_500, 3_000];
 
-/** For each size and loss. */
+/** Builds the table of refusal measurements for each cluster size and loss rate. */
 export function refusalTable({ nodes, losses, seeds, deaths: each }: StudyPlan): string {
   const head = [
     'members',

@@ -1,4 +1,7 @@
-/** A member sleeps through the death of another, and through the time in which the others forget it: whom do they see alive when it wakes? */
+/**
+ * Tests a member that is paused while another member dies and is forgotten by the rest. It must not bring the dead
+ * member back when it resumes.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { SwimConfig } from '../../../src/core/swim/config.ts';
@@ -15,7 +18,10 @@ interface Scene {
   readonly deceased: GossipNode;
 }
 
-/** One sleeps with its machine, so that no socket of it takes anything in; another dies meanwhile, and all others forget it. */
+/**
+ * Suspends one member's machine so that its sockets receive nothing. Meanwhile another member dies, and all the others
+ * forget it.
+ */
 function whileAsleep(seed: number, settings: Partial<SwimConfig> = {}, end: 'killed' | 'left' = 'killed'): Scene {
   const { world } = form(COUNT, { seed, settings });
   const [, , sleeper, deceased] = world.nodes as [GossipNode, GossipNode, GossipNode, GossipNode];
@@ -34,7 +40,10 @@ function whileAsleep(seed: number, settings: Partial<SwimConfig> = {}, end: 'kil
   return { world, sleeper, deceased };
 }
 
-/** Who of the others took the dead one for alive within a minute of the sleeper's waking; it asks to be let in, as Serf does. */
+/**
+ * Returns the members that saw the dead member as alive within a minute after the sleeper woke. The sleeper rejoins, as
+ * Serf does.
+ */
 function sawItAlive({ world, sleeper, deceased }: Scene): Set<string> {
   const saw = new Set<string>();
   world.watch(({ observer, event }) => {
@@ -50,7 +59,7 @@ function sawItAlive({ world, sleeper, deceased }: Scene): Set<string> {
 describe('a member that wakes after the others have forgotten a death', () => {
   const SEEDS = [1, 2, 3];
 
-  it('does not bring the dead member back to anybody', () => {
+  it('does not resurrect the dead member on any node', () => {
     for (const seed of [...SEEDS, ...SEEDS.map((odd) => -odd)]) {
       const scene = whileAsleep(Math.abs(seed), {}, seed > 0 ? 'killed' : 'left');
       assert.deepEqual([...sawItAlive(scene)], [], `seed ${seed}`);
@@ -58,13 +67,13 @@ describe('a member that wakes after the others have forgotten a death', () => {
     }
   });
 
-  it('would do so if nothing but the rows remembered, as in memberlist', () => {
+  it('would resurrect it without tombstones, as in memberlist', () => {
     const withoutMemory = (): unknown => sawItAlive(whileAsleep(1, { tombstoneMs: 0 }));
     assert.throws(withoutMemory, /re-added the departed member n4 at 1, after forgetting it at 1/);
   });
 
   for (const end of ['killed', 'left'] as const)
-    it(`hinders nobody: a new process of the name of one that ${end === 'left' ? 'left' : 'was killed'} is admitted as soon as without that memory`, (t) => {
+    it(`is handled with tombstones that do not delay a new process with the name of one that ${end === 'left' ? 'left' : 'was killed'}`, (t) => {
       const timesOf = (settings: Partial<SwimConfig>): number[] =>
         [1, 2, 3, 4, 5, 6].map((seed) => {
           const { world, sleeper, deceased } = whileAsleep(seed, settings, end);

@@ -1,6 +1,7 @@
 /**
- * TCP of the gossip world: ordered, complete, late under loss. A lost connection request is repeated after 1, 3 and 7 s, a lost
- * segment after 200 ms and then twice as long each time, as Linux does it.
+ * Simulates TCP in the gossip world. Delivery is ordered and complete, and packet loss causes delays. As on Linux, a
+ * lost connection request is retransmitted after 1, 3 and 7 s, and a lost segment after 200 ms, with the delay doubling
+ * each time.
  */
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import type { StreamId } from '../../../src/model/ids.ts';
@@ -10,7 +11,7 @@ import type { GossipNode } from './node.ts';
 export interface StreamHost {
   now(): number;
   at(instant: number, act: () => void): void;
-  /** One way of one packet that is not lost. */
+  /** Returns the one-way delay of a packet that is not lost. */
   delay(): number;
   isLost(): boolean;
   isCut(from: GossipNode, to: GossipNode): boolean;
@@ -26,7 +27,7 @@ interface End {
   readonly id: StreamId;
   other: End | undefined;
   isOver: boolean;
-  /** Nothing arrives here before what was sent earlier. */
+  /** The arrival time of the last data sent to this end. Later data cannot arrive before it. */
   arrivesAt: number;
 }
 
@@ -59,7 +60,7 @@ export class VirtualStreams {
     if (other !== undefined) this.#carry(end, other, { kind: 'streamClosed', stream: other.id, error: undefined });
   }
 
-  /** Its process ended. */
+  /** Resets the connections of a node whose process has exited. */
   reset(node: GossipNode): void {
     const ends = this.#ends.get(node);
     this.#ends.delete(node);
@@ -74,7 +75,7 @@ export class VirtualStreams {
   #open(node: GossipNode, id: StreamId, to: Endpoint): void {
     const end = this.#keep(node, id);
     for (const afterMs of SYN_AT_MS) {
-      // Both the request and its answer must come through.
+      // Both the request and its response must get through.
       if (this.#host.isLost() || this.#host.isLost()) continue;
       this.#soon(() => this.#onSyn(end, to), afterMs);
       return;
@@ -92,7 +93,7 @@ export class VirtualStreams {
     const accepted = this.#keep(target, target.nextAccepted());
     accepted.other = end;
     end.other = accepted;
-    // The port of the caller's end is of no interest to anybody.
+    // The caller's source port is irrelevant.
     const from = { host: end.node.endpoint.host, port: 50_000 };
     this.#host.give(target, { kind: 'streamAccepted', stream: accepted.id, from });
     this.#carry(accepted, end, { kind: 'streamOpened', stream: end.id });

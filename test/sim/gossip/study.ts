@@ -1,4 +1,7 @@
-/** The whole study: every size and loss, with its measures; and the comparison of failure detectors. What bench/gossip.md shows. */
+/**
+ * The full study shown in bench/gossip.md: measurements for every cluster size and loss rate, and a comparison of
+ * failure detectors.
+ */
 import {
   type Death,
   DETECTORS,
@@ -18,17 +21,20 @@ export interface StudyPlan {
   readonly seeds: number;
   readonly spreads: number;
   readonly deaths: number;
-  /** How long each cluster is left alone, in seconds. */
+  /** How long each cluster runs undisturbed, in seconds. */
   readonly seconds: number;
 }
 
-/** One size and one loss, over all seeds. */
+/** The results for one cluster size and loss rate, across all seeds. */
 export interface Cell {
   readonly nodes: number;
   readonly loss: number;
-  /** From the start of the last node until all saw all; at no loss, so the same in every row of a size. */
+  /**
+   * The times from the start of the last node until all members saw each other. Clusters form without loss, so these
+   * are the same for all rows of one size.
+   */
   readonly formedMs: readonly number[];
-  /** Times of every other member, sorted, one list per change. */
+  /** For each change, the sorted times at which the other members learned of it. */
   readonly spreads: readonly (readonly number[])[];
   readonly spreadBytes: readonly number[];
   readonly deaths: readonly Death[];
@@ -66,7 +72,7 @@ function studySize(nodes: number, plan: StudyPlan, tell: (line: string) => void)
         const { times, bytes } = measureSpread(formed, 7 * i + seed);
         cell.spreads.push(times);
         cell.spreadBytes.push(bytes);
-        // Until the last bearer has sent it often enough, so that it does not ride along with the next.
+        // Wait until all retransmissions are done, so that this change is not piggybacked on the next one.
         world.run(3_000);
       }
       for (let i = 0; i < plan.deaths; i++) cell.deaths.push(measureDeath(formed, 11 * i + seed));

@@ -1,6 +1,7 @@
 /**
- * Histories of gossip that a seed draws: size, loss, duplication, and who is killed, started again, paused, cut off or told to leave.
- * All the time the checkers look on; then the faults end, and the living must agree within the bound of testing.md 4, G-1.
+ * Random gossip histories. The seed determines the cluster size, loss, duplication, and which nodes are killed,
+ * restarted, paused, partitioned or told to leave. The checkers run throughout. After the faults stop, the live nodes
+ * must agree within the bound in testing.md 4, G-1.
  */
 import { strict as assert } from 'node:assert';
 import type { SwimTiming } from '../../../src/core/swim/config.ts';
@@ -22,9 +23,9 @@ export interface SwarmReport {
   readonly nodes: number;
   readonly loss: number;
   readonly faults: ReadonlyMap<string, number>;
-  /** From the end of the faults until all held the same members for alive, ... */
+  /** The time from the end of the faults until all nodes agreed on which members are alive. */
   readonly healedMs: number;
-  /** ... and in the same incarnations. */
+  /** The time until all nodes also agreed on the incarnations. */
   readonly agreedMs: number;
   readonly simulatedMs: number;
   readonly returns: number;
@@ -35,30 +36,36 @@ export interface SwarmReport {
 
 const SECOND = 1_000;
 const TURN_MS = 500;
-/** A restarted or cut off node asks again so often, as Serf's reconnect and rejoin do. */
+/** The interval at which a restarted or partitioned node tries to rejoin, like Serf's reconnect and rejoin. */
 const REJOIN_MS = 5_000;
-/** A sleep in which the rows of those who died meanwhile are dropped everywhere else. */
+/** A pause that is long enough for all other nodes to drop the entries of members that died during it. */
 const SLEEP_MS = 75_000;
 const FORGIVEN_MS = 30_000;
 const FAULTS = ['kill', 'start', 'pause', 'resume', 'leave', 'isolate', 'split', 'heal'] as const;
 type Fault = (typeof FAULTS)[number];
 
-/** G-1: two push/pull intervals and the longest suspicion; here and there a suspicion starts only with the second exchange. */
+/**
+ * Returns the bound for G-1: two push/pull intervals plus the longest suspicion timeout. Occasionally, a suspicion
+ * starts only with the second exchange.
+ */
 export function healBoundMs(timing: SwimTiming, nodes: number): number {
   return 2 * pushPullIntervalMs(timing.pushPullIntervalMs, nodes) + suspicionBounds(timing, nodes).maxMs;
 }
 
 /**
- * Incarnations that gossip missed spread by push/pull alone, one random pair at a time: an epidemic that doubles each interval at
- * best. Twice its expected length, and some, since the last to hear has the longest tail.
+ * Returns the bound for agreeing on incarnations. Incarnations that gossip missed spread only by push/pull, one random
+ * pair at a time, so the number of informed nodes at best doubles in each interval. The bound is twice the expected
+ * duration plus a margin, because the time to reach the last node has a long tail.
  */
 export function agreeBoundMs(timing: SwimTiming, nodes: number): number {
   return (2 * Math.ceil(Math.log2(nodes)) + 4) * pushPullIntervalMs(timing.pushPullIntervalMs, nodes);
 }
 
 /**
- * Each prober meets the dead one once in a round of all members, so the three whose word counts have by then, though not every last one of them;
- * with them the suspicion lasts its shortest time. Probing and the spread of the news take the rest. Below what a suspicion that nobody confirms takes.
+ * Returns the bound for detecting a death. Each member probes the dead one once per round, so after one round the three
+ * members needed for confirmation have probed it, even if some others have not. The confirmed suspicion then lasts its
+ * minimum time, and the remainder allows for probing and dissemination. The bound is shorter than an unconfirmed
+ * suspicion.
  */
 export function deathBoundMs(timing: SwimTiming, nodes: number): number {
   const roundMs = Math.max(nodes, 8) * timing.probeIntervalMs;
@@ -166,7 +173,10 @@ class Swarm {
     this.#faults.set(fault, (this.#faults.get(fault) ?? 0) + 1);
   }
 
-  /** Pauses and cuts end; who left exits; who finds itself alone, or with fewer than half, asks to be let in. */
+  /**
+   * Ends pauses and partitions that are due, stops nodes that have left, and rejoins nodes that are alone or see fewer
+   * than half of the members.
+   */
   #housekeeping(): void {
     const world = this.#world;
     for (const [node, until] of this.#pausedUntil) {
@@ -212,16 +222,17 @@ class Swarm {
   }
 
   /**
-   * G-5: when nothing else is wrong, a death is known to all before an unconfirmed suspicion would be over, for others confirm it; and for as long as
-   * gossip goes to the dead, all can tell them that they are.
+   * Checks G-5: in an otherwise healthy cluster, all nodes learn of a death before an unconfirmed suspicion would time
+   * out, because other nodes confirm it. While gossip is still sent to a dead member, every node can tell it that it
+   * was declared dead.
    */
   #dieInPeace(): void {
     const world = this.#world;
-    // Whoever has had trouble lately gives others more time.
+    // Nodes that recently had problems use longer timeouts, so let them recover first.
     world.run(FORGIVEN_MS);
     const victim = this.#chance.pick(world.up);
     if (victim === undefined || world.up.length < 4) return;
-    // Not only its process: a refusal would be proof enough.
+    // Cut the power instead of killing the process, because a refused connection would prove the death immediately.
     world.cutPower(victim);
     const at = world.now;
     const holdsDead = ({ swim }: GossipNode): boolean => swim.member(victim.name)?.state === 'dead';

@@ -1,9 +1,11 @@
 /**
- * Gossip alone, at any size: many shipped Swim machines on an invented network with invented time. Everything that chance decides
- * comes from one seed, and `trace` is a fingerprint of every effect, so a run can be had again.
+ * Simulates gossip on its own at any scale, by running many production Swim state machines on a virtual network in
+ * virtual time. All randomness comes from one seed, and `trace` is a fingerprint of every effect, so any run can be
+ * reproduced.
  *
- * The loop around each core is a small copy of the real one: what waits in the sockets is handed over first, then `tick`, once per
- * wake-up. A paused process reads nothing; its socket buffer fills, then drops.
+ * The loop around each core is a small copy of the real one. On each wake-up, it delivers the data waiting in the
+ * sockets and then calls `tick` once. A paused process reads nothing, so its socket buffer fills up and then drops
+ * packets.
  */
 import { DeadlineHeap } from '../../../src/base/deadline-heap.ts';
 import { randomBetween, SeededRandom } from '../../../src/base/random.ts';
@@ -21,9 +23,9 @@ export interface WorldOptions {
   readonly seed: number;
   readonly profile?: SwimProfile;
   readonly settings?: Partial<SwimConfig>;
-  /** Share of datagrams, and of TCP segments, that get lost. */
+  /** The fraction of datagrams and TCP segments that are lost. */
   readonly loss?: number;
-  /** Share of datagrams that come twice. */
+  /** The fraction of datagrams that are duplicated. */
   readonly duplication?: number;
 }
 
@@ -33,15 +35,15 @@ export interface Observation {
   readonly event: SwimEvent;
 }
 
-/** One way, in milliseconds: a local network. Datagrams may overtake each other. */
+/** The one-way delay on a local network, in milliseconds. Datagrams can be reordered. */
 const DELAY_MS = { least: 0.2, most: 2 };
-/** Linux' default receive buffer; what comes beyond it is dropped. */
+/** The default receive buffer size on Linux. Datagrams that do not fit are dropped. */
 const SOCKET_BUFFER_BYTES = 212_992;
-/** Bookkeeping of the kernel per datagram in that buffer. */
+/** The kernel's overhead for each datagram in the receive buffer. */
 const SOCKET_DATAGRAM_BYTES = 768;
-/** How long the runtime waits for a refusal. */
+/** How long the runtime waits for a port to refuse a probe. */
 const ASK_MS = 300;
-/** The machines check themselves at every so manieth step in large worlds, at each in small ones. */
+/** The number of steps between the state machines' self-checks in large worlds. Small worlds check after every step. */
 const CHECK_EVERY = 997;
 const SMALL_WORLD = 16;
 
@@ -88,24 +90,27 @@ export class GossipWorld {
     return this.nodes.filter((node) => node.isUp);
   }
 
-  /** Uniform in [0, bound): chance for those who disturb the world. */
+  /** Returns a uniform random integer in [0, bound), for use by fault injectors. */
   below(bound: number): number {
     return Math.floor(this.#random.next() * bound);
   }
 
-  /** Calls `watcher` with every event of every machine; returns what ends that. */
+  /** Calls `watcher` with every event of every machine. Returns a function that unsubscribes it. */
   watch(watcher: (seen: Observation) => void): () => void {
     this.#watchers.add(watcher);
     return () => this.#watchers.delete(watcher);
   }
 
-  /** Calls `sniffer` with every datagram that is sent, lost or not; returns what ends that. */
+  /** Calls `sniffer` with every datagram that is sent, including lost ones. Returns a function that unsubscribes it. */
   sniff(sniffer: (from: GossipNode, to: Endpoint, bytes: Uint8Array) => void): () => void {
     this.#sniffers.add(sniffer);
     return () => this.#sniffers.delete(sniffer);
   }
 
-  /** Starts node number `n`, named `n<n>`; a second time it is a new process of that name at that address. */
+  /**
+   * Starts node number `n`, named `n<n>`. Starting the same number again creates a new process with the same name and
+   * address.
+   */
   start(n: number): GossipNode {
     const advertise = { host: `10.${n >> 16}.${(n >> 8) & 255}.${n & 255}`, port: 7946 };
     const config = swimConfig({ name: `n${n}`, advertise, ...this.options.settings }, this.options.profile);
@@ -121,7 +126,7 @@ export class GossipWorld {
     return node;
   }
 
-  /** Starts nodes 1 to `count`, one every `everyMs`; each joins one that is there already, the first by default. */
+  /** Starts nodes 1 to `count`, one every `everyMs`. Each joins through the first node. */
   grow(count: number, everyMs = 20): void {
     for (let n = 1; n <= count; n++) {
       const node = this.start(n);
@@ -140,7 +145,7 @@ export class GossipWorld {
     this.give(node, { kind: 'leave', requestId: this.#requests as RequestId });
   }
 
-  /** The process is killed; its kernel resets its open connections. */
+  /** Kills the process. Its kernel resets its open connections. */
   kill(node: GossipNode): void {
     node.isUp = false;
     node.endedAt = this.now;
@@ -149,7 +154,7 @@ export class GossipWorld {
     this.#streams.reset(node);
   }
 
-  /** Its machine is gone: nobody is refused there, and open connections fall silent. */
+  /** Powers off the machine. It no longer refuses connections, and its open connections go silent. */
   cutPower(node: GossipNode): void {
     node.isUp = false;
     node.endedAt = this.now;
@@ -170,7 +175,7 @@ export class GossipWorld {
     this.#tick(node);
   }
 
-  /** Nodes of different groups do not hear each other. */
+  /** Partitions the network so that nodes in different groups cannot reach each other. */
   partition(groupOf: (node: GossipNode) => number): void {
     this.#groupOf = groupOf;
   }
@@ -179,14 +184,17 @@ export class GossipWorld {
     this.#groupOf = undefined;
   }
 
-  /** Firewalls refuse datagrams and new connections, as if no process listened. Open connections go on. */
+  /**
+   * Makes firewalls reject datagrams and new connections as if no process were listening. Open connections are
+   * unaffected.
+   */
   reject(isRejected: (from: GossipNode, to: GossipNode) => boolean): void {
     this.#isRejected = isRejected;
   }
 
   /**
-   * Lifeguard's slow member: nothing it sends leaves, nothing that comes is read, but its timers run. So fares a process whose
-   * network, or whose reading, is starved; one that stands still as a whole is paused.
+   * Makes the node a slow member as described by Lifeguard. It neither sends nor reads anything, but its timers still
+   * run. This models a process whose network or reads are starved. To stall the whole process, pause it instead.
    */
   clog(node: GossipNode): void {
     node.isClogged = true;
@@ -218,7 +226,10 @@ export class GossipWorld {
     this.now = end;
   }
 
-  /** Runs until `isDone`, which is asked every `everyMs`; answers how long it took, undefined when that was more than `limitMs`. */
+  /**
+   * Runs until `isDone`, which is polled every `everyMs`. Returns the elapsed time, or undefined if it exceeds
+   * `limitMs`.
+   */
   runUntil(
     isDone: () => boolean,
     { limitMs, everyMs = 10 }: { limitMs: number; everyMs?: number },
@@ -293,7 +304,10 @@ export class GossipWorld {
     }
   }
 
-  /** Where no process listens, the kernel of the host refuses. Of the four packets of the two refusals any may get lost. */
+  /**
+   * Probes a port, which the host's kernel refuses if no process is listening. Any of the four packets of the two
+   * refusals can be lost.
+   */
   #askPort(from: GossipNode, { ask, to, bytes }: Extract<NetworkEffect, { readonly kind: 'askPort' }>): void {
     this.#send(from, to, bytes);
     const isHeard = Array.from({ length: 4 }, () => !this.#isLost()).every(Boolean);

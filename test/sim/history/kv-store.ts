@@ -1,6 +1,6 @@
 /**
- * The coordination state as its description has it (raft.md 6.4, 13), written a second time and as plainly as can be. What nodes answer is compared with
- * it. Sessions are here, keys in the model of etcd's store.
+ * An independent, minimal implementation of the coordination state as specified in raft.md 6.4 and 13. The nodes'
+ * responses are compared with it. It handles sessions itself, and delegates keys to the model of etcd's store.
  */
 import { fromUtf8 } from '../../../src/base/bytes.ts';
 import type { KeyRange, KvEvent, KvReply, KvResult, SessionMark, StoreQuery } from '../../../src/model/kv.ts';
@@ -17,7 +17,7 @@ interface Session {
 export interface Applied {
   readonly item: KvItem;
   readonly reply: KvReply;
-  /** It took effect here; an earlier try of it, in an earlier entry, otherwise. */
+  /** Whether the item took effect in this entry. If false, an earlier attempt took effect in an earlier entry. */
   readonly isFirst: boolean;
   readonly hasChanged: boolean;
 }
@@ -31,7 +31,7 @@ export class KvStoreModel {
     return this.#store.revision;
   }
 
-  /** One entry of the log. */
+  /** Applies one log entry. */
   apply(index: number, term: number, { timeMs, items }: KvBatch): Applied[] {
     this.#timeMs = Math.max(this.#timeMs, timeMs);
     return items.map((item, at) => {
@@ -44,13 +44,13 @@ export class KvStoreModel {
     });
   }
 
-  /** What a read at that revision is answered; undefined when there was none. */
+  /** Returns the reply to a read at the given revision, or undefined if that revision never existed. */
   readAt(revision: number, query: StoreQuery): KvReply | undefined {
     const result = this.#store.readAt(revision, query);
     return result && { kind: 'done', revision, result };
   }
 
-  /** What a watch that begins at `start` is to be given in all. */
+  /** Returns all events that a watch starting at `start` must receive. */
   eventsOf(range: KeyRange, start: number): KvEvent[] {
     return this.#store.eventsOf({ ...range, startRevision: start, prevKv: false }, start);
   }
@@ -61,7 +61,7 @@ export class KvStoreModel {
     if (session === undefined) return { kind: 'refused', code: 'SESSION_EXPIRED', reason: '' };
     session.activeMs = this.#timeMs;
     session.ackedBelow = Math.max(session.ackedBelow, mark.ackedBelow);
-    // The client has gone on without it: it must not take effect now.
+    // The client has moved past this request, so it must not take effect.
     if (mark.seq < session.ackedBelow) return { kind: 'refused', code: 'SESSION_STALE', reason: '' };
     return session.replies.get(mark.seq);
   }
@@ -91,7 +91,7 @@ export class KvStoreModel {
       case 'keepHistory':
       case 'checkpointLeases':
       case 'auth':
-        // They change no key.
+        // These items do not change any key.
         break;
     }
     return this.#done({ kind: 'session', session: 0 });
@@ -102,7 +102,7 @@ export class KvStoreModel {
   }
 }
 
-/** Equal for equal answers; why something is refused may be said in any words. */
+/** Formats a reply for comparison, ignoring the wording of a rejection's reason. */
 export function replyText(reply: KvReply): string {
   if (reply.kind === 'refused') return `refused ${reply.code}`;
   return JSON.stringify([reply.revision, reply.result], (_, value: unknown) => {

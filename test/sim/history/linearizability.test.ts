@@ -1,4 +1,4 @@
-/** The judge on trial: histories whose verdict is known, and others that are judged by trying every order. */
+/** Tests the linearizability checker with histories whose verdict is known, and against a brute-force search. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Chance } from '../chance.ts';
@@ -7,7 +7,7 @@ import { describeIllegal, EMPTY_REGISTER, REGISTER, type RegisterInput, type Reg
 
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** A line per operation: client, call, return (or -), what, and what came of it. */
+/** Parses a history with one operation per line: client, call time, return time (or -), operation and result. */
 function history(text: string): RegisterOperation[] {
   return text
     .trim()
@@ -110,7 +110,9 @@ const ILLEGAL: Readonly<Record<string, string>> = {
     3 6 7 read 5`,
 };
 
-/** A history that one register gave to several clients: each operation takes effect at some instant of its own. */
+/**
+ * Generates a valid history of one register with several clients. Each operation takes effect at a distinct instant.
+ */
 function randomHistory(chance: Chance, count: number, clients: number, lost = 0.1): RegisterOperation[] {
   const plans = Array.from({ length: count }, (_, i) => ({ client: i % clients, at: 0, call: 0, end: 0 }));
   const free = new Map<number, number>();
@@ -146,7 +148,7 @@ function randomHistory(chance: Chance, count: number, clients: number, lost = 0.
   return plans.map((plan) => operations.get(plan) as RegisterOperation);
 }
 
-/** Every order of every choice of those that nobody heard of. */
+/** Tries every ordering, with every subset of the operations whose outcome is unknown. */
 function bruteForce(operations: readonly RegisterOperation[]): boolean {
   const isFree = (index: number, left: ReadonlySet<number>): boolean =>
     [...left].every(
@@ -167,12 +169,12 @@ function bruteForce(operations: readonly RegisterOperation[]): boolean {
 const isLinearizable = (operations: readonly RegisterOperation[]): boolean =>
   checkLinearizable(REGISTER, operations).kind === 'linearizable';
 
-describe('linearizability', () => {
+describe('the linearizability checker', () => {
   for (const [name, text] of Object.entries(LEGAL))
-    it(`allows: ${name}`, () => assert.ok(isLinearizable(history(text))));
+    it(`accepts: ${name}`, () => assert.ok(isLinearizable(history(text))));
 
   for (const [name, text] of Object.entries(ILLEGAL))
-    it(`refuses: ${name}`, () => {
+    it(`rejects: ${name}`, () => {
       const operations = history(text);
       const verdict = checkLinearizable(REGISTER, operations);
       assert.equal(verdict.kind, 'illegal');
@@ -180,7 +182,7 @@ describe('linearizability', () => {
         assert.match(describeIllegal(operations, verdict), /there is no valid position for \[/);
     });
 
-  it('judges 10,000 random small histories as trying every order does', () => {
+  it('agrees with brute force on 10,000 small random histories', () => {
     const chance = new Chance(1, 'small histories');
     let illegal = 0;
     for (let i = 0; i < 10_000; i++) {
@@ -196,7 +198,7 @@ describe('linearizability', () => {
     assert.ok(illegal > 1_000 && illegal < 9_000, `${illegal} were illegal`);
   });
 
-  it('allows what a register gave to many clients, and refuses it with one read of a value never written', () => {
+  it('accepts a valid history with many clients, and rejects it if one read returns a value that was never written', () => {
     const chance = new Chance(2, 'large histories');
     for (let i = 0; i < 100; i++) {
       const operations = randomHistory(chance, 100, 4, 0.02);
@@ -208,7 +210,7 @@ describe('linearizability', () => {
     }
   });
 
-  it('judges 10,000 operations of 10 clients on 10 keys, each key by itself', (t) => {
+  it('checks 10,000 operations by 10 clients on 10 keys, one key at a time', (t) => {
     const chance = new Chance(3, 'long history');
     const operations: RegisterOperation[] = [];
     for (let key = 0; key < 10; key++)
@@ -221,7 +223,7 @@ describe('linearizability', () => {
     t.diagnostic(`${((process.cpuUsage().user - begin) / 1e6).toFixed(2)} s of CPU`);
   });
 
-  it('says so when there are too many orders to try', () => {
+  it('reports undecided when there are too many orderings to try', () => {
     const operations = Array.from({ length: 14 }, (_, i): RegisterOperation => {
       const input: RegisterInput = { kind: 'write', key: 'k', value: i + 1 };
       return { client: i, call: i, return: 100 + i, input, output: i + 1 };

@@ -1,33 +1,40 @@
 /**
- * Whether a history of concurrent operations has an order that one copy of the object could have seen (Herlihy, Wing 1990). The search
- * is that of Wing and Gong with Lowe's memory of what was tried: take any operation that was called before the first return, see
- * whether the model allows it next, go on, and step back where a return is reached whose operation has no place yet.
+ * Checks whether a history of concurrent operations is linearizable, that is, has an ordering that a single copy of the
+ * object could have produced (Herlihy and Wing, 1990). It uses the search of Wing and Gong with Lowe's memoization. The
+ * search picks any operation that was called before the first return, checks whether the model allows it next, and
+ * continues. It backtracks when it reaches the return of an operation that has not been placed.
  */
 
-/** What the object is in one thread. States are values: a step makes a new one. */
+/** The sequential specification of the object. States are immutable, and each step returns a new one. */
 export interface Model<State, Input, Output> {
   readonly initial: State;
-  /** The state after it; undefined when the output cannot be. An output that nobody heard is undefined, and fits always. */
+  /**
+   * Returns the next state, or undefined if the output is impossible. An unknown output is passed as undefined, and
+   * always matches.
+   */
   step(state: State, input: Input, output: Output | undefined): State | undefined;
-  /** Equal for equal states, and only for them. */
+  /** Returns a key that is equal if and only if the states are equal. */
   keyOf(state: State): string;
 }
 
 export interface Operation<Input, Output> {
   readonly client: number;
   readonly input: Input;
-  /** Position in the order of all calls and returns. */
+  /** The position of the call in the sequence of all calls and returns. */
   readonly call: number;
-  /** Infinity when nobody heard how it ended: it may have taken effect at any later time, or never. */
+  /**
+   * The position of the return, or Infinity if the outcome is unknown. Such an operation may have taken effect at any
+   * later time, or never.
+   */
   readonly return: number;
   readonly output: Output | undefined;
 }
 
 export type Verdict =
   | { readonly kind: 'linearizable' }
-  /** `longest`: as far as any order got, and `stuckAt` is what could not follow it. */
+  /** `longest` is the longest valid ordering found, and `stuckAt` is the operation that could not follow it. */
   | { readonly kind: 'illegal'; readonly longest: readonly number[]; readonly stuckAt: number }
-  /** Too many orders to try. */
+  /** There were too many orderings to try. */
   | { readonly kind: 'undecided' };
 
 const STEPS_MAX = 2_000_000;
@@ -40,7 +47,7 @@ export function checkLinearizable<State, Input, Output>(
   return new Search(model, operations).run(stepsMax);
 }
 
-/** Histories of several objects are legal when each object's own is (locality, Herlihy and Wing §3.3). */
+/** Splits a history by object. It is linearizable if each object's history is (locality, Herlihy and Wing §3.3). */
 export function partition<Input, Output>(
   operations: readonly Operation<Input, Output>[],
   keyOf: (input: Input) => string,
@@ -55,11 +62,11 @@ export function partition<Input, Output>(
   return parts;
 }
 
-/** A call or a return, in a list from which operations are lifted as they find their place. */
+/** A call or a return in a linked list, from which operations are removed as they are placed. */
 interface Event {
   readonly operation: number;
   readonly isCall: boolean;
-  /** Of a call that returned. */
+  /** The matching return, if this is a call that returned. */
   match: Event | undefined;
   before: Event | undefined;
   after: Event | undefined;
@@ -112,7 +119,10 @@ class Search<State, Input, Output> {
     return { kind: 'linearizable' };
   }
 
-  /** The state after `event`'s operation, unless the model forbids it or the same set in the same state led nowhere before. */
+  /**
+   * Returns the state after the operation of `event`, unless the model forbids it or the same set of operations and
+   * state was already a dead end.
+   */
   #tryNext(event: Event, state: State): State | undefined {
     const { input, output } = this.#operations[event.operation] as Operation<Input, Output>;
     const next = this.#model.step(state, input, output);
@@ -181,7 +191,9 @@ function unlink(event: Event): void {
   if (event.after !== undefined) event.after.before = event.before;
 }
 
-/** Undoes the newest {@link unlink} that is not undone yet: its neighbours are those that it had. */
+/**
+ * Reverts the most recent {@link unlink} that has not been reverted. The event still points to its former neighbors.
+ */
 function relink(event: Event): void {
   if (event.before !== undefined) event.before.after = event;
   if (event.after !== undefined) event.after.before = event;

@@ -1,4 +1,4 @@
-/** One value that is read, written, and exchanged for another when it is what was expected. */
+/** A register model that supports read, write and compare-and-swap (`exchange`). */
 import type { Model, Operation, Verdict } from './linearizability.ts';
 
 export type RegisterInput =
@@ -6,12 +6,12 @@ export type RegisterInput =
   | { readonly kind: 'write'; readonly key: string; readonly value: number }
   | { readonly kind: 'exchange'; readonly key: string; readonly expected: number; readonly value: number };
 
-/** What was read, before an exchange as well; of a write, what it wrote. */
+/** The value that was read, the value found by an exchange, or the value that a write stored. */
 export type RegisterOutput = number;
 
 export type RegisterOperation = Operation<RegisterInput, RegisterOutput>;
 
-/** Nothing was ever written. */
+/** The value of a register that was never written. */
 export const EMPTY_REGISTER = 0;
 
 export const REGISTER: Model<number, RegisterInput, RegisterOutput> = {
@@ -25,7 +25,7 @@ export const REGISTER: Model<number, RegisterInput, RegisterOutput> = {
   keyOf: String,
 };
 
-/** One operation per line, and how far an order got. */
+/** Describes an illegal history, with one operation per line and the longest valid ordering. */
 export function describeIllegal(
   operations: readonly RegisterOperation[],
   { longest, stuckAt }: Extract<Verdict, { kind: 'illegal' }>,

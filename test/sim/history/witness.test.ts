@@ -1,4 +1,7 @@
-/** The witness on trial: logs and answers of known verdict, random ones with one answer changed, and beside the search for an order. */
+/**
+ * Tests the witness checker with logs and replies whose verdict is known, with random histories that have one reply
+ * altered, and against the linearizability search.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
@@ -30,7 +33,10 @@ const query = (key: string, rangeEnd = ''): RangeQuery => ({
   countOnly: false,
 });
 
-/** The product's own state machine writes the log that clients are told of; time passes with every call and every return. */
+/**
+ * Builds a history by running the production state machine, which produces the log and the replies. Time advances with
+ * every call and return.
+ */
 class Story {
   readonly log: KvEntry[] = [];
   readonly asked: AskedKv[] = [];
@@ -48,7 +54,7 @@ class Story {
     this.#seqs = this.#sessions.map(() => 0);
   }
 
-  /** A call that is open from now on. */
+  /** Starts a call. */
   ask(
     client: number,
     mutation: KvMutation,
@@ -59,7 +65,7 @@ class Story {
     return { client, request: { kind: 'mutate', mutation, session }, call: this.#clock++ };
   }
 
-  /** It takes effect. */
+  /** Applies the call's mutation. */
   commit({ request }: { readonly request: Mutate }): KvReply {
     return this.#apply({ kind: 'mutate', mutation: request.mutation, session: request.session })[0] as KvReply;
   }
@@ -83,7 +89,7 @@ class Story {
     return reply;
   }
 
-  /** As if that answer had been another one. */
+  /** Alters a recorded call, as if it had received a different reply. */
   change(at: number, change: (asked: AskedKv) => Partial<AskedKv>): void {
     const asked = this.asked[at] as AskedKv;
     this.asked[at] = { ...asked, ...change(asked) };
@@ -121,11 +127,11 @@ function story(): Story {
 }
 
 describe('the witness', () => {
-  it('accepts what the log bears out, and says how much that was', () => {
+  it('accepts replies that match the log, and reports how many it compared', () => {
     assert.deepEqual(story().judge(), { compared: 5, happened: 0, vanished: 0 });
   });
 
-  it('finds in the log what became of that which nobody heard of', () => {
+  it('uses the log to resolve calls whose outcome is unknown', () => {
     const made = story();
     const lost = made.ask(0, put('b', '3'));
     const late = made.ask(1, put('b', '4'));
@@ -136,7 +142,7 @@ describe('the witness', () => {
     assert.deepEqual(made.judge(), { compared: 6, happened: 1, vanished: 1 });
   });
 
-  it('accepts one answer for two tries, of which the log has both', () => {
+  it('accepts a single reply to a request that is in the log twice', () => {
     const made = new Story();
     const open = made.ask(0, put('a', '1'));
     made.commit(open);
@@ -145,7 +151,7 @@ describe('the witness', () => {
     assert.equal(made.judge().compared, 2);
   });
 
-  it('accepts an old answer to a read that may be old, and no answer that never was right', () => {
+  it('accepts an old result for a stale read, but not a result that was never correct', () => {
     const made = story();
     const old = made.asked[1]?.reply;
     made.read(0, query('a'), 'stale');
@@ -202,13 +208,13 @@ describe('the witness', () => {
   };
 
   for (const [what, [of, change, says]] of Object.entries(LIES))
-    it(`refuses ${what}`, () => {
+    it(`rejects ${what}`, () => {
       const made = story();
       made.change(of, change);
       assert.throws(() => made.judge(), says);
     });
 
-  it('refuses an effect that comes before it was asked for', () => {
+  it('rejects an effect that precedes its request', () => {
     const made = new Story();
     const open = made.ask(0, put('a', '1'));
     made.commit(open);
@@ -217,11 +223,11 @@ describe('the witness', () => {
     assert.throws(() => made.judge(), /it completed before this request started/);
   });
 
-  it('refuses a second effect of one request, and two writes of one revision', () => {
+  it('rejects a request that takes effect twice, and two writes with the same revision', () => {
     const made = new Story();
     const open = made.ask(0, put('a', '1'));
     made.end(open, made.commit(open));
-    // The session is opened again in the log: its memory of what it was answered is gone.
+    // Reopen the session in the log, which discards its cached replies.
     made.log.push(...made.log.slice(0, 1), ...made.log.slice(-1));
     assert.throws(() => made.judge(), /I-23: request .* takes effect again/);
     const twice = story();
@@ -229,7 +235,7 @@ describe('the witness', () => {
     assert.throws(() => twice.judge(), /received the same revision for another write/);
   });
 
-  it('accepts 2,000 random stories of many clients, and none of them with one answer changed', () => {
+  it('accepts 2,000 random multi-client histories, and rejects each one when a reply is altered', () => {
     const chance = new Chance(5, 'witness');
     let changed = 0;
     for (let i = 0; i < 2_000; i++) {
@@ -240,7 +246,7 @@ describe('the witness', () => {
       if (reply === undefined || reply === 'none') continue;
       const revision = done(reply).revision + (chance.isHit(0.5) ? 1 : -1);
       made.change(at, () => ({ reply: { ...done(reply), revision } }));
-      // Between two reads of one answer nothing may have been written that the client could tell.
+      // Skip reads, because a neighboring revision may have no write that the client could observe.
       if (request.kind === 'read') continue;
       changed += 1;
       assert.throws(() => made.judge(), /WITNESS/);
@@ -248,13 +254,13 @@ describe('the witness', () => {
     assert.ok(changed > 500);
   });
 
-  it('accepts nothing that the search for an order refuses, and refuses what it must: 10,000 random small histories', () => {
+  it('rejects every history that the linearizability search rejects, in 10,000 small random histories', () => {
     const chance = new Chance(6, 'both engines');
     let refused = 0;
     for (let i = 0; i < 10_000; i++) {
       const made = randomStory(chance, 2 + chance.below(5));
       const at = chance.below(made.asked.length);
-      // Another's answer, which is right for some other place.
+      // Substitute the reply of another call, which is correct at a different position.
       const other = made.asked[chance.below(made.asked.length)] as AskedKv;
       const own = made.asked[at] as AskedKv;
       if (other.request.kind === 'read' && own.request.kind === 'read' && other.reply !== undefined)
@@ -267,7 +273,7 @@ describe('the witness', () => {
     assert.ok(refused > 100, `${refused} were refused`);
   });
 
-  it('judges 10,000 operations of 10 clients at once', (t) => {
+  it('checks 10,000 operations by 10 concurrent clients', (t) => {
     const made = randomStory(new Chance(7, 'long'), 18_000, 10);
     const begin = process.cpuUsage().user;
     assert.ok(made.asked.length > 10_000 && made.judge().compared > 9_000);
@@ -289,7 +295,7 @@ function bears(made: Story): boolean {
   }
 }
 
-/** One key; calls that are open at once, some of which nobody hears of. */
+/** Generates a history of concurrent calls on one key, some of which have an unknown outcome. */
 function randomStory(chance: Chance, operations: number, clients = 3): Story {
   const made = new Story(clients);
   const open = new Map<number, ReturnType<Story['ask']>>();

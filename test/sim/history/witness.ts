@@ -1,8 +1,11 @@
 /**
- * The first of the two engines that judge what clients were told (testing.md 4): the log is the order. It is replayed, every answer must
- * be the one that the replay gives at its place, and no operation that had ended before another was asked may stand behind it. What nobody
- * heard of is settled by the log: it is there, or it never was. O(n log n), so histories need no limits; wrong revisions cannot deceive it,
- * since the replay would not give their answers.
+ * The first of the two checkers for client histories (testing.md 4). It uses the log as the linearization order. It
+ * replays the log and requires every reply to match the replay at its position. An operation that returned before
+ * another was called must not come after it. A call with an unknown outcome took effect if and only if it is in the
+ * log.
+ *
+ * The check is O(n log n), so histories need no size limit. Wrong revisions cannot mislead it, because the replay would
+ * produce different replies for them.
  */
 import type { KeyValue, KvReply, KvRequest, KvResult, StoreOperation } from '../../../src/model/kv.ts';
 import type { StoreRequest } from '../../../src/model/store-request.ts';
@@ -17,33 +20,36 @@ export interface KvEntry {
   readonly batch: KvBatch;
 }
 
-/** A request with a session, or one of etcd's clients: either a range, or a write that holds a value of its own, by which it is known in the log. */
+/**
+ * A request with a session, or a request from an etcd client. The latter is either a range read or a write with a
+ * unique value that identifies it in the log.
+ */
 export type JudgedRequest = KvRequest | Extract<StoreRequest, { kind: 'store' }>;
 
 export interface AskedKv {
   readonly client: number;
   readonly request: JudgedRequest;
-  /** Position in the order of all calls and returns. */
+  /** The position of the call in the sequence of all calls and returns. */
   readonly call: number;
-  /** Infinity when nobody heard how it ended. */
+  /** The position of the return, or Infinity if the outcome is unknown. */
   readonly return: number;
-  /** Undefined when nobody knows, `none` when it was certainly not done. */
+  /** The reply. It is undefined if the outcome is unknown, and `none` if the request definitely had no effect. */
   readonly reply: KvReply | 'none' | undefined;
 }
 
 export interface WitnessFigures {
-  /** Answers that were compared with the replay. */
+  /** The number of replies that were compared with the replay. */
   readonly compared: number;
-  /** Of what nobody heard of: so many took effect, ... */
+  /** The number of calls with an unknown outcome that took effect. */
   readonly happened: number;
-  /** ... and so many did not. */
+  /** The number of calls with an unknown outcome that did not take effect. */
   readonly vanished: number;
 }
 
 interface Placed {
   readonly asked: AskedKv;
   readonly revision: number;
-  /** Its own revision: it comes before all who saw that one. */
+  /** Whether the operation created its revision, in which case it precedes all operations that saw that revision. */
   readonly hasChanged: boolean;
 }
 
@@ -72,7 +78,7 @@ export function judgeByLog(log: readonly KvEntry[], asked: readonly AskedKv[]): 
     const expected = query === undefined ? effect?.reply : model.readAt(reply.revision, query);
     if (expected === undefined) fail(one, 'no log entry produces this result');
     else if (replyText(expected) !== replyText(reply)) fail(one, `according to the log it is ${replyText(expected)}`);
-    // Where a stale read stands in time is nobody's promise.
+    // Stale reads have no ordering guarantee.
     if (isStale(request)) continue;
     placed.push({ asked: one, revision: reply.revision, hasChanged: effect?.hasChanged === true });
   }
@@ -80,7 +86,10 @@ export function judgeByLog(log: readonly KvEntry[], asked: readonly AskedKv[]): 
   return { compared, happened, vanished };
 }
 
-/** By session and number, what took effect of it. A second effect is told at once. */
+/**
+ * Replays the log, and returns each request's effect by session and sequence number. Throws as soon as a request takes
+ * effect twice.
+ */
 function replay(model: KvStoreModel, log: readonly KvEntry[]): ReadonlyMap<string, Applied> {
   const taken = new Map<string, Applied>();
   for (const { index, term, batch } of log)
@@ -112,7 +121,10 @@ function checkOrder(placed: Placed[]): void {
   }
 }
 
-/** What each client can see by itself (testing.md 4): nobody's reads go back, and nothing is read that nobody wrote. */
+/**
+ * Checks what each client can verify on its own (testing.md 4): its reads never go back in time, and every value that
+ * it reads was written.
+ */
 function checkClients(asked: readonly AskedKv[]): void {
   const written = new Set(asked.flatMap(({ request }) => valuesOf(request)));
   const newest = new Map<number, AskedKv>();
@@ -140,7 +152,7 @@ function valuesIn(operation: StoreOperation): string[] {
   return operation.kind === 'put' ? [fromUtf8(operation.value)] : [];
 }
 
-/** Of a request that reads a range. */
+/** Returns the query of a request that reads a range. */
 function queryOf(request: JudgedRequest): Extract<StoreOperation, { kind: 'range' }> | undefined {
   if (request.kind === 'read') return { kind: 'range', ...request.query };
   return request.kind === 'store' && request.operation.kind === 'range' ? request.operation : undefined;
@@ -157,7 +169,7 @@ function shownIn(result: KvResult): readonly KeyValue[] {
   return result.kind === 'txn' ? result.results.flatMap(shownIn) : [];
 }
 
-/** What a write is known by in the log; nothing for a read. */
+/** Returns the identifier of a write in the log, or an empty string for a read. */
 function markOf(request: JudgedRequest | KvItem): string {
   if (request.kind === 'store') return valuesIn(request.operation).join();
   if (request.kind !== 'mutate' || request.session === undefined) return '';

@@ -1,4 +1,7 @@
-/** Which blocks of the cores ran since it was last asked: V8's own count. It must begin before the cores are loaded. */
+/**
+ * Uses V8's coverage counters to report which code blocks in the cores have run since the last query. It must be
+ * started before the cores are loaded.
+ */
 import { Session } from 'node:inspector/promises';
 
 export interface BlockRange {
@@ -8,9 +11,12 @@ export interface BlockRange {
 }
 
 export interface ScriptCoverage {
-  /** Below `dist/`. */
+  /** The path relative to `dist/`. */
   readonly path: string;
-  /** The first range of each function is the whole of it; further ones are blocks that ran more or less often than what is around them. */
+  /**
+   * The first range of each function covers the whole function. The others are blocks whose count differs from that of
+   * the enclosing code.
+   */
   readonly functions: readonly { readonly functionName: string; readonly ranges: readonly BlockRange[] }[];
 }
 
@@ -30,7 +36,7 @@ export class BlockCoverage {
     this.#session.disconnect();
   }
 
-  /** Counts begin at zero again. */
+  /** Returns the coverage and resets the counters. */
   async take(): Promise<ScriptCoverage[]> {
     const { result } = await this.#session.post('Profiler.takePreciseCoverage');
     return result

@@ -1,4 +1,4 @@
-/** Blocks that no seed reached, as a reader of the sources knows them, and the list of those that have been reviewed. */
+/** Maps the blocks that no seed reached to source locations, and reads the list of those that have been reviewed. */
 import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 import { fileURLToPath } from 'node:url';
@@ -8,16 +8,16 @@ const BUILT: string = fileURLToPath(new URL('../../..', import.meta.url));
 const ROOT: string = fileURLToPath(new URL('../../../..', import.meta.url));
 export const LIST = 'test/sim/unreached.txt';
 
-/** A block in the sources. */
+/** The source location of a block. */
 export interface Place {
   readonly file: string;
   readonly line: number;
-  /** The line it begins in. */
+  /** The text of the line on which the block starts. */
   readonly text: string;
   readonly seeds: number;
 }
 
-/** Reviewed: nobody expects that a seed reaches it. */
+/** A reviewed block that no seed is expected to reach. */
 export interface Unreached {
   readonly file: string;
   readonly text: string;
@@ -28,12 +28,15 @@ export function readSource(path: string): string {
   return readFileSync(`${ROOT}${path}`, 'utf8');
 }
 
-/** Maps the blocks of one built file after the other. */
+/** Maps blocks in compiled files to source locations, one file at a time. */
 export class SourcePlaces {
   readonly #files: Map<string, { readonly code: string; readonly map: SourceMap; readonly lines: string[] }> =
     new Map();
 
-  /** Several, where a block is more than one case of a switch; none, where it only says what must never be. */
+  /**
+   * Returns a block's locations. There are several if it spans multiple switch cases, and none if it only reports a
+   * broken invariant.
+   */
   of(block: Block): Place[] {
     const { code } = this.#file(block.path);
     const starts = casesIn(code, block);
@@ -63,7 +66,7 @@ export class SourcePlaces {
   }
 }
 
-/** Where the block begins, and each further case of the same switch in it. */
+/** Returns the offset of the block's start, and of each further case of the same switch within it. */
 export function casesIn(code: string, { start, end }: { readonly start: number; readonly end: number }): number[] {
   const first = start + (/^\s*/.exec(code.slice(start, end))?.[0].length ?? 0);
   const label = /^(case\b.*|default):/;
@@ -78,7 +81,7 @@ export function casesIn(code: string, { start, end }: { readonly start: number; 
   return starts;
 }
 
-/** A broken invariant and nothing else, or no statement at all. */
+/** Returns whether the code only reports a broken invariant, or contains no statement. */
 export function isFailureAlone(code: string): boolean {
   const text = code
     .replaceAll(/\/\*.*?\*\/|^\s*\/\/.*$/gms, '')
@@ -89,7 +92,7 @@ export function isFailureAlone(code: string): boolean {
   return /^(throw|return unreachable\(|unreachable\()/.test(text) && !/;\s*\n/.test(text);
 }
 
-/** `file | line that the block begins in | reason`, one a line. */
+/** Parses the list, in which each line has the form `file | first line of the block | reason`. */
 export function parseList(text: string): Unreached[] {
   return text.split('\n').flatMap((line, place) => {
     if (line.trim() === '' || line.startsWith('#')) return [];
@@ -99,7 +102,10 @@ export function parseList(text: string): Unreached[] {
   });
 }
 
-/** What is left of the holes without those of the list; a line of the list stands for all equal lines of its file, and `*` for all. */
+/**
+ * Returns the unreached blocks that are not in the list. A list entry matches all identical lines in its file, and `*`
+ * matches the whole file.
+ */
 export function notReviewed(holes: readonly Place[], list: readonly Unreached[]): Place[] {
   const known = new Set(list.map(({ file, text }) => `${file} | ${text}`));
   return holes.filter(({ file, text }) => !known.has(`${file} | ${text}`) && !known.has(`${file} | *`));

@@ -1,4 +1,7 @@
-/** Marks: in how many seeds a block ran, where it stands in the sources, and the list of those that no seed is expected to reach. */
+/**
+ * Tests coverage marks: the number of seeds in which a block ran, its source location, and the list of blocks that no
+ * seed is expected to reach.
+ */
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
 import { BlockCoverage } from './block-coverage.ts';
@@ -15,7 +18,7 @@ import {
 import { Marks } from './marks.ts';
 import { reportMarks } from './report.ts';
 
-describe('marks of three seeds', () => {
+describe('the marks from three seeds', () => {
   const marks = new Marks();
   let places: Place[] = [];
 
@@ -36,17 +39,17 @@ describe('marks of three seeds', () => {
   const seedsOf = (file: string, text: string): number | undefined =>
     places.find((place) => place.file === file && place.text.startsWith(text))?.seeds;
 
-  it('what every node does ran in all three, what only an operator asks for in none', () => {
+  it('count common code in all three seeds, and operator-only code in none', () => {
     assert.equal(marks.seeds, 3);
     assert.equal(seedsOf('src/core/raft/raft.ts', "case 'propose':"), 3);
     assert.equal(seedsOf('src/core/cluster/voters/restart-permits.ts', 'take('), 0);
   });
 
-  it('a block is a line of the sources', () => {
+  it('map each block to a source line', () => {
     for (const { file, line, text } of places) assert.equal(readSource(file).split('\n')[line - 1]?.trim(), text);
   });
 
-  it('the report ends with how many were not reached, and not reviewed', () => {
+  it('produce a report that ends with the numbers of unreached and unreviewed blocks', () => {
     const lines: string[] = [];
     const unknown = reportMarks(marks, (text) => lines.push(text));
     assert.match(lines.at(-1) ?? '', new RegExp(`^3 seeds, \\d+ blocks reached, .* ${unknown} not reviewed$`));
@@ -59,10 +62,10 @@ describe('marks', () => {
     { path: 'a.js', functions: ranges.map((of) => ({ functionName: '', ranges: of })) },
   ];
 
-  it('are counted for the smallest piece that V8 ever told of, also from before it did', () => {
+  it('are counted for the smallest range that V8 ever reported, including for earlier seeds', () => {
     const marks = new Marks();
     marks.load(script([range(0, 100, 1)], [range(10, 90, 0)]));
-    // Nothing inside differs from the function; then one block does, then two beside each other do.
+    // At first no inner block differs from the function. Then one block differs, and then two adjacent blocks do.
     marks.add(script([range(10, 90, 4)]));
     marks.add(script([range(10, 90, 1), range(20, 40, 0)]));
     marks.add(script([range(10, 90, 3), range(20, 30, 2), range(30, 40, 0)]));
@@ -76,7 +79,7 @@ describe('marks', () => {
     );
   });
 
-  it('what ran while a file was loaded is none', () => {
+  it('exclude code that ran while a file was loading', () => {
     const marks = new Marks();
     marks.load(script([range(0, 100, 1)], [range(10, 40, 1), range(20, 30, 0)], [range(50, 60, 0)]));
     marks.add([]);
@@ -89,7 +92,7 @@ describe('marks', () => {
     );
   });
 
-  it('cases of a switch are told apart', () => {
+  it('distinguish the cases of a switch', () => {
     const code = "switch (a) {\n  case 'b':\n    if (c)\n      return;\n  case 'd': {\n  }\n  default:\n}";
     assert.deepEqual(
       casesIn(code, { start: 12, end: code.length - 1 }).map((at) => code.slice(at).split('\n', 1)[0]),
@@ -99,7 +102,7 @@ describe('marks', () => {
     assert.deepEqual(casesIn('a;  ', { start: 2, end: 4 }), []);
   });
 
-  it('broken invariants are none', () => {
+  it('exclude blocks that only report a broken invariant', () => {
     for (const code of [
       "throw new Error('a');",
       '{ throw new A(\n  b,\n); }',
@@ -114,7 +117,7 @@ describe('marks', () => {
 });
 
 describe(`the list ${LIST}`, () => {
-  it('has a file, the line that a block begins in, and a reason', () => {
+  it('gives a file, the first line of a block, and a reason in each entry', () => {
     assert.deepEqual(parseList('# why\n\nsrc/a.ts | if (a | b) { | never asked\n'), [
       { file: 'src/a.ts', text: 'if (a | b) {', reason: 'never asked' },
     ]);
@@ -125,7 +128,7 @@ describe(`the list ${LIST}`, () => {
     assert.deepEqual(notReviewed([hole], [{ file: 'src/a.ts', text: '*', reason: '' }]), []);
   });
 
-  it('names lines that are there, each once', () => {
+  it('refers only to existing lines, and has no duplicates', () => {
     const list = parseList(readSource(LIST));
     const names = list.map(({ file, text }) => `${file} | ${text}`);
     assert.deepEqual(

@@ -1,10 +1,11 @@
 /**
- * In how many seeds each block of the cores ran. Every block is a mark: the code itself carries none (testing.md 2). V8 tells of a block
- * only where its count differs from what is around it, so counts are kept for each character, and blocks are where they change.
+ * Counts the seeds in which each code block in the cores ran. Every block is a coverage mark, so the code needs no
+ * annotations (testing.md 2). V8 reports a block only if its count differs from that of the enclosing code, so counts
+ * are kept per character, and block boundaries are where the count changes.
  */
 import type { BlockRange, ScriptCoverage } from './block-coverage.ts';
 
-/** From where it begins in the built file to where it ends. */
+/** A range of offsets in a compiled file. */
 export interface Block {
   readonly path: string;
   readonly start: number;
@@ -15,7 +16,7 @@ export interface Block {
 class Script {
   readonly #seeds: Uint32Array;
   readonly #isRunning: Uint8Array;
-  /** Inside of a function; what stands outside runs once, when it is loaded. */
+  /** Flags the characters that are inside a function. Top-level code runs only once, when the file is loaded. */
   readonly #isMarked: Uint8Array;
   readonly #starts: Set<number> = new Set();
   readonly #ends: Set<number> = new Set();
@@ -26,7 +27,7 @@ class Script {
     this.#isMarked = new Uint8Array(length);
   }
 
-  /** What ran while it was loaded is no mark. */
+  /** Excludes the code that ran while the file was loading. */
   load({ functions }: ScriptCoverage): void {
     this.#paint(functions);
     for (const { ranges } of functions) {
@@ -51,13 +52,13 @@ class Script {
       const before = blocks.at(-1);
       const isSame = before?.end === start && before.seeds === seeds;
       if (isSame) blocks[blocks.length - 1] = { path, start: before.start, end, seeds };
-      // What follows an inner block is a part of the outer one.
+      // The code after an inner block belongs to the outer block.
       else if (this.#starts.has(start)) blocks.push({ path, start, end, seeds });
     }
     return blocks;
   }
 
-  /** Inner functions and blocks after those around them. */
+  /** Flags the characters that ran. Inner functions and blocks are processed after those that enclose them. */
   #paint(functions: ScriptCoverage['functions']): void {
     this.#isRunning.fill(0);
     const begin = ({ ranges }: ScriptCoverage['functions'][number]): number => ranges[0]?.startOffset ?? 0;
@@ -74,7 +75,7 @@ export class Marks {
   readonly #scripts: Map<string, Script> = new Map();
   seeds = 0;
 
-  /** What a process loaded; each that runs seeds tells of it once. */
+  /** Registers the scripts that a process has loaded. Each process that runs seeds reports them once. */
   load(coverage: readonly ScriptCoverage[]): void {
     for (const script of coverage) {
       if (this.#scripts.has(script.path)) continue;
@@ -84,7 +85,7 @@ export class Marks {
     }
   }
 
-  /** What one seed ran. */
+  /** Adds the coverage of one seed. */
   add(coverage: readonly ScriptCoverage[]): void {
     this.seeds += 1;
     for (const script of coverage) this.#scripts.get(script.path)?.add(script);

@@ -1,19 +1,19 @@
-/** What the marks say after many seeds: blocks that none of them reached, and those that few did. */
+/** Reports the blocks that no seed reached, and those that few seeds reached. */
 import { LIST, notReviewed, parseList, type Place, readSource, SourcePlaces } from './holes.ts';
 import type { Marks } from './marks.ts';
 
 const LEAST = 10;
-/** So begins the reason of what the generator does not draw yet. */
+/** The prefix of a reason for a case that the generator does not produce yet. */
 const OPEN = 'open: ';
 
-/** Answers how many unreached blocks nobody has reviewed. */
+/** Prints the report, and returns the number of unreached blocks that have not been reviewed. */
 export function reportMarks(marks: Marks, print: (text: string) => void): number {
   const places = new SourcePlaces();
   const blocks = marks.blocks();
   const holes = inOrder(blocks.filter(({ seeds }) => seeds === 0).flatMap((block) => places.of(block)));
   const list = parseList(readSource(LIST));
   const unknown = notReviewed(holes, list);
-  // The generator does not draw it yet.
+  // Find the blocks for cases that the generator does not produce yet.
   const open =
     notReviewed(
       holes,
@@ -30,7 +30,7 @@ export function reportMarks(marks: Marks, print: (text: string) => void): number
   return unknown.length;
 }
 
-/** Without those that say the same of one line. */
+/** Sorts the locations, keeping one per line. */
 function inOrder(places: readonly Place[]): Place[] {
   const byLine = new Map(places.map((place) => [`${place.file}:${place.line}`, place]));
   return [...byLine.values()].sort((a, b) => (a.file === b.file ? a.line - b.line : a.file < b.file ? -1 : 1));

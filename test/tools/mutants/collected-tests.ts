@@ -1,4 +1,7 @@
-/** In a copy of the tests it takes the place of `node:test`: collects them, so that a trial can run one after the other and end with the first that fails. */
+/**
+ * Replaces `node:test` in a copy of the tests. It collects the tests so that a trial can run them one by one and stop
+ * at the first failure.
+ */
 
 export interface Collected {
   readonly name: string;
@@ -8,7 +11,7 @@ export interface Collected {
 const collected: Collected[] = [];
 const context = { diagnostic: (): void => undefined };
 
-/** What has been collected since the last call. */
+/** Returns the tests collected since the last call. */
 export function takeCollected(): Collected[] {
   return collected.splice(0);
 }

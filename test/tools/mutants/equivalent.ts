@@ -1,9 +1,12 @@
-/** Mutants that a review found to change nothing that anybody could see: `equivalent.txt`, a line each, with its reason. */
+/**
+ * Reads `equivalent.txt`, which lists the mutants that were reviewed and found to have no observable effect, one per
+ * line with a reason.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../source-tree.ts';
 
-/** Reasons by the key of the mutant. */
+/** Returns the reasons by mutant key. */
 export function readEquivalent(): Map<string, string> {
   const lines = readFileSync(join(ROOT, 'test/tools/mutants/equivalent.txt'), 'utf8').split('\n');
   return new Map(lines.filter((line) => line.startsWith('src/')).map(entryOf));

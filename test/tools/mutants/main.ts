@@ -1,4 +1,7 @@
-/** `npm run mutants`: how many small changes of a core its tests and simulators notice. docs/testing.md 6. */
+/**
+ * `npm run mutants` measures how many small changes to a core are detected by its tests and simulators. See
+ * docs/testing.md 6.
+ */
 import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,4 @@
-/** The mutants of built files, each with a number and a name that says where it stands in the source. */
+/** Lists the mutants of built files, each with a number and a name that gives its source location. */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 import { join } from 'node:path';
@@ -10,22 +10,25 @@ import { withSwitches } from './switches.ts';
 
 export interface Mutant {
   readonly number: number;
-  /** `src/core/raft/log.ts:47:13:boundary`: in the source, as an editor counts. */
+  /** The source position, numbered as in an editor, and the kind, such as `src/core/raft/log.ts:47:13:boundary`. */
   readonly id: string;
-  /** The same whatever the line number: file, kind, and what reads differently. Of several alike, the second is `#2`. */
+  /**
+   * An identifier that does not depend on line numbers: the file, the kind and the changed text. Duplicates get a
+   * suffix such as `#2`.
+   */
   readonly key: string;
 }
 
 export interface MutantList {
   readonly mutants: readonly Mutant[];
-  /** Built files that hold all of them, each switched on by its number. */
+  /** The built files that contain all mutants, each enabled by its number. */
   readonly switched: ReadonlyMap<string, string>;
 }
 
-/** Longer ones are cut in the middle. */
+/** The maximum length of displayed code. Longer text is shortened in the middle. */
 const SHOWN_MAX = 110;
 
-/** Of these files below `built`, in their order. */
+/** Generates the mutants of these files, in order. The paths are relative to `built`. */
 export function mutantsOf(built: string, files: readonly string[]): MutantList {
   const mutants: Mutant[] = [];
   const switched = new Map<string, string>();
@@ -58,7 +61,7 @@ function named(file: string, path: string, source: string, edits: readonly Edit[
   });
 }
 
-/** The built files of a room, by name. */
+/** Returns the built files of a core, sorted by name. */
 export function filesOf(built: string, room: string): string[] {
   return readdirSync(join(built, 'src/core', room), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.js'))
@@ -66,7 +69,7 @@ export function filesOf(built: string, room: string): string[] {
     .map((name) => `src/core/${room}/${name}`);
 }
 
-/** Nothing is resolved and no library read: only what is written in each file counts. */
+/** Parses each file on its own, without resolving imports or reading libraries. */
 function readTrees(paths: readonly string[], use: (tree: Node, place: number) => void): void {
   const folder = tempDir('mutants');
   const config = join(folder, 'tsconfig.json');
@@ -107,7 +110,7 @@ function placeIn(map: SourceMap | undefined, source: string, at: number): string
   return `${entry.originalLine + 1}:${entry.originalColumn + 1 + further}`;
 }
 
-/** What reads differently, before and after. */
+/** Formats the code before and after the edit. */
 function shown(source: string, { start, end, text, around }: Edit): string {
   const from = around.getStart();
   const after = source.slice(from, start) + text + source.slice(end, around.end);

@@ -1,4 +1,7 @@
-/** The judge of the tests is on trial itself: which mutants it makes of a few lines, and that it notices when one is killed. */
+/**
+ * Tests the mutation tester itself: which mutants it generates for a small sample, and that it detects when one is
+ * killed.
+ */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
@@ -49,7 +52,7 @@ const EXPECTED: readonly string[] = [
 describe('mutants', () => {
   after(removePlanted);
 
-  it('of a few lines are these, and none of assertions, texts, settings and what a constructor sets', () => {
+  it('of a small sample are as expected, and exclude assertions, strings, settings and constructor assignments', () => {
     const folder = tempDir('sample');
     writeFileSync(join(folder, 'sample.js'), SAMPLE);
     const { mutants, switched } = mutantsOf(folder, ['sample.js']);
@@ -60,7 +63,7 @@ describe('mutants', () => {
     );
   });
 
-  it('that are deadly are killed, by a test that has a name', async () => {
+  it('that break behavior are killed by a named test', async () => {
     const list = mutantsOf(built, ['src/core/raft/candidate.js']);
     const deadly = list.mutants.filter(({ key }) => key.includes('becomeLeader(state); → ;'));
     const harmless = list.mutants.filter(({ key }) => key.includes('state.counters.electionsStarted += 2'));
@@ -83,7 +86,7 @@ describe('mutants', () => {
     assert.match(verdicts[0]?.by ?? '', /^core\/raft\/events: /);
   });
 
-  it('that a review let go are still made', () => {
+  it('that were reviewed as equivalent are still generated', () => {
     const reviewed = [...readEquivalent().keys()];
     const files = new Set(reviewed.map((key) => key.replace(/\.ts \| .*/, '.js')));
     const keys = new Set(mutantsOf(built, [...files]).mutants.map(({ key }) => key));

@@ -1,13 +1,13 @@
-/** For each room what its mutants are thrown into: cheap tests first. */
+/** The tests and simulators that each core's mutants are run against, cheapest first. */
 
 export interface Net {
-  /** Step tests and scripts of the room, below `test/`. */
+  /** The core's step tests and scripts, relative to `test/`. */
   readonly steps: readonly string[];
-  /** Step tests of the room above, which owns this one. */
+  /** The step tests of the parent core, which owns this one. */
   readonly neighbours: readonly string[];
-  /** Below `dist/`: what these need beside `src/`. */
+  /** The directories that these tests need besides `src/`, relative to `dist/`. */
   readonly folders: readonly string[];
-  /** The simulator of this core alone. */
+  /** The simulator that runs this core on its own. */
   readonly core: 'raft' | 'sharding' | 'gossip';
 }
 
@@ -67,7 +67,7 @@ export const NETS: Readonly<Record<string, Net>> = {
     folders: FOLDERS,
     core: 'sharding',
   },
-  // Without those that read golden bytes from the sources.
+  // This list excludes tests that read golden bytes from the source tree.
   swim: {
     steps: [
       'core/swim/broadcast-queue',

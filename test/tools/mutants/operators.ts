@@ -1,9 +1,14 @@
 /**
- * The small changes that are tried on a built file: another comparison, a condition that always or never holds, a statement left out.
+ * The mutation operators that are applied to a built file, such as changing a comparison, making a condition always
+ * true or false, or removing a statement.
  *
- * No mutants: what only speaks (texts, `throw`), assertions, `check()` and `digest()` (a net with a hole is not a broken product), imports, settings
- * (integers of 16 and more, and all that a module works out when it is loaded), fields that a constructor sets (the compiler would miss
- * them), and changes that this code sees to be none.
+ * The following are not mutated:
+ * - Code that only produces messages (strings and `throw`)
+ * - Assertions, `check()` and `digest()`, because a weakened check is not a product bug
+ * - Imports
+ * - Settings (integers of 16 or more, and everything that a module computes at load time)
+ * - Fields that a constructor sets, because the compiler would report them as missing
+ * - Anything for which this module can tell that the change has no effect
  */
 import {
   type BinaryExpression,
@@ -20,14 +25,14 @@ export interface Edit {
   readonly start: number;
   readonly end: number;
   readonly text: string;
-  /** The expression or statement that stands there in two versions (switches.ts). */
+  /** The expression or statement that is emitted in both its original and its mutated version (switches.ts). */
   readonly anchor: Node;
-  /** What is shown of it, before and after. */
+  /** The node that is displayed before and after the change. */
   readonly around: Node;
 }
 
 interface Places {
-  /** Where `place` itself is no expression. */
+  /** The anchor to use if `place` itself is not an expression. */
   readonly anchor?: Node;
   readonly around?: Node;
 }
@@ -62,7 +67,9 @@ const SWAPPED_CALLS: Readonly<Record<string, string>> = {
   every: 'some',
 };
 const OF_MATH = ['min', 'max', 'floor', 'ceil'];
-/** Integers from here on are times, sizes and limits: settings, of which another value is another opinion. */
+/**
+ * Integers from this value up are settings such as times, sizes and limits, for which a different value is not a bug.
+ */
 const SETTINGS_FROM = 16;
 const INNER: readonly SyntaxKind[] = [
   SyntaxKind.FunctionDeclaration,
@@ -71,7 +78,7 @@ const INNER: readonly SyntaxKind[] = [
 ];
 const SPEECH = /^(?:assert|unreachable|check)$/;
 
-/** All changes to try, in the order of their places. */
+/** Returns all edits to try, in source order. */
 export function editsOf(file: Node, source: string): Edit[] {
   const edits: Edit[] = [];
   const add: Add = (kind, place, text, { anchor = place, around = anchor } = {}) => {
@@ -172,7 +179,7 @@ function changeCondition(condition: Node, how: 'both' | 'never', add: Add): void
 function changeNumber(node: NumericLiteral, source: string, add: Add): void {
   const value = Number(textOf(node, source));
   if (!Number.isInteger(value) || value >= SETTINGS_FROM) return;
-  // Of an order only the sign counts.
+  // Only the sign of a comparator's result matters.
   if (
     /\? -?1 : -?1$/.test(
       textOf(node.parent.kind === SyntaxKind.PrefixUnaryExpression ? node.parent.parent : node.parent, source),
@@ -181,7 +188,7 @@ function changeNumber(node: NumericLiteral, source: string, add: Add): void {
     return;
   if (node.parent.kind === SyntaxKind.PropertyAssignment && node.parent.getStart() === node.getStart()) return;
   add('more', node, String(value + 1), { around: node.parent });
-  // `n += 0` is the statement left out.
+  // `n += 0` is equivalent to removing the statement.
   if (value > 1 || (value === 1 && !/[-+]= 1$/.test(textOf(node.parent, source))))
     add('less', node, String(value - 1), { around: node.parent });
 }
@@ -195,7 +202,7 @@ function changeCall(node: CallExpression, source: string, add: Add): void {
   add('call', (expression as unknown as { name: Node }).name, other, { anchor: node });
 }
 
-/** A statement that can be left out: neither an assertion, nor `super()`, nor a field that a constructor sets. */
+/** Returns whether a statement may be removed. Assertions, `super()` and field assignments in constructors may not. */
 function mayBeMissing(node: Node, source: string): boolean {
   const text = textOf(node, source);
   if (/^super\b|^(?:assert|unreachable)\(|\.#?check\(\);$/.test(text)) return false;
@@ -203,7 +210,9 @@ function mayBeMissing(node: Node, source: string): boolean {
   return !(isInConstructor && /^this\.[#\w]+ = /.test(text));
 }
 
-/** `if (a > b) b = a`, `a < b ? a : b`: between equals there is nothing to choose. */
+/**
+ * Returns whether the comparison makes no difference for equal operands, as in `if (a > b) b = a` or `a < b ? a : b`.
+ */
 function isTie(node: BinaryExpression, source: string): boolean {
   const sides = [textOf(node.left, source), textOf(node.right, source)];
   const parent = node.parent;
@@ -218,12 +227,12 @@ function isTie(node: BinaryExpression, source: string): boolean {
   return elseStatement === undefined && to !== undefined && from !== undefined && isBoth(to, from);
 }
 
-/** Said to people, unlike a code of one word. */
+/** Returns whether the node is a human-readable message rather than a one-word code. */
 function isSentence(node: Node, source: string): boolean {
   return isText(node) && textOf(node, source).includes(' ');
 }
 
-/** A sum with a text in it. */
+/** Returns whether the node is a string, or a concatenation that contains one. */
 function isText(node: Node): boolean {
   if (node.kind === SyntaxKind.BinaryExpression) {
     const { left, right } = node as BinaryExpression;
@@ -234,7 +243,7 @@ function isText(node: Node): boolean {
   );
 }
 
-/** Neither in a function nor in a class: a constant with a name. */
+/** Returns whether the node is outside all functions and classes, and therefore part of a named constant. */
 function isOfModule(node: Node): boolean {
   for (let place = node.parent; place !== undefined; place = place.parent) {
     if (INNER.includes(place.kind)) return false;
@@ -250,7 +259,7 @@ function nameOf(node: Node): string {
   return (node as unknown as { name?: { text?: string } }).name?.text ?? '';
 }
 
-/** `b` of `a.b`, or the name itself. */
+/** Returns `b` for `a.b`, or the name itself. */
 function lastName(expression: Node, source: string): string {
   return /#?(\w+)$/.exec(textOf(expression, source))?.[1] ?? '';
 }

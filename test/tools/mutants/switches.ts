@@ -1,15 +1,15 @@
 /**
- * All mutants of a file in one file, each behind a switch: `a < b` becomes `($m(7) ? (a <= b) : $m(8) ? (a >= b) : (a < b))`. So tests
- * are loaded once and tried with one mutant after the other, and those that never pass a mutant need not be run against it
- * (mutant schemata, Untch, Offutt and Harrold 1993).
+ * Combines all mutants of a file into one file, each behind a switch. For example, `a < b` becomes
+ * `($m(7) ? (a <= b) : $m(8) ? (a >= b) : (a < b))`. Tests are therefore loaded once and run against each mutant in
+ * turn, and tests that never reach a mutant can be skipped for it (mutant schemata, Untch, Offutt and Harrold 1993).
  */
 import { type Node, SyntaxKind } from 'typescript/unstable/ast';
 import type { Edit } from './operators.ts';
 
-/** Asked by the switched code, with the number of a mutant: whether it is on. */
+/** The name of the function that the instrumented code calls with a mutant's number to check whether it is active. */
 export const SWITCH = '$m';
 
-/** `source` with all `edits` in it, numbered from `first`. */
+/** Returns `source` with all `edits` behind switches, numbered from `first`. */
 export function withSwitches(tree: Node, source: string, edits: readonly Edit[], first: number): string {
   const anchored = new Map<Node, { readonly number: number; readonly edit: Edit }[]>();
   for (const [place, edit] of edits.entries()) {
@@ -30,7 +30,7 @@ export function withSwitches(tree: Node, source: string, edits: readonly Edit[],
     text += source.slice(at, node.end);
     const here = anchored.get(node);
     if (here === undefined) return text;
-    // Braces, so that an `else` stays with the `if` it belongs to.
+    // The braces keep an `else` attached to the right `if`.
     if (node.kind === SyntaxKind.ExpressionStatement) return `{ if (!${SWITCH}(${here[0]?.number})) { ${text} } }`;
     const others = here.map(({ number, edit }) => {
       const changed = source.slice(node.getStart(), edit.start) + edit.text + source.slice(edit.end, node.end);

@@ -1,8 +1,10 @@
 /**
- * A process of its own in a copy of the built code that holds all mutants of a room: tries one after the other until some test or seed
- * fails. What it says is read by trials.ts, which ends it when it stands still, and lets another one go on behind that mutant.
+ * A separate process that runs in a copy of the built code containing all mutants of a core. It tries each mutant in
+ * turn until a test or seed fails. trials.ts reads its output, kills it if it hangs, and starts a new process at the
+ * next mutant.
  *
- * First a rehearsal without any mutant: nothing may fail; which test passes which mutants, and how long it takes, is written down.
+ * A baseline run without mutants comes first. It must pass, and it records which mutants each test reaches and how long
+ * the test takes.
  */
 import { existsSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import fastCheck from 'fast-check';
@@ -20,7 +22,7 @@ interface Order {
   readonly coreSeeds: number;
   readonly nodeSeeds: number;
   readonly mutants: readonly number[];
-  /** What a rehearsal has written down. */
+  /** The results recorded by the baseline run. */
   readonly notes: string;
 }
 interface Known {
@@ -35,7 +37,7 @@ interface Test extends Collected {
 type RunSeed = (seed: number) => unknown;
 
 const FAULT_MS = 3_000;
-/** Of so many seeds of Raft cores one is about leases, and one plays a schedule. */
+/** In each group of this many Raft core seeds, one tests leases and one plays a schedule. */
 const OTHERS_EVERY = 5;
 
 const order = JSON.parse(readFileSync(process.argv[2] ?? '', 'utf8')) as Order;
@@ -47,7 +49,7 @@ const setSwitch = (ask: (number: number) => boolean): void => {
 };
 
 setSwitch(isActive);
-// Properties draw the same in every trial, and what fails need not be made small.
+// Property tests use the same inputs in every trial, and their failures do not need to be shrunk.
 fastCheck.configureGlobal({ seed: 1, endOnFailure: true });
 const tests = [...(await testsOf('steps', net.steps)), ...(await testsOf('neighbours', net.neighbours))];
 const coreSeed = order.coreSeeds > 0 ? await coreOf(net) : undefined;
@@ -64,7 +66,7 @@ async function tryMutant(number: number): Promise<void> {
     if (!test.passed.has(number)) continue;
     const failure = await attempt(number, test.layer, test.name, test.run);
     if (failure === undefined) continue;
-    // Whoever fails without the mutant as well was spoilt by one before it.
+    // A test that also fails without the mutant was corrupted by an earlier mutant.
     const isSpoilt = (await attempt(0, test.layer, test.name, test.run)) !== undefined;
     return say(isSpoilt ? 'spoilt' : `killed\t${test.layer}\t${test.name}\t${failure}`);
   }
@@ -117,7 +119,7 @@ function recall(): void {
   }
 }
 
-/** The first line of what went wrong. */
+/** Runs a test with the given mutant, and returns the first line of its failure, if any. */
 async function attempt(number: number, layer: string, name: string, run: () => unknown): Promise<string | undefined> {
   say(`begun\t${layer}\t${name}`);
   active = number;

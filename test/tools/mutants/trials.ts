@@ -1,4 +1,4 @@
-/** Has mutants tried in a copy of the built code, by a process that is killed and replaced when it hangs. */
+/** Runs mutants in a copy of the built code, using a process that is killed and replaced if it hangs. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,17 +15,17 @@ export interface Seeds {
 
 export interface Verdict {
   readonly isKilled: boolean;
-  /** Of a killed one `steps`, `neighbours`, `core` or `nodes`. */
+  /** The layer that killed the mutant: `steps`, `neighbours`, `core` or `nodes`. */
   readonly layer: string;
-  /** The test or seed. */
+  /** The test or seed that killed the mutant. */
   readonly by: string;
   readonly why: string;
 }
 
-/** The copied tests report to us instead of to the runner. */
+/** This import is replaced so that the copied tests report to the trial instead of the test runner. */
 const RUNNER = "from 'node:test'";
 const HEAP_MB = 600;
-/** A test that takes so many times as long as the slowest one without a mutant counts as hanging. */
+/** A test is considered hung if it takes this many times as long as the slowest test without a mutant. */
 const PATIENCE = 6;
 const PATIENCE_LEAST_MS = 4_000;
 const PATIENCE_FIRST_MS = 120_000;
@@ -49,7 +49,7 @@ export class Trials {
     }
   }
 
-  /** In that order; `tell` hears each verdict as it falls. */
+  /** Tries the mutants in order, and passes each verdict to `tell` as soon as it is known. */
   async run(numbers: readonly number[], tell: (number: number, verdict: Verdict) => void): Promise<void> {
     let rest = numbers;
     let spoilt: number | undefined;

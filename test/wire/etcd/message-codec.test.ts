@@ -1,4 +1,4 @@
-/** Every message of `proto/etcd` is encoded and decoded as the protobuf library does it. */
+/** Tests that every message in `proto/etcd` is encoded and decoded in the same way as by the protobuf library. */
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -54,7 +54,7 @@ function valueOf(field: Field, depth: number): fc.Arbitrary<unknown> {
   }
 }
 
-/** Of a group at most one field is there. */
+/** Generates arbitrary messages in which at most one field of a oneof group is set. */
 function messageOf(name: MessageName, depth = 0): fc.Arbitrary<Record<string, unknown>> {
   const fields = fieldsOf(name);
   const group = fields.filter((field) => field.isInGroup);
@@ -73,7 +73,10 @@ function messageOf(name: MessageName, depth = 0): fc.Arbitrary<Record<string, un
   );
 }
 
-/** As the library tells it: numbers of 64 bits as texts, Buffers, null for a message that is missing. */
+/**
+ * Normalizes a value for comparison with the library, which uses strings for 64-bit numbers, Buffers for bytes, and
+ * null for a missing message.
+ */
 function told(value: unknown): unknown {
   return JSON.parse(
     JSON.stringify(value, (_, held: unknown) => {
@@ -86,7 +89,7 @@ function told(value: unknown): unknown {
   );
 }
 
-test('messages are those of the protobuf library, both ways', () => {
+test('encoding and decoding match the protobuf library', () => {
   for (const name of NAMES) {
     const codec = library[name] as Codec;
     fc.assert(
@@ -100,7 +103,7 @@ test('messages are those of the protobuf library, both ways', () => {
   }
 });
 
-test('bytes that are no message are refused, and fields that are unknown are passed over', () => {
+test('malformed messages are rejected, and unknown fields are skipped', () => {
   const put = encodeMessage('etcdserverpb.PutRequest', { key: Uint8Array.of(1), lease: '-5' });
   for (const bytes of [
     put.subarray(0, 2),

@@ -89,8 +89,8 @@ function decoded(bytes: Uint8Array): RaftMessage {
   return result;
 }
 
-describe('Raft messages as bytes', () => {
-  it('come back as they were', () => {
+describe('encoded Raft messages', () => {
+  it('round-trip', () => {
     fc.assert(
       fc.property(message, (value) => {
         const back = decoded(encodeRaftMessage(value));
@@ -100,7 +100,7 @@ describe('Raft messages as bytes', () => {
     );
   });
 
-  it('keep their numbers for ever', () => {
+  it('have a stable encoding', () => {
     const heartbeat = {
       kind: 'heartbeat',
       term: 5 as Term,
@@ -123,7 +123,7 @@ describe('Raft messages as bytes', () => {
     assert.equal(Buffer.from(encodeRaftMessage(request)).toString('hex'), '010504030808010201090402026869');
   });
 
-  it('a heartbeat is tiny', () => {
+  it('need at most 16 bytes for a heartbeat', () => {
     const heartbeat = {
       kind: 'heartbeat',
       term: 40 as Term,
@@ -134,7 +134,7 @@ describe('Raft messages as bytes', () => {
     assert.ok(encodeRaftMessage(heartbeat).length <= 16);
   });
 
-  it('cut short, lengthened or changed in a byte, are refused or mean something valid, and never throw', () => {
+  it('are rejected or remain valid when truncated, extended or altered, and never cause an exception', () => {
     fc.assert(
       fc.property(message, fc.nat(), fc.nat(255), fc.nat(), (value, where, byte, cut) => {
         const bytes = encodeRaftMessage(value);
@@ -149,7 +149,7 @@ describe('Raft messages as bytes', () => {
     );
   });
 
-  it('random bytes never throw', () => {
+  it('never cause an exception when they are random bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.integer({ min: 0, max: 13 }), (bytes, kind) => {
         decodeRaftMessage(bytes);
@@ -159,7 +159,7 @@ describe('Raft messages as bytes', () => {
     );
   });
 
-  it('refuses appends with gaps, falling terms, or terms above the sender’s', () => {
+  it('are rejected for appends with gaps, decreasing terms, or terms above the sender’s', () => {
     const good = { index: 9 as LogIndex, term: 4 as Term, kind: 'command' as const, data: utf8('x') };
     const refused = (entries: readonly Entry[], sender = 4): void => {
       const prev = { term: 3 as Term, index: 8 as LogIndex };
@@ -182,8 +182,8 @@ describe('Raft messages as bytes', () => {
   });
 });
 
-describe('entries and configurations as bytes', () => {
-  it('come back as they were', () => {
+describe('encoded entries and configurations', () => {
+  it('round-trip', () => {
     fc.assert(
       fc.property(configuration, data, term, (value, what, itsTerm) => {
         assert.deepEqual(decodeConfiguration(encodeConfiguration(value)), value);
@@ -196,7 +196,7 @@ describe('entries and configurations as bytes', () => {
     );
   });
 
-  it('refuses configurations that are empty, unsorted, doubled, contradictory or name no members', () => {
+  it('are rejected for configurations that are empty, unsorted or contradictory, or have duplicate or invalid members', () => {
     const [a, b] = [
       memberId('a' as NodeId, '0'.repeat(16) as DataId),
       memberId('b' as NodeId, '0'.repeat(16) as DataId),

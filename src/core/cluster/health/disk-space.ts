@@ -1,6 +1,7 @@
 /**
- * How much space is left on the node's disk. A voter whose disk is nearly full keeps its place and says so by a tag: it gives leadership away
- * (`leader-health.ts`), is elected last, and takes no more entries once there is no space. raft.md 11.6, R-7.
+ * Tracks the free space on the node's disk. A voter whose disk is nearly full keeps its vote and announces the
+ * condition in a tag. It transfers leadership (`leader-health.ts`), is the last choice in elections, and stops
+ * accepting entries once the disk is full. See raft.md 11.6 and R-7.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { DiskSpace } from '../../../model/disk-space.ts';
@@ -11,7 +12,7 @@ import type { ClusterEffect } from '../messages.ts';
 
 export class DiskSpaceWatch {
   readonly #context: ClusterContext;
-  /** As the disk reported it last. */
+  /** The state that the disk last reported. */
   state: DiskSpace = 'enough';
   #published: DiskSpace = 'enough';
 
@@ -19,7 +20,10 @@ export class DiskSpaceWatch {
     this.#context = context;
   }
 
-  /** The same again, while space is short, says that there is some for the snapshot that was refused. */
+  /**
+   * Handles a report from the disk. A repeated report while space is short means that there is enough space to retry a
+   * rejected snapshot.
+   */
   onReport(state: DiskSpace, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const isRepeated = state === this.state && state !== 'enough';
@@ -27,7 +31,7 @@ export class DiskSpaceWatch {
     this.state = state;
   }
 
-  /** After every input of a node that has started. */
+  /** Called after every input once the node has started. */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#context.ownMember.replica.setDiskSpace(this.state, now, effects);
     if (this.state === this.#published) return;

@@ -1,7 +1,8 @@
 /**
- * Whether this node should lead. A leader can go on committing through its followers while its own disk hangs or its event loop is late, and
- * its heartbeats hide that. So each node watches itself, publishes a health problem as a tag, and hands leadership to a healthy voter. A
- * healthy leader hands it to a voter that operators prefer. raft.md 11.6, 12.3, 12.4.
+ * Decides whether this node should be the leader. A leader can keep committing through its followers while its own disk
+ * is stalled or its event loop is delayed, and its heartbeats hide the problem. Each node therefore monitors itself,
+ * publishes any health problem as a tag, and transfers leadership to a healthy voter. A healthy leader transfers it to
+ * a voter that operators prefer. See raft.md 11.6, 12.3 and 12.4.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { HealthProblem } from '../../../model/health-problem.ts';
@@ -11,18 +12,29 @@ import type { ClusterContext } from '../context.ts';
 import { notify } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 
-/** A write that is not durable after this long means that the disk hangs (raft.md 12.4). */
+/** A write that is not durable after this time means that the disk is stalled (raft.md 12.4). */
 const DISK_STALL_MS = 5_000;
-/** Between two tries of an unhealthy leader to hand over: a try that fails costs it its lease for a moment. */
+/**
+ * The interval between an unhealthy leader's transfer attempts. Each failed attempt briefly costs the leader its lease.
+ */
 const TRANSFER_MS = 5_000;
-/** Nodes that share a disk or a machine have the same problem at once: gossip says so before leadership goes from one of them to another. */
+/**
+ * Nodes that share a disk or a machine have the same problem at the same time. This delay lets gossip report that
+ * before leadership moves from one of them to another.
+ */
 const HEAR_OTHERS_MS = 500;
-/** The delay of the event loop is measured over ten seconds, so others on the same busy machine may report theirs that much later. */
+/**
+ * Event loop delay is measured over ten seconds, so other nodes on the same busy machine may report theirs that much
+ * later.
+ */
 const HEAR_OTHERS_LOOP_MS = 12_000;
-/** A preferred voter is handed leadership after so long, and after each failed try after twice as long, up to the maximum. */
+/**
+ * The delay before leadership is transferred to a preferred voter. It doubles after each failed attempt, up to the
+ * maximum.
+ */
 const PREFER_MS = 10_000;
 const PREFER_MAX_MS = 300_000;
-/** The next try, when a shard map is pending or members are changing. */
+/** The delay before the next attempt if a shard map is pending or the membership is changing. */
 const POSTPONE_MS = 1_000;
 
 interface Preference {
@@ -36,7 +48,7 @@ export class LeaderHealth {
   readonly #context: ClusterContext;
   #isLoopLate = false;
   #problem: HealthProblem | undefined;
-  /** Not before this; undefined while there is no reason to hand over. */
+  /** The earliest time to transfer leadership, or undefined while there is no reason to. */
   #transferAt: MonotonicMs | undefined;
   #lastTryAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #preference: Preference | undefined;
@@ -49,7 +61,10 @@ export class LeaderHealth {
     return this.#problem;
   }
 
-  /** Late at half of the shortest election timeout, and in time again only at a quarter of it, so that the state does not flap. */
+  /**
+   * Marks the event loop as delayed at half of the minimum election timeout, and as recovered only below a quarter of
+   * it, so that the state does not flap.
+   */
   onLoopDelay(p99Ms: number): void {
     this.#isLoopLate = p99Ms >= this.#context.config.raft.electionMs / (this.#isLoopLate ? 4 : 2);
   }
@@ -64,7 +79,7 @@ export class LeaderHealth {
     );
   }
 
-  /** After every input of a node that has started and is not stopping. */
+  /** Called after every input while the node has started and is not stopping. */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const since = replica.raft?.unsyncedSince;
@@ -89,7 +104,10 @@ export class LeaderHealth {
     notify({ kind: 'ailmentChanged', ailment: problem }, effects);
   }
 
-  /** To a healthy voter. When there is none, leadership stays: the others are no better. */
+  /**
+   * Transfers leadership to a healthy voter. If there is none, this node remains the leader, because the others are no
+   * better.
+   */
   #transfer(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#lastTryAt = now;
     this.#transferAt = now + TRANSFER_MS;
@@ -99,7 +117,7 @@ export class LeaderHealth {
     ownMember.replica.step({ kind: 'transferLeader', requestId, avoid: peers.unfit() }, now, effects);
   }
 
-  /** To a voter of higher priority, once it has been healthy for a while. */
+  /** Transfers leadership to a voter with a higher priority, once that voter has been healthy for a while. */
   #prefer(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, shardingDriver, pauses } = this.#context.ownMember;
     const { raft } = replica;
@@ -125,7 +143,7 @@ export class LeaderHealth {
     replica.step({ kind: 'transferLeader', requestId: this.#context.nextRequestId(), target: preferred }, now, effects);
   }
 
-  /** The healthy voter of the highest priority above this node's; of equals the smallest id. */
+  /** Returns the healthy voter with the highest priority above this node's. Ties go to the smallest ID. */
   #preferred(): MemberId | undefined {
     const { peers, config } = this.#context;
     return peers.mostPreferred(this.#healthyOthers(), config.leaderPriority);

@@ -1,4 +1,4 @@
-/** Chooses which members the liveness core probes, and tells shard ownership which of them are dead. */
+/** Chooses which members the liveness core probes, and notifies the sharding driver when one is dead. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow } from '../../../base/random.ts';
 import { Liveness, LIVENESS_SECRET_BYTES } from '../../liveness/liveness.ts';
@@ -23,13 +23,13 @@ export class LivenessWatch {
     this.liveness = new Liveness(context.config.liveness, secret);
   }
 
-  /** Members, roles or the configuration have changed: choose again in this turn. */
+  /** Recomputes the probe targets in this turn, after the members, roles or configuration have changed. */
   refreshSoon(): void {
     this.#isStale = true;
     this.#context.hasChanged = true;
   }
 
-  /** A message of that member has come by another way: it lives. */
+  /** Records that a message from the member arrived through another channel, which proves that it is alive. */
   onHeardFrom(member: MemberId, now: MonotonicMs): void {
     if (this.#watched.has(member)) this.liveness.step({ kind: 'heard', id: member }, now, []);
   }
@@ -65,8 +65,9 @@ export class LivenessWatch {
   }
 
   /**
-   * The leader probes every node that may own shards, for it plans by the result. The other voters probe the leader alone, so that its
-   * successor already knows whether it is dead; probes among followers would cost as much again and hasten nothing.
+   * Returns the peers to probe. The leader probes every node that may own shards, because its planning depends on the
+   * results. The other voters probe only the leader, so that its successor already knows whether it is dead. Probes
+   * between followers would double the cost without speeding anything up.
    */
   #targets(): readonly Peer[] {
     const { ownMember, peers } = this.#context;
@@ -80,7 +81,7 @@ export class LivenessWatch {
       .filter((peer) => (newest.get(keyOf(peer)) ?? peer) === peer)
       .filter((peer) => peer.member !== self && peer.liveness !== undefined && peer.clusterId === replica.clusterId)
       .filter((peer) => {
-        // While there is no leader the last one is probed on, for its successor needs the result.
+        // While there is no leader, keep probing the last one, because its successor needs the result.
         if (!replica.isLeader) return leader === undefined ? this.#watched.has(peer.member) : peer.member === leader;
         return voters.includes(peer.member) || (peer.isAlive && peer.kind !== 'non-member');
       });
@@ -102,7 +103,10 @@ export class LivenessWatch {
   }
 }
 
-/** By address, the living node that appeared there last: an answer from there does not come from a node that had the address before. */
+/**
+ * Maps each address to the live node that appeared there most recently. A response from that address does not come from
+ * a node that had the address earlier.
+ */
 function newestByAddress(peers: Peers): ReadonlyMap<string, Peer> {
   const newest = new Map<string, Peer>();
   for (const peer of peers.all()) {

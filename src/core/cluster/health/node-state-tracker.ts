@@ -1,4 +1,4 @@
-/** Reports changes of a node's state, role and leader, and what it waits for. */
+/** Reports changes in a node's state, role and leader, and in what it is waiting for. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type NodeId, NO_TERM, type Term } from '../../../model/ids.ts';
 import type { NodeRole, NodeState } from '../../../model/node-state.ts';
@@ -10,8 +10,8 @@ import { type NodeStateInput, roleOf, stateOf } from './node-state.ts';
 import { waitingOf } from './waiting.ts';
 
 /**
- * Longer than elections take. A member that knows no leader for so long may have been removed while it was away, and nobody in the group
- * sends it anything: it follows a voter, as nodes outside the group do.
+ * A member that has had no leader for this long, which is longer than an election takes, may have been removed while it
+ * was away. No member of the group would send it anything, so it follows a voter, as nodes outside the group do.
  */
 const LOST_MS = 1_000;
 
@@ -51,7 +51,7 @@ export class NodeStateTracker {
     return this.#leaderChangedAt;
   }
 
-  /** No leader was known for {@link LOST_MS}, as of the last turn. */
+  /** Whether no leader had been known for {@link LOST_MS} as of the last turn. */
   get isLost(): boolean {
     return this.#isLost;
   }
@@ -70,15 +70,16 @@ export class NodeStateTracker {
   }
 
   /**
-   * A node that enters or leaves the Raft group reads the leader from another source, which may not know it yet; and a node that stops
-   * hears less and less of the others. Neither means that the leader is lost.
+   * Returns true if the absence of a leader should be ignored. A node that enters or leaves the Raft group reads the
+   * leader from a different source, which may not know it yet, and a stopping node gradually loses contact with the
+   * others. Neither means that the leader is lost.
    */
   #isLessThanKnown(term: Term, now: MonotonicMs): boolean {
     if (this.#leader === undefined) return false;
     return this.#state === 'Stopping' || (term < this.#leaderTerm && now - this.#leaderHeardAt < LOST_MS);
   }
 
-  /** True when the role has changed. */
+  /** Reports any changes, and returns true if the role has changed. */
   evaluate(input: NodeStateInput, heardTerm: Term, effects: ClusterEffect[]): boolean {
     const term = this.#leader === undefined || heardTerm > this.#leaderTerm ? heardTerm : this.#leaderTerm;
     const role = roleOf(input);

@@ -1,4 +1,4 @@
-/** The state and the role that a node reports, as pure functions of what the other parts know in this turn. */
+/** Derives the state and role that a node reports, as pure functions of what the other components know in this turn. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, MemberId, NodeId } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
@@ -10,14 +10,14 @@ import type { ShardHold } from '../shards/shard-holds.ts';
 import type { ShardingDriver } from '../shards/sharding-driver.ts';
 import type { LeavePhase } from '../voters/leave-steps.ts';
 
-/** A standalone etcd that keeps the log, as this node finds it. */
+/** This node's view of the standalone etcd that stores the log. */
 export interface EtcdStatus {
-  /** Its endpoints, for people. */
+  /** The etcd endpoints, formatted for messages. */
   readonly where: string;
   readonly isReachable: boolean;
-  /** The last error; empty if none. */
+  /** The last error, or an empty string if there was none. */
   readonly failure: string;
-  /** Why etcd refuses the requests of this node; undefined while it does not. */
+  /** The reason why etcd rejects this node's requests, or undefined if it accepts them. */
   readonly refusal: string | undefined;
 }
 
@@ -25,9 +25,9 @@ export interface NodeStateInput {
   readonly now: MonotonicMs;
   readonly self: MemberId;
   readonly kind: NodeKind;
-  /** The node has opened its log, if it came with one. */
+  /** Whether the node has opened its log, if it started with one. */
   readonly isStarted: boolean;
-  /** Undefined while the node is not stopping. */
+  /** The phase of the graceful stop, or undefined if the node is not stopping. */
   readonly leavePhase: LeavePhase | undefined;
   readonly isDraining: boolean;
   readonly clusterId: ClusterId | undefined;
@@ -38,44 +38,54 @@ export interface NodeStateInput {
   readonly hasMap: boolean;
   readonly isMapPending: boolean;
   readonly isInMap: boolean;
-  /** False if the node is to own none: started with `--no-shards`, excluded by the shard settings, or one node more than there are shards. */
+  /**
+   * False if the node should own no shards, because it was started with `--no-shards`, the shard settings exclude it,
+   * or there are more nodes than shards.
+   */
   readonly ownsShards: boolean;
   readonly holdsLease: boolean;
-  /** The application beside this node fails its check. */
+  /** Whether the application that runs with this node is failing its health check. */
   readonly isApplicationDown: boolean;
-  /** The leader gives this node no shards for a while, since it failed repeatedly; undefined if the leader has not said so. */
+  /**
+   * Set if the leader has announced that it is temporarily withholding shards from this node after repeated failures.
+   */
   readonly hold: ShardHold | undefined;
-  /** All other nodes of this cluster's name that are alive. */
+  /** Returns all other live nodes with this cluster name. */
   readonly aliveOthers: () => readonly {
     readonly node: NodeId;
     readonly member: MemberId;
     readonly kind?: NodeKind;
     readonly clusterId: ClusterId | undefined;
   }[];
-  /** The node is alive, and gossip does not suspect otherwise. */
+  /** Returns true if the node is alive and gossip does not suspect it. */
   readonly answers: (node: NodeId) => boolean;
-  /** An operator removed this member. */
+  /** Whether an operator has removed this member. */
   readonly isExcluded: boolean;
-  /** The version that this node needs to read the log of its cluster; undefined if it has that, as far as it knows. */
+  /**
+   * The version that this node needs in order to read its cluster's log, or undefined if, as far as it knows, its own
+   * version suffices.
+   */
   readonly lackingVersion: string | undefined;
   readonly etcd: EtcdStatus | undefined;
   readonly conflict: Conflict | undefined;
-  /** For people; undefined when the node keeps its data in memory. */
+  /** The data directory, for use in messages, or undefined if the node keeps its data in memory. */
   readonly dataDir: string | undefined;
   readonly leaderLostAt: MonotonicMs;
   readonly startedAt: MonotonicMs;
   readonly stateSince: MonotonicMs;
-  /** `--bootstrap-expect`; 0 when it was not given. */
+  /** The value of `--bootstrap-expect`, or 0 if it is not set. */
   readonly expect: number;
-  /** `--initial-cluster`; empty when it was not given. */
+  /** The nodes in `--initial-cluster`, or an empty list if it is not set. */
   readonly founders: readonly NodeId[];
-  /** Options let this node create a cluster. */
+  /** Whether the options allow this node to create a cluster. */
   readonly mayCreate: boolean;
-  /** The cluster that this node followed before it was restarted, while none of its nodes is found. */
+  /**
+   * The cluster that this node followed before it restarted, as long as none of that cluster's nodes has been found.
+   */
   readonly awaited: ClusterId | undefined;
-  /** Each name of `--join` that has not answered, with the reason. */
+  /** Returns each `--join` name that has not responded, with the reason. */
   readonly unreached: () => readonly string[];
-  /** Each address that answered and refused to gossip with this node, with the reason. */
+  /** Returns each address that responded but refused to gossip with this node, with the reason. */
   readonly refusals: () => readonly string[];
 }
 
@@ -87,7 +97,8 @@ export function inputOf(
   const { self, replica, shardingDriver } = ownMember;
   const { sharding } = shardingDriver;
   const { sharedLog } = replica;
-  // Made in every turn. With a spread in a literal of this size, it alone takes a fifth of the node's processor time.
+  // This object is created in every turn. Avoid spread syntax, which in a literal of this size would alone take a fifth
+  // of the node's CPU time.
   return {
     isStarted,
     holdsLease,
@@ -104,7 +115,7 @@ export function inputOf(
     hasMap: sharding.activeMap() !== undefined,
     isMapPending: sharding.pendingVersion !== undefined,
     isInMap: sharding.ownedCount > 0,
-    // A newcomer during a pause gets its shards afterwards, and does not wait for them.
+    // A node that joins during a pause gets its shards afterward, and does not wait for them.
     ownsShards:
       config.ownsShards && !isLeftEmpty(config.nodeId, shardingDriver) && ownMember.pauses.active(now).length === 0,
     isApplicationDown: peers.tags.has(TAG_APPLICATION),
@@ -133,7 +144,10 @@ export function inputOf(
   };
 }
 
-/** Operators exclude this node, or the active map names this process and has no shard for it. */
+/**
+ * Returns true if operators have excluded this node, or if the active map lists this process without assigning it any
+ * shards.
+ */
 function isLeftEmpty(self: NodeId, { sharding, boot }: ShardingDriver): boolean {
   if (sharding.ownedCount > 0) return false;
   if (sharding.settings.excluded.includes(self)) return true;
@@ -148,13 +162,13 @@ export function stateOf(input: NodeStateInput): NodeState {
     return input.aliveOthers().some((other) => other.clusterId !== undefined) ? 'Operational' : 'Joining';
   }
   if (input.clusterId === undefined) return 'Joining';
-  // This cluster has yielded to another one: no node of it may serve.
+  // This cluster has yielded to another one, so none of its nodes may serve.
   if (input.conflict?.goesOn === 'theirs') return 'Voting';
   if (input.leader === undefined) return input.hasMap || input.configuration.voters.length > 0 ? 'Voting' : 'Joining';
   if (!input.hasMap || input.isMapPending) return 'Resharding';
   if (!input.ownsShards) return 'Operational';
   if (!input.isInMap) return 'Joining';
-  // Without a lease nobody has confirmed lately that the known leader still leads.
+  // Without a lease, there is no recent confirmation that the known leader is still the leader.
   return input.holdsLease ? 'Operational' : 'Voting';
 }
 

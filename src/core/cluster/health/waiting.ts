@@ -1,4 +1,4 @@
-/** What a node cannot go on without, which nodes it waits for, and what an operator can do about it. */
+/** Determines what is blocking a node, which nodes it is waiting for, and what an operator can do about it. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterId, NodeId } from '../../../model/ids.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
@@ -8,14 +8,14 @@ import { conflictAdvice } from '../identity/conflict-advice.ts';
 import { type EtcdStatus, type NodeStateInput, stateOf } from './node-state.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
-/** The first election may take so long: until then no quorum is missing. */
+/** A missing quorum is reported only after this delay, which the first election may take. */
 const QUORUM_PATIENCE_MS = 1_000;
-/** A new member has its shards within a second or two. */
+/** A new member normally gets its shards within a second or two. */
 const SHARDS_PATIENCE_MS = 5_000;
-/** Causes that an advice lists; of the others it gives the number. */
+/** The maximum number of causes that an advice message lists. The rest are only counted. */
 const CAUSES_MAX = 4;
 
-/** Undefined while the node waits for nothing. */
+/** Returns undefined if the node is not waiting for anything. */
 export function waitingOf(input: NodeStateInput): Waiting | undefined {
   if (!input.isStarted || input.leavePhase !== undefined || input.kind === 'non-member') return undefined;
   if (input.etcd !== undefined && !input.isExcluded) return waitingForEtcd(input, input.etcd);
@@ -40,7 +40,7 @@ export function waitingOf(input: NodeStateInput): Waiting | undefined {
   );
   if (voters.length === 0) return waitingOutside(input);
   const nodes = missing.map(nodeIdOf);
-  // Nodes that run as members of another cluster need not be started.
+  // Do not advise starting nodes that are already running as members of another cluster.
   const isElsewhere = (node: NodeId): boolean =>
     input.aliveOthers().some((other) => other.node === node && isOther(other.clusterId, input.clusterId));
   if (nodes.length > 0 && nodes.every(isElsewhere)) return conflictOf(input);
@@ -49,7 +49,10 @@ export function waitingOf(input: NodeStateInput): Waiting | undefined {
   return { reason: 'quorum', nodes, since: input.leaderLostAt, advice: quorumAdvice(input, nodes, needed) };
 }
 
-/** Enough voters are alive for gossip, and none leads: their Raft messages may be blocked. */
+/**
+ * Describes the case in which gossip sees enough live voters but there is no leader, so their Raft messages may be
+ * blocked.
+ */
 function waitingForElection({ configuration, leaderLostAt: since }: NodeStateInput, missing: number): Waiting {
   const { voters } = configuration;
   const nodes = voters.map(nodeIdOf);
@@ -66,7 +69,7 @@ function waitingForElection({ configuration, leaderLostAt: since }: NodeStateInp
   return { reason: 'leader', nodes, since, advice };
 }
 
-/** This node is a member and should own shards, and the leader has given it none for a while. */
+/** Returns true if this node is a member that should own shards, but the leader has not assigned it any for a while. */
 export function isLeftOut(input: NodeStateInput): boolean {
   const { leader, stateSince, now, hasMap, isInMap, ownsShards } = input;
   if (isInMap || !ownsShards || !hasMap || leader === undefined || now - stateSince < SHARDS_PATIENCE_MS) return false;
@@ -89,7 +92,7 @@ function waitingForShards(input: NodeStateInput): Waiting | undefined {
   return { reason: 'shards', nodes: [leader], since, advice };
 }
 
-/** The id of the cluster is known, and not who votes in it. */
+/** Describes the case in which the node knows its cluster's ID, but not its voters. */
 function waitingOutside({ aliveOthers, leaderLostAt: since, clusterId, refusals }: NodeStateInput): Waiting {
   const others = aliveOthers().filter((other) => other.clusterId === clusterId);
   const nodes = others.map(({ node }) => node);
@@ -108,7 +111,10 @@ function waitingOutside({ aliveOthers, leaderLostAt: since, clusterId, refusals 
   return { reason: 'leader', nodes, since, advice };
 }
 
-/** Raft reaches this node, and gossip does not: the others take it for dead, and give it no shards. */
+/**
+ * Describes the case in which Raft reaches this node but gossip does not, so the other nodes consider it dead and give
+ * it no shards.
+ */
 function isolated(input: NodeStateInput): Waiting | undefined {
   const { isInMap, ownsShards, stateSince: since, now } = input;
   if (isInMap || !ownsShards || now - since < QUORUM_PATIENCE_MS || input.aliveOthers().length > 0) return undefined;
@@ -117,7 +123,7 @@ function isolated(input: NodeStateInput): Waiting | undefined {
   return { reason: 'members', nodes: [], since, advice: `no other node is gossiping with this one${causes(refusals)}` };
 }
 
-/** `; a; b`, empty for none. */
+/** Formats the causes as `; a; b`, or as an empty string if there are none. */
 function causes(texts: readonly string[]): string {
   const more = texts.length > CAUSES_MAX ? [`and ${texts.length - CAUSES_MAX} more`] : [];
   return [...texts.slice(0, CAUSES_MAX), ...more].map((text) => `; ${text}`).join('');
@@ -145,7 +151,10 @@ function waitingForEtcd(
   return { reason: 'leader', nodes: [], since, advice };
 }
 
-/** etcd says who leads, and only gossip where that node is. */
+/**
+ * Describes the case in which etcd identifies the leader, but gossip, which is the only source of its address, does not
+ * know it.
+ */
 function waitingForGossip(input: NodeStateInput, leader: NodeId, since: MonotonicMs): Waiting | undefined {
   const isThere = input.isLeader || input.aliveOthers().some(({ node }) => node === leader);
   if (isThere || input.now - since < 3 * QUORUM_PATIENCE_MS) return conflictOf(input);
@@ -155,11 +164,14 @@ function waitingForGossip(input: NodeStateInput, leader: NodeId, since: Monotoni
   return { reason: 'members', nodes: [leader], since, advice };
 }
 
-/** A node that sees no others, and does not search by mDNS, may have old addresses: the others may run elsewhere. */
+/**
+ * Returns the advice for a lost quorum. A node that sees no others and does not use mDNS may have outdated addresses,
+ * so the others may be running elsewhere.
+ */
 function quorumAdvice(input: NodeStateInput, missing: readonly NodeId[], needed: number): string {
   const more = needed === 1 ? 'one more voter is needed' : `${needed} more voters are needed`;
   const refusals = input.refusals();
-  // Somebody runs there: starting it again would change nothing.
+  // A node is already running at that address, so starting it again would not help.
   if (refusals.length > 0) return `${more}, and other nodes refuse to gossip with this one${causes(refusals)}`;
   const advice =
     `start ${whichOf(missing, needed)} data: ${more}; if ` +
@@ -168,13 +180,16 @@ function quorumAdvice(input: NodeStateInput, missing: readonly NodeId[], needed:
   return `${advice}; if they are running at new addresses, specify one with --join or use --zeroconf`;
 }
 
-/** `n2 with its`, `n2 or n3 with its`, `2 of n2, n3, n4 with their` */
+/** Returns a phrase such as `n2 with its`, `n2 or n3 with its` or `2 of n2, n3, n4 with their`. */
 function whichOf(missing: readonly NodeId[], needed: number): string {
   if (needed === 1) return `${missing.join(' or ')} with its`;
   return `${needed === missing.length ? missing.join(' and ') : `${needed} of ${missing.join(', ')}`} with their`;
 }
 
-/** Which losses leave too few voters: all that are missing, or fewer when several are needed. */
+/**
+ * Returns a phrase for how many permanent losses would leave too few voters. This is all missing voters if one is
+ * needed, and fewer if several are needed.
+ */
 function lostOf(missing: readonly NodeId[], needed: number): string {
   if (missing.length === 1) return 'it is';
   const losses = missing.length - needed + 1;
@@ -195,7 +210,7 @@ function conflictOf({ conflict, clusterId, dataDir }: NodeStateInput): Waiting |
 
 function waitingForMembers(input: NodeStateInput): Waiting | undefined {
   if (input.now - input.startedAt < QUORUM_PATIENCE_MS * 3) return undefined;
-  // Nobody knows the names of those that are missing.
+  // The names of the missing nodes are unknown.
   return { reason: 'members', nodes: [], since: input.startedAt, advice: membersAdvice(input) };
 }
 
@@ -211,7 +226,7 @@ function membersAdvice(input: NodeStateInput): string {
     );
   if (kind === 'voter' && expect > 0) return `${expectedAdvice(input)}${also}`;
   if (kind === 'voter' && founders.length > 0) return `${foundersAdvice(input)}${also}`;
-  // No advice to create a cluster here: with a mistyped address that would make a second one.
+  // Do not advise creating a cluster here, because with a mistyped address that would create a second one.
   if (failures.length > 0) return `no cluster was found through --join${also}`;
   if (kind !== 'voter')
     return 'no voter of this cluster has been found yet: start one, or check --join and --cluster-name';
@@ -221,7 +236,7 @@ function membersAdvice(input: NodeStateInput): string {
         'with their data; for a first start only, pass --bootstrap to one node';
 }
 
-/** With `--initial-cluster`: which founders are missing. */
+/** Returns the advice for `--initial-cluster`, which lists the missing founding nodes. */
 function foundersAdvice({ self, founders, aliveOthers }: NodeStateInput): string {
   const here = new Set([nodeIdOf(self), ...aliveOthers().map(({ node }) => node)]);
   const missing = founders.filter((node) => !here.has(node));
@@ -232,7 +247,7 @@ function foundersAdvice({ self, founders, aliveOthers }: NodeStateInput): string
   return `${count}, and these are missing: ${missing.join(', ')}; start them, or check their --name and --cluster-name`;
 }
 
-/** With `--bootstrap-expect`: how many nodes are missing, and which are here. */
+/** Returns the advice for `--bootstrap-expect`, which says how many nodes are missing and which are present. */
 function expectedAdvice({ self, expect, aliveOthers }: NodeStateInput): string {
   const here = [nodeIdOf(self), ...aliveOthers().map(({ node }) => node)].sort();
   const missing = expect - here.length;

@@ -1,6 +1,7 @@
 /**
- * Which node creates the cluster when there is none, and what it writes first. Every node without a cluster watches the set of such nodes;
- * once it is stable the smallest id creates the cluster and adds the others (raft.md 9.5).
+ * Decides which node creates the cluster if there is none, and what that node writes first. Every node without a
+ * cluster watches the set of such nodes. Once the set is stable, the node with the smallest ID creates the cluster and
+ * adds the others (raft.md 9.5).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Random, randomBelow } from '../../../base/random.ts';
@@ -10,32 +11,38 @@ import { encodeCommand } from '../../../wire/command/command.ts';
 import { encodeConfiguration } from '../../../wire/raft/entry.ts';
 import type { CreationRecord } from '../replica/replicated-state.ts';
 
-/** The set of nodes without a cluster is stable when it has not changed for so long. */
+/** The set of nodes without a cluster is considered stable once it has not changed for this long. */
 const STABLE_MS = 500;
-/** Founders that are missing have so long to come, before the others begin without them. */
+/** How long to wait for missing founding nodes before creating the cluster without them. */
 const FOUNDERS_MS = 1_500;
-/** The node of the next larger id waits so much longer: those before it may not be allowed to create a cluster. */
+/**
+ * Each node waits this much longer than the node with the next smaller ID, which may not be allowed to create a
+ * cluster.
+ */
 const PATIENCE_PER_RANK_MS = 3_000;
-/** The same where nodes are told who or how many begin. All of them may, so the first one is only slow: a second cluster would be worse than a late one. */
+/**
+ * The delay per rank if the options specify which or how many nodes create the cluster. All of them are then allowed
+ * to, so the first one is merely slow, and a second cluster would be worse than a late one.
+ */
 const TOLD_PATIENCE_PER_RANK_MS = 10_000;
 const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
 export interface CreationMode {
-  /** `--zeroconf`: by mDNS the whole network was searched. */
+  /** Set by `--zeroconf`, which searches the whole network with mDNS. */
   readonly isZeroconf: boolean;
-  /** `--bootstrap`: create it at once. */
+  /** Set by `--bootstrap`, which creates the cluster immediately. */
   readonly isBootstrap: boolean;
-  /** `--bootstrap-expect N`; 0 when it was not given. */
+  /** The value of `--bootstrap-expect`, or 0 if it is not set. */
   readonly expect: number;
-  /** `--initial-cluster`: more than half of these create it, and nobody else. */
+  /** The nodes in `--initial-cluster`. Only a majority of these nodes can create the cluster. */
   readonly founders?: readonly NodeId[];
 }
 
 export interface CreationInput {
   readonly self: NodeId;
-  /** Nodes of this cluster name that are alive, may vote and have no cluster id; this one included. */
+  /** The live nodes with this cluster name that may vote and have no cluster ID, including this node. */
   readonly undecided: readonly NodeId[];
-  /** The search has run its time, and every node that it found was asked to join gossip. */
+  /** Whether the search has finished, and a gossip join has been attempted with every node that it found. */
   readonly isSearchAnswered: boolean;
 }
 
@@ -48,7 +55,7 @@ export class ClusterCreation {
     this.#mode = mode;
   }
 
-  /** Whether options let this node create a cluster. */
+  /** Whether the options allow this node to create a cluster. */
   get mayCreate(): boolean {
     const { isBootstrap, isZeroconf, expect } = this.#mode;
     return isBootstrap || isZeroconf || expect > 0 || this.founders.length > 0;
@@ -66,7 +73,7 @@ export class ClusterCreation {
     return this.#mode.founders ?? [];
   }
 
-  /** True: create it now. */
+  /** Returns true if this node should create the cluster now. */
   evaluate(input: CreationInput, now: MonotonicMs): boolean {
     if (this.#mode.isBootstrap) return true;
     const { founders } = this;
@@ -81,7 +88,7 @@ export class ClusterCreation {
     const isTold = founders.length > 0 || this.#mode.expect > 0;
     const patience = rank * (isTold ? TOLD_PATIENCE_PER_RANK_MS : PATIENCE_PER_RANK_MS);
     if (founders.length > 0) {
-      // Two groups cannot both be more than half, so no second cluster begins behind a cut.
+      // Two disjoint groups cannot both be a majority, so a network partition cannot produce a second cluster.
       if (rank === -1 || ranked.length * 2 <= founders.length) return false;
       return now - this.#stableSince >= patience + (ranked.length === founders.length ? 0 : FOUNDERS_MS);
     }
@@ -90,7 +97,10 @@ export class ClusterCreation {
   }
 }
 
-/** The log of a new cluster: a configuration with its creator as the only voter, and the record of the creation. */
+/**
+ * Returns the log of a new cluster, which contains a configuration with the creator as the only voter, and the creation
+ * record.
+ */
 export function logOfNewCluster(self: MemberId, creation: CreationRecord): RecoveredLog {
   const configuration = { ...EMPTY_CONFIGURATION, voters: [self] };
   const term = 1 as Term;
@@ -104,19 +114,22 @@ export function logOfNewCluster(self: MemberId, creation: CreationRecord): Recov
   };
 }
 
-/** Nothing was ever written to this log: no entry, no snapshot, no term. */
+/** Returns true if the log has never been written, so it has no entry, snapshot or term. */
 export function isUnwritten({ entries, snapshot, hardState }: RecoveredLog): boolean {
   return entries.length === 0 && snapshot === undefined && hardState.term === 0;
 }
 
-/** 16 random bytes in base64url without padding: 22 characters, the last of which carries two bits. */
+/**
+ * Generates a cluster ID of 16 random bytes in unpadded base64url. It has 22 characters, the last of which carries two
+ * bits.
+ */
 export function mintClusterId(random: Random): ClusterId {
   let text = '';
   for (let i = 0; i < 21; i++) text += BASE64URL[randomBelow(random, 64)];
   return (text + BASE64URL[randomBelow(random, 4) * 16]) as ClusterId;
 }
 
-/** A random 53-bit number above 0, for one start of a node. */
+/** Generates a positive random 53-bit number that identifies one start of a node. */
 export function mintBoot(random: Random): Boot {
   return (1 + randomBelow(random, Number.MAX_SAFE_INTEGER - 1)) as Boot;
 }

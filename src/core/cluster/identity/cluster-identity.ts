@@ -1,7 +1,7 @@
 /**
- * Which cluster this node belongs to: none yet, one that it follows because gossip told of it, or one that its data directory is bound to.
- * Decides when to create, join and leave a cluster, and what happens when two clusters of one name meet (raft.md 9.5;
- * recovery.md, Two clusters with the same name).
+ * Tracks which cluster this node belongs to: none yet, one that it learned of through gossip and follows, or one to
+ * which its data directory is bound. It decides when to create, join and leave a cluster, and what happens when two
+ * clusters with the same name meet. See raft.md 9.5, and "Two clusters with the same name" in recovery.md.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';
@@ -15,24 +15,35 @@ import type { ClusterContext } from '../context.ts';
 import type { Peers, Peer } from '../peers/peers.ts';
 import { type ClaimRequest, type ClusterDescription, OtherClusters } from './other-clusters.ts';
 
-/** A second cluster must be seen for so long before anything is decided: the tags of a node that changes its cluster arrive late. */
+/**
+ * A second cluster must be visible for this long before anything is decided, because the tags of a node that switches
+ * clusters arrive late.
+ */
 const CONFLICT_PATIENCE_MS = 1_000;
-/** A member that was added has the first entries by then, if its leader lives. */
+/** A newly added member receives its first entries within this time if its leader is alive. */
 const EMPTY_LOG_PATIENCE_MS = 5_000;
-/** A follower waits longer than a leader, for its log may be old. It does not wait for the leader, which may not see the other cluster. */
+/**
+ * A follower waits longer than a leader, because its log may be outdated. It does not wait for the leader to decide,
+ * because the leader may not see the other cluster.
+ */
 const FOLLOWER_PATIENCE_MS = 3_000;
-/** Each of several voters abandons the cluster by itself, after all of them have stopped writing. */
+/**
+ * In a cluster with several voters, each one abandons the cluster independently after this delay, by which time all of
+ * them have stopped writing.
+ */
 const ABANDON_PATIENCE_MS = 4_000;
-/** In this time the other cluster raises its fencing tokens above those of this one. */
+/** The time allowed for the other cluster to raise its fencing tokens above this cluster's. */
 const EPOCH_PATIENCE_MS = 15_000;
 const ASK_FORMER_MS = 500;
 const ASK_SILENT_MS = 5_000;
-/** By then it is clear which of two clusters goes on, if both run a version that can tell. */
+/**
+ * After this time, it is clear which of two clusters prevails, provided that both run a version that can decide this.
+ */
 const DECISION_MS = 5_000;
 const REMIND_MS = 60_000;
 const EVALUATE_MS = 100;
 
-/** A decision, for {@link ClusterJoin} to carry out. */
+/** A decision for {@link ClusterJoin} to carry out. */
 export type ClusterIdentityStep =
   | { readonly kind: 'create' }
   | { readonly kind: 'follow'; readonly clusterId: ClusterId }
@@ -41,41 +52,44 @@ export type ClusterIdentityStep =
   | ({ readonly kind: 'ask' } & ClaimRequest)
   /** Set the data aside and join the other cluster. */
   | { readonly kind: 'abandon'; readonly into: ClusterId }
-  /** Ask a former voter, which is a member of another cluster now, whether it has abandoned this one. */
+  /** Ask a former voter, which has become a member of another cluster, whether it has abandoned this one. */
   | { readonly kind: 'askFormer'; readonly member: MemberId }
   | { readonly kind: 'conflict'; readonly conflict: Conflict }
-  /** This cluster stops and keeps its data. */
+  /** Stop this cluster, but keep its data. */
   | { readonly kind: 'yield'; readonly yielded: Yielded }
-  /** It goes on after all: the other one has stopped. */
+  /** Resume this cluster, because the other one has stopped. */
   | { readonly kind: 'resume' };
 
-/** Another cluster of the same name. */
+/** A conflict with another cluster that has the same name. */
 export interface Conflict {
   readonly theirs: ClusterId;
   readonly node: NodeId;
-  /** Where that node gossips, if it is known. */
+  /** The gossip address of that node, if it is known. */
   readonly gossip: Endpoint | undefined;
   readonly since: MonotonicMs;
-  /** Which of the two goes on; undefined while that is open. */
+  /** Which of the two clusters prevails, or undefined while that is undecided. */
   readonly goesOn: 'ours' | 'theirs' | undefined;
 }
 
 export class ClusterIdentity {
   readonly #context: ClusterContext;
-  /** The directory is bound to `clusterId`. */
+  /** Whether the data directory is bound to `clusterId`. */
   #isBound = false;
   #clusterId: ClusterId | undefined;
   #conflictSince: MonotonicMs | undefined;
   #remindAt: MonotonicMs = 0;
   readonly #others: OtherClusters;
-  /** That of this cluster, as of the last time that another one was looked at. */
+  /** This cluster's claim, as of the last time that another cluster was evaluated. */
   #claim: ClusterClaim | undefined;
   #conflict: Conflict | undefined;
-  /** The cluster that this node left last. Others may still name it for a while; this node does not go back. */
+  /**
+   * The cluster that this node left most recently. Other nodes may still advertise it for a while, but this node does
+   * not return to it.
+   */
   #left: ClusterId | undefined;
-  /** Clusters that this node abandoned as their only voter. */
+  /** The clusters that this node abandoned while being their only voter. */
   readonly #abandoned: AbandonedCluster[];
-  /** The only voter that this cluster had, after it has said that it abandoned the cluster. */
+  /** This cluster's sole voter, once it has reported that it abandoned the cluster. */
   #abandonedBy: MemberId | undefined;
   #askFormerAt: MonotonicMs = 0;
   #askSilentAt: MonotonicMs = 0;
@@ -96,7 +110,10 @@ export class ClusterIdentity {
     return this.#conflict;
   }
 
-  /** The highest fencing token of clusters that have yielded to this one, whose own must be above it; 0 when there is none. */
+  /**
+   * The highest fencing token of the clusters that have yielded to this one, or 0 if there are none. This cluster's
+   * tokens must be higher.
+   */
   get yieldedEpoch(): number {
     return this.#clusterId === undefined ? 0 : this.#others.epochOfYielded(this.#clusterId);
   }
@@ -105,7 +122,10 @@ export class ClusterIdentity {
     return this.#isBound;
   }
 
-  /** The cluster that this node followed before it was restarted. Its voters may only be late, so the node creates no other one. */
+  /**
+   * The cluster that this node followed before it restarted. Its voters may just be late, so the node does not create
+   * another cluster.
+   */
   get awaited(): ClusterId | undefined {
     const { followed } = this.#context.config;
     const isMoot = this.#clusterId !== undefined || this.#context.clusterCreation.isBootstrap;
@@ -129,7 +149,9 @@ export class ClusterIdentity {
     this.#clusterId = clusterId;
   }
 
-  /** The data of the cluster is set aside. `abandoned`: this node was its only voter. */
+  /**
+   * Called when the cluster's data has been set aside. `abandoned` is set if this node was the cluster's only voter.
+   */
   onReset(abandoned?: AbandonedCluster): void {
     this.#left = this.#clusterId;
     if (abandoned !== undefined) this.#abandoned.push(abandoned);
@@ -147,7 +169,7 @@ export class ClusterIdentity {
     this.#abandonedBy = undefined;
   }
 
-  /** This cluster has yielded; undefined: it goes on after all. */
+  /** Records that this cluster has yielded, or that it has resumed if `yielded` is undefined. */
   setYielded(yielded: Yielded | undefined, now: MonotonicMs): void {
     this.#others.setYielded(yielded);
     this.#conflict = yielded && {
@@ -161,19 +183,22 @@ export class ClusterIdentity {
     this.hasten(now);
   }
 
-  /** The record of a cluster that this node abandoned as its only voter. */
+  /** Returns the record of a cluster that this node abandoned while being its only voter. */
   abandonedCluster(clusterId: ClusterId): AbandonedCluster | undefined {
     return this.#abandoned.findLast((abandoned) => abandoned.clusterId === clusterId);
   }
 
-  /** A node says that it abandoned this cluster as its only voter. Believed only of the node that was asked, about itself. */
+  /**
+   * Handles a node's report that it abandoned this cluster as its only voter. The report is trusted only if it comes
+   * from the node that was asked, and is about that node.
+   */
   onAbandoned(from: MemberId, { clusterId, member }: AbandonedCluster, now: MonotonicMs): void {
     if (from !== this.#askedFormer || clusterId !== this.#clusterId || nodeIdOf(member) !== nodeIdOf(from)) return;
     this.#abandonedBy = member;
     this.hasten(now);
   }
 
-  /** From a node of another cluster of this name. */
+  /** Handles a description from a node of another cluster with this name. */
   onDescription(other: ClusterDescription, now: MonotonicMs): void {
     this.#others.onDescription(other, this.#claim, now);
     this.hasten(now);
@@ -185,7 +210,7 @@ export class ClusterIdentity {
     this.hasten(now);
   }
 
-  /** At most one thing to do now. */
+  /** Returns the next step to perform, if there is one. */
   evaluate(now: MonotonicMs): ClusterIdentityStep | undefined {
     if (now < this.#nextAt) return undefined;
     this.#nextAt = now + EVALUATE_MS;
@@ -200,7 +225,7 @@ export class ClusterIdentity {
     if (strangers.length === 0 && !isDeserted) {
       this.#conflictSince = undefined;
       if (this.#others.yielded === undefined) this.#conflict = undefined;
-      // Nothing to watch for: the next change of members hastens this.
+      // There is nothing to monitor. The next membership change triggers an earlier evaluation.
       this.#nextAt = this.#isBound || config.kind === 'non-member' ? Number.POSITIVE_INFINITY : now + 1_000;
       return this.#isBound ? this.#askSilent(now) : undefined;
     }
@@ -209,7 +234,10 @@ export class ClusterIdentity {
     return this.#onConflict(strangers, now);
   }
 
-  /** Nodes of other clusters that are alive: by gossip, or because their cluster has answered lately while gossip is cut. */
+  /**
+   * Returns the nodes of other clusters that are alive, either according to gossip or because their cluster has
+   * responded recently despite a gossip partition.
+   */
   #strangers(now: MonotonicMs): Peer[] {
     return this.#context.peers
       .all()
@@ -217,7 +245,10 @@ export class ClusterIdentity {
       .filter(({ isAlive, clusterId }) => isAlive || this.#others.isHeard(clusterId, now));
   }
 
-  /** Where gossip is cut, perhaps in one direction, nodes of another cluster may still answer: one after the other is asked. */
+  /**
+   * Queries the unreachable nodes of other clusters in turn. They may still respond when gossip is partitioned,
+   * possibly in one direction only.
+   */
   #askSilent(now: MonotonicMs): ClusterIdentityStep | undefined {
     const { peers } = this.#context;
     const silent = peers.all().filter((peer) => isOfAnother(peer, this.#clusterId) && !peers.hasLeft(peer.member));
@@ -235,11 +266,12 @@ export class ClusterIdentity {
     return yielded && { kind: 'yield', yielded };
   }
 
-  /** For a node without a cluster: to follow one, or to create one. */
+  /** Decides whether a node without a cluster should follow one or create one. */
   #decide(others: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
     const { config, clusterCreation, ownMember, peers } = this.#context;
     const members = others.filter((peer) => isGoingOn(peer, others) && !this.#hasLeft(peer.clusterId));
-    // Non-voters keep the id of a cluster whose voters are gone, and may outnumber the voters of its successor.
+    // Prefer clusters that have a voter. Non-voters keep the ID of a cluster whose voters are gone, and may outnumber
+    // the voters of its successor.
     const served = members.filter(({ clusterId }) => hasVoter(clusterId, members));
     const largest = largestCluster(served.length > 0 ? served : members);
     if (largest !== undefined) return { kind: 'follow', clusterId: largest };
@@ -251,15 +283,21 @@ export class ClusterIdentity {
     return clusterCreation.evaluate(input, now) ? { kind: 'create' } : undefined;
   }
 
-  /** A node does not go back to a cluster that it has left, nor to one that it abandoned in an earlier run. */
+  /**
+   * Returns true for a cluster that this node has left, or abandoned in an earlier run. It never returns to such a
+   * cluster.
+   */
   #hasLeft(clusterId: ClusterId | undefined): boolean {
     if (clusterId === undefined) return false;
     return clusterId === this.#left || this.abandonedCluster(clusterId) !== undefined;
   }
 
-  /** For a node that follows a cluster and is not bound to it: when no voter of it is left, look for another one. */
+  /**
+   * Decides whether a node that follows a cluster without being bound to it should look for another one, because no
+   * voter is left.
+   */
   #reconsider(others: readonly Peer[], isDeserted: boolean): ClusterIdentityStep | undefined {
-    // Nodes that cannot vote do not count: two of them would each stay because of the other.
+    // Nodes that cannot vote are ignored, or two of them would keep each other in the cluster.
     const isServed = hasVoter(this.#clusterId, others);
     const hasChoice = others.some((peer) => peer.kind === 'voter' && isOfAnother(peer, this.#clusterId));
     const isOver = hasYielded(this.#clusterId, others) && others.some((peer) => isGoingOn(peer, others));
@@ -272,7 +310,7 @@ export class ClusterIdentity {
     const { peers, ownMember } = this.#context;
     const { self, replica } = ownMember;
     const { voters, votersOutgoing } = replica.configuration;
-    // A member that was added and has no configuration yet cannot speak for its cluster.
+    // A newly added member that has no configuration yet cannot speak for its cluster.
     this.#claim = voters.length === 0 ? undefined : ownMember.claim(now);
     const winner = this.#claim && this.#others.winnerOver(this.#claim, strangers, now);
     const isReplaced = winner !== undefined && this.#claim !== undefined && replaces(winner, this.#claim);
@@ -280,11 +318,12 @@ export class ClusterIdentity {
     const stranger = strangers.find(({ clusterId }) => clusterId === winner?.clusterId) ?? (strangers[0] as Peer);
     const theirs = stranger.clusterId as ClusterId;
     const named = [...voters, ...votersOutgoing];
-    // A configuration that was never committed may name others beside the only voter there was.
+    // An uncommitted configuration may list other nodes in addition to the only voter that the cluster ever had.
     if (this.#abandonedBy !== undefined && named.includes(this.#abandonedBy)) return { kind: 'abandon', into: theirs };
     if (!voters.includes(self) && haveAllMoved(voters, peers, this.#clusterId))
       return { kind: 'abandon', into: theirs };
-    // This member was added and never got an entry: it has promised nothing, and its leader may have abandoned the cluster since.
+    // This member was added but never received an entry, so it has made no promises, and its leader may since have
+    // abandoned the cluster.
     const isLogEmpty = replica.raft?.lastIndex === 0;
     if (isLogEmpty && seenMs >= EMPTY_LOG_PATIENCE_MS) return { kind: 'abandon', into: theirs };
     const isAlone = isOnlyVoter(replica.configuration, self);
@@ -295,18 +334,22 @@ export class ClusterIdentity {
     return request ?? this.#remind(theirs, stranger.node, now);
   }
 
-  /** Another cluster goes on. If nothing would be lost this one is abandoned; otherwise it stops and keeps its data. */
+  /**
+   * Gives way to the cluster that prevails. This cluster is abandoned if no data would be lost. Otherwise it stops and
+   * keeps its data.
+   */
   #giveWay(
     winner: ClusterClaim,
     { isAlone, seenMs, voters }: { isAlone: boolean; seenMs: number; voters: readonly MemberId[] },
   ): ClusterIdentityStep | undefined {
     const { peers } = this.#context;
     const ours = this.#claim as ClusterClaim;
-    // Without a leader this node may not know of keys that others hold. It need not wait for one that cannot be elected any more.
+    // Without a leader, this node may be unaware of keys that other nodes hold. It need not wait for a leader if none
+    // can be elected anymore.
     const isCertain = ours.isLed || replaces(winner, ours) || hasLostQuorum(voters, peers, ours.clusterId);
-    // By then the other voters have applied all entries, and know as well that there are no keys.
+    // After this delay, the other voters have applied all entries, and also know that there are no keys.
     const isRipe = isAlone || (isCertain && seenMs >= ABANDON_PATIENCE_MS);
-    // A store that has seen the fencing tokens of this cluster would refuse lower ones.
+    // A store that has seen this cluster's fencing tokens would reject lower ones.
     const isAbove = winner.lowestEpoch > ours.highestEpoch || seenMs >= EPOCH_PATIENCE_MS;
     if (isRipe && isAbove && !ours.hasKeys) return { kind: 'abandon', into: winner.clusterId };
     if (this.#others.yielded?.to === winner.clusterId) return undefined;
@@ -317,13 +360,13 @@ export class ClusterIdentity {
   }
 
   #ask(strangers: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
-    // After this cluster has yielded, only one that may still be abandoned needs answers soon.
+    // Once this cluster has yielded, it needs prompt responses only if it may still be abandoned.
     const isWaiting = this.#others.yielded !== undefined && this.#claim?.hasKeys === false;
     const request = this.#others.toAsk(strangers, isWaiting, now);
     return request && { kind: 'ask', ...request };
   }
 
-  /** Voters of this cluster that are members of another one now, one after the other. */
+  /** Queries, in turn, the voters of this cluster that have become members of another one. */
   #askFormer(voters: readonly MemberId[], now: MonotonicMs): ClusterIdentityStep | undefined {
     if (now < this.#askFormerAt) return undefined;
     const moved = voters.flatMap((voter) => {
@@ -338,12 +381,12 @@ export class ClusterIdentity {
     return { kind: 'askFormer', member };
   }
 
-  /** Reports the conflict, again every minute. */
+  /** Reports the conflict, and repeats the report every minute. */
   #remind(theirs: ClusterId, node: NodeId, now: MonotonicMs): ClusterIdentityStep | undefined {
     const gossip = this.#context.peers.gossipOf(node);
     if (this.#others.yielded === undefined) {
       const hasStopped = this.#others.claimOf(theirs)?.yieldsTo !== undefined;
-      // Until then the other cluster may still stop, or be abandoned.
+      // Until then, the other cluster may still stop or be abandoned.
       if (!hasStopped && now - (this.#conflictSince ?? now) < DECISION_MS) return undefined;
       const goesOn = hasStopped ? 'ours' : undefined;
       if (goesOn !== this.#conflict?.goesOn) this.#remindAt = now;
@@ -361,7 +404,7 @@ function hasVoter(clusterId: ClusterId | undefined, peers: readonly Peer[]): boo
   return peers.some((peer) => peer.clusterId === clusterId && peer.kind === 'voter');
 }
 
-/** The cluster of most of these nodes; of equals the smallest id. */
+/** Returns the cluster to which most of these nodes belong. Ties go to the smallest ID. */
 function largestCluster(peers: readonly Peer[]): ClusterId | undefined {
   const counts = new Map<ClusterId, number>();
   for (const { clusterId } of peers)
@@ -374,7 +417,10 @@ function largestCluster(peers: readonly Peer[]): ClusterId | undefined {
   return found;
 }
 
-/** Every voter of the known configuration is alive as a member of another cluster: this one is no more. */
+/**
+ * Returns true if every voter in the known configuration is alive as a member of another cluster, so that this cluster
+ * has ceased to exist.
+ */
 function haveAllMoved(voters: readonly MemberId[], peers: Peers, ours: ClusterId | undefined): boolean {
   if (voters.length === 0) return false;
   return voters.every((voter) => {
@@ -383,7 +429,7 @@ function haveAllMoved(voters: readonly MemberId[], peers: Peers, ours: ClusterId
   });
 }
 
-/** So many voters are members of other clusters now that the rest is no majority. */
+/** Returns true if so many voters have moved to other clusters that the rest are not a majority. */
 function hasLostQuorum(voters: readonly MemberId[], peers: Peers, ours: ClusterId | undefined): boolean {
   const moved = voters.filter((voter) => {
     const peer = peers.peer(nodeIdOf(voter));
@@ -404,7 +450,7 @@ function replaces(one: ClusterClaim, other: ClusterClaim): boolean {
   return one.replaces.includes(other.clusterId);
 }
 
-/** A node of that cluster says so. */
+/** Returns true if any node of the cluster reports that it has yielded. */
 function hasYielded(clusterId: ClusterId | undefined, others: readonly Peer[]): boolean {
   return others.some((peer) => peer.clusterId === clusterId && peer.yieldsTo !== undefined);
 }
@@ -413,7 +459,7 @@ function isGoingOn({ clusterId }: Peer, others: readonly Peer[]): boolean {
   return clusterId !== undefined && !hasYielded(clusterId, others);
 }
 
-/** This member alone decides what is committed: a joint configuration would need others as well. */
+/** Returns true if this member alone decides what is committed. A joint configuration would also need other voters. */
 export function isOnlyVoter({ voters, votersOutgoing }: Configuration, self: MemberId): boolean {
   return voters.length === 1 && voters[0] === self && votersOutgoing.length === 0;
 }

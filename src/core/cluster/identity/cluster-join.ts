@@ -1,4 +1,7 @@
-/** Carries out what {@link ClusterIdentity} decides: creating, joining and abandoning a cluster. Each waits until the disk has recorded it. */
+/**
+ * Carries out the decisions of {@link ClusterIdentity} to create, join or abandon a cluster. Each operation waits until
+ * it has been recorded on disk.
+ */
 import { assert, present, unreachable } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { EtcdLogConfig } from '../../etcd-backend/config.ts';
@@ -26,17 +29,17 @@ import { isOnlyVoter } from './cluster-identity.ts';
 import { conflictAdvice } from './conflict-advice.ts';
 import type { ClaimRequest } from './other-clusters.ts';
 
-/** The number of the batch that holds the first entries of a new cluster; Raft counts its own from 1. */
+/** The sequence number of the batch that holds a new cluster's first entries. Raft numbers its own batches from 1. */
 const CREATION_BATCH = 0;
 const HAS_LEFT = 'this node has left that cluster';
 
 export class ClusterJoin {
   readonly #context: ClusterContext;
   readonly #epochLift: EpochLift;
-  /** The cluster whose id the disk is recording. `log`: of one that this node creates. */
+  /** The cluster whose ID is being written to disk. `log` is set if this node is creating the cluster. */
   #pending: { readonly clusterId: ClusterId; readonly log: RecoveredLog | undefined } | undefined;
   #isResetting = false;
-  /** What the disk will remember of the cluster that is being abandoned: set only if this node was its only voter. */
+  /** The record to store for the cluster that is being abandoned. It is set only if this node was the only voter. */
   #abandoned: AbandonedCluster | undefined;
 
   constructor(context: ClusterContext) {
@@ -44,7 +47,10 @@ export class ClusterJoin {
     this.#epochLift = new EpochLift(context);
   }
 
-  /** False while the node is stopping or must not act, and where a standalone etcd keeps the log: it says which cluster this is. */
+  /**
+   * False while the node is stopping or must not act. It is also false with a standalone etcd, whose log determines the
+   * cluster.
+   */
   get mayDecide(): boolean {
     const { config, gracefulLeave, startCheck } = this.#context;
     return gracefulLeave.phase === undefined && config.etcd === undefined && !startCheck.isWaiting;
@@ -96,14 +102,17 @@ export class ClusterJoin {
 
   onAnswer(from: MemberId, answer: PeerResponse, now: MonotonicMs): void {
     const { clusterIdentity, peers } = this.#context;
-    // Only nodes that gossip knows under this cluster's name may speak for a cluster.
+    // Only nodes that gossip knows under this cluster name may speak for a cluster.
     const isKnown = peers.peer(nodeIdOf(from))?.member === from;
     if (answer.kind === 'abandoned') clusterIdentity.onAbandoned(from, answer, now);
     else if (answer.kind === 'description' && isKnown) clusterIdentity.onDescription(answer, now);
     else if (answer.kind === 'claim' && isKnown) clusterIdentity.onClaim(answer.claim, now);
   }
 
-  /** Sends the claim of this cluster, and asks for theirs. Answers come in the order of the requests; older versions know only the last one. */
+  /**
+   * Sends this cluster's claim and requests the other cluster's. Responses arrive in request order. Older versions
+   * understand only the last request.
+   */
   #ask({ member, lacksClaims }: ClaimRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { router, ownMember } = this.#context;
     const claim = lacksClaims ? undefined : ownMember.claim(now);
@@ -114,7 +123,10 @@ export class ClusterJoin {
     router.send(member, { kind: 'request', id: 0, ask: 'describe' }, effects);
   }
 
-  /** This cluster stops: no lease, no shard move and no write from now on; its data can be read. Undefined: it goes on after all. */
+  /**
+   * Stops this cluster, so that it grants no leases, moves no shards and accepts no writes, although its data stays
+   * readable. If `yielded` is undefined, the cluster resumes.
+   */
   #yieldTo(yielded: Yielded | undefined, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { clusterIdentity, ownMember } = this.#context;
     const { replica, shardingDriver } = ownMember;
@@ -128,7 +140,7 @@ export class ClusterJoin {
   #abandon(into: ClusterId, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, shardingDriver, self } = this.#context.ownMember;
     const ours = present(replica.clusterId, 'an abandoned cluster must have an id');
-    // Nothing may write to the old log any more: its files are about to be moved away.
+    // Stop all writes to the old log, because its files are about to be moved.
     shardingDriver.step({ kind: 'stopping' }, now, effects);
     replica.fallSilent('this node abandons its cluster', now, effects);
     notify({ kind: 'clusterDissolved', ours, into }, effects);
@@ -136,13 +148,16 @@ export class ClusterJoin {
     this.startOver(effects);
   }
 
-  /** Sets the data aside. The node goes on as a new member of no cluster when the disk has done so. */
+  /** Sets the data aside. Once that is done, the node continues as a new member without a cluster. */
   startOver(effects: ClusterEffect[]): void {
     this.#isResetting = true;
     effects.push({ kind: 'resetLog', abandoned: this.#abandoned });
   }
 
-  /** A leader sends Raft messages to this node: it has added it. False when this node cannot become a member of that cluster. */
+  /**
+   * Binds this node to the cluster of a leader that has added it and is sending it Raft messages. Returns false if this
+   * node cannot become a member of that cluster.
+   */
   bind(clusterId: ClusterId, leader: Peer | undefined, effects: ClusterEffect[]): boolean {
     const { config, clusterIdentity } = this.#context;
     const mayBind =
@@ -151,7 +166,7 @@ export class ClusterJoin {
       !clusterIdentity.isBound &&
       !this.#isResetting &&
       (clusterIdentity.clusterId ?? clusterId) === clusterId &&
-      // The first message of a new cluster's creator may come before its tag with the cluster id.
+      // The first message from a new cluster's creator may arrive before its cluster ID tag.
       leader !== undefined &&
       (leader.clusterId ?? clusterId) === clusterId;
     if (!mayBind) return false;
@@ -178,7 +193,9 @@ export class ClusterJoin {
     });
   }
 
-  /** True when the batch held the first entries of a new cluster: Raft did not ask for it. */
+  /**
+   * Returns true if the batch held the first entries of a new cluster, in which case Raft did not request the write.
+   */
   onPersisted(batchSeq: number, now: MonotonicMs, effects: ClusterEffect[]): boolean {
     const pending = this.#pending;
     if (batchSeq !== CREATION_BATCH || pending?.log === undefined) return false;
@@ -188,7 +205,7 @@ export class ClusterJoin {
     return true;
   }
 
-  /** The old data is set aside; `self` is the new member. */
+  /** Called when the old data has been set aside. `self` is the new member ID. */
   onLogReset(self: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#isResetting = false;
     this.#context.clusterIdentity.onReset(this.#abandoned);
@@ -208,14 +225,16 @@ export class ClusterJoin {
     context.clusterIdentity.hasten(now);
   }
 
-  /** Opens the log that the node has when it starts: its own, or the one in a standalone etcd. */
+  /** Opens the log that the node starts with, which is either its own or the one in a standalone etcd. */
   openFirst(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, ownMember, recovered } = this.#context;
     if (config.etcd === undefined) ownMember.replica.open(ownMember.self, recovered, now, effects);
     else if (config.kind !== 'non-member') this.#openShared(config.etcd, now, effects);
   }
 
-  /** The log in a standalone etcd also says which cluster this is. Nothing of it is on a disk here. */
+  /**
+   * Opens the log in a standalone etcd, which also determines the cluster. No part of it is stored on the local disk.
+   */
   #openShared(etcd: EtcdPlace, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, peers, random, ownMember } = this.#context;
     const { self, replica } = ownMember;
@@ -237,7 +256,7 @@ export class ClusterJoin {
     replica.openShared(self, new EtcdLog(logConfig, self, random), now, effects);
   }
 
-  /** The shared log has said which cluster this is. */
+  /** Called when the shared log has identified the cluster. */
   onBelongs(
     { clusterId, isCreator }: Extract<ConsensusEffect, { kind: 'belongs' }>,
     now: MonotonicMs,

@@ -1,4 +1,7 @@
-/** What an operator reads when another cluster has the same name, and how to bring all nodes into the one that goes on. */
+/**
+ * Formats the advice that an operator sees when another cluster has the same name, including how to move all nodes to
+ * the cluster that prevails.
+ */
 import { type Endpoint, formatEndpoint } from '../../../model/endpoint.ts';
 import type { ClusterId } from '../../../model/ids.ts';
 import type { Conflict } from './cluster-identity.ts';
@@ -6,7 +9,7 @@ import { shellWord } from '../../../model/text/printed-text.ts';
 
 interface Own {
   readonly ours: ClusterId;
-  /** Of this node; undefined when it keeps its data in memory. */
+  /** This node's data directory, or undefined if it keeps its data in memory. */
   readonly dataDir: string | undefined;
 }
 
@@ -36,7 +39,7 @@ export function conflictAdvice({ theirs, node, gossip, goesOn }: Conflict, { our
   );
 }
 
-/** The refusal of a write or a change. */
+/** Returns the message with which a yielded cluster rejects writes and changes. */
 export function hasYieldedTo(clusterId: ClusterId): string {
   return (
     'this cluster has stopped and accepts no changes: ' +

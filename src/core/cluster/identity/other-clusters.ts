@@ -1,7 +1,7 @@
 /**
- * Other clusters of the same name. Each tells what it holds, its claim; one rule, which both sides apply, says which cluster goes on and which
- * yields. A cluster that has yielded stays stopped, whatever becomes of its voters and the network; docs/recovery.md says how its nodes
- * join the other one.
+ * Tracks other clusters with the same name. Each cluster describes what it holds in a claim, and both sides apply the
+ * same rule to decide which cluster prevails and which yields. A cluster that has yielded stays stopped, regardless of
+ * what happens to its voters and the network. docs/recovery.md explains how its nodes join the other cluster.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterClaim } from '../../../model/cluster-claim.ts';
@@ -10,24 +10,24 @@ import type { Yielded } from '../../../model/yielded-cluster.ts';
 import type { Peer } from '../peers/peers.ts';
 
 const ASK_MS = 500;
-/** Once it is clear which cluster goes on. */
+/** The request interval once it is clear which cluster prevails. */
 const ASK_SETTLED_MS = 10_000;
-/** A node of an older version is asked for a claim in every so many requests: it may have been upgraded. */
+/** A node that runs an older version is asked for a claim once in this many requests, in case it has been upgraded. */
 const OLDER_TURNS = 64;
-/** An older claim does not count: the cluster may have changed. */
+/** Claims older than this are ignored, because the cluster may have changed. */
 const FRESH_MS = 3_000;
-/** A cluster that has answered so lately is alive, whatever gossip says. */
+/** A cluster that has responded within this time is considered alive, regardless of gossip. */
 const HEARD_MS = 20_000;
-/** Beyond it the cluster that was met first is forgotten. */
+/** Beyond this many clusters, the one that was seen first is forgotten. */
 const CLUSTERS_MAX = 16;
 
 interface Other {
   claim: ClusterClaim | undefined;
   heardAt: MonotonicMs;
   askedAt: MonotonicMs;
-  /** Counts the requests: its nodes are asked in turn. */
+  /** The number of requests so far, which is used to query the cluster's nodes in turn. */
   turn: number;
-  /** Its version does not know claims, and answers with a description. */
+  /** Whether the cluster runs a version that does not support claims, and responds with a description instead. */
   lacksClaims: boolean;
 }
 
@@ -43,7 +43,7 @@ export interface ClusterDescription {
   readonly isEmpty: boolean;
 }
 
-/** Whether `one` goes on and `other` yields. Of two different clusters exactly one does. */
+/** Returns true if `one` prevails and `other` yields. Of two different clusters, exactly one prevails. */
 export function prevails(one: ClusterClaim, other: ClusterClaim): boolean {
   const isReplaced = one.replaces.includes(other.clusterId);
   if (isReplaced !== other.replaces.includes(one.clusterId)) return isReplaced;
@@ -57,7 +57,7 @@ export function prevails(one: ClusterClaim, other: ClusterClaim): boolean {
 export class OtherClusters {
   readonly #others: Map<ClusterId, Other> = new Map();
   #yielded: Yielded | undefined;
-  /** What an earlier run of this node found. */
+  /** The yield that an earlier run of this node recorded. */
   readonly #remembered: Yielded | undefined;
 
   constructor(remembered: Yielded | undefined) {
@@ -69,7 +69,7 @@ export class OtherClusters {
     return this.#yielded;
   }
 
-  /** Undefined: it goes on after all, or this node is of another cluster now. */
+  /** Pass undefined if the cluster resumes, or if this node has moved to another cluster. */
   setYielded(yielded: Yielded | undefined): void {
     this.#yielded = yielded;
   }
@@ -81,7 +81,7 @@ export class OtherClusters {
     other.lacksClaims = false;
   }
 
-  /** The answer of an older version. A node that knows claims sends its claim first, on the same link. */
+  /** Handles the response of an older version. A node that supports claims sends its claim first, on the same link. */
   onDescription(
     { clusterId, voters, isEmpty }: ClusterDescription,
     ours: ClusterClaim | undefined,
@@ -92,7 +92,8 @@ export class OtherClusters {
     if (other.heardAt >= other.askedAt && !other.lacksClaims) return;
     other.lacksClaims = true;
     other.heardAt = now;
-    // An older version yields only as a single voter without keys, and only to another such with a smaller cluster id.
+    // An older version yields only if it is a single voter without keys, and only to another such cluster with a
+    // smaller ID.
     const isSameKind = isEmpty && voters <= 1 && !ours.hasKeys && ours.voters <= 1;
     const epoch = isSameKind ? ours.highestEpoch : Number.MAX_SAFE_INTEGER;
     other.claim = {
@@ -108,7 +109,7 @@ export class OtherClusters {
     };
   }
 
-  /** The highest fencing token of all clusters that have yielded to this one; 0 when there is none. */
+  /** Returns the highest fencing token of all clusters that have yielded to this one, or 0 if there are none. */
   epochOfYielded(ours: ClusterId): number {
     let highest = 0;
     for (const { claim } of this.#others.values())
@@ -125,7 +126,7 @@ export class OtherClusters {
     return other !== undefined && now - other.heardAt <= HEARD_MS;
   }
 
-  /** The node to ask now: of each cluster one after the other. */
+  /** Returns the node to query now. The nodes of each cluster are queried in turn. */
   toAsk(strangers: readonly Peer[], isWaiting: boolean, now: MonotonicMs): ClaimRequest | undefined {
     for (const clusterId of new Set(strangers.map((peer) => peer.clusterId))) {
       if (clusterId === undefined) continue;
@@ -141,7 +142,7 @@ export class OtherClusters {
     return undefined;
   }
 
-  /** The claim of the cluster that goes on in place of this one; undefined while none is known to. */
+  /** Returns the claim of the cluster that prevails over this one, or undefined if no such cluster is known. */
   winnerOver(ours: ClusterClaim, strangers: readonly Peer[], now: MonotonicMs): ClusterClaim | undefined {
     let best = ours;
     for (const { clusterId } of strangers) {
@@ -153,7 +154,10 @@ export class OtherClusters {
     return best === ours ? undefined : best;
   }
 
-  /** That this cluster has yielded, as an earlier run of this node or another node of the cluster has found. */
+  /**
+   * Returns the yield if an earlier run of this node, or another node of the cluster, has found that this cluster
+   * yielded.
+   */
   knownYield(ours: ClusterId, others: readonly Peer[]): Yielded | undefined {
     if (this.#yielded !== undefined) return undefined;
     if (this.#remembered?.ours === ours) return this.#remembered;
@@ -165,7 +169,7 @@ export class OtherClusters {
     return undefined;
   }
 
-  /** Both clusters yielded at the same moment: this one takes it back. */
+  /** Returns true if both clusters yielded at the same time and this one should resume. */
   mayGoOn(ours: ClusterId, others: readonly Peer[]): boolean {
     return this.#yielded !== undefined && isMutual(ours, this.#yielded.to, others);
   }
@@ -184,7 +188,10 @@ export class OtherClusters {
   }
 }
 
-/** The other cluster has yielded to this one as well. Of two such the one with the smaller id goes on. */
+/**
+ * Returns true if the other cluster has also yielded to this one, and this one has the smaller ID, which makes it the
+ * one that resumes.
+ */
 function isMutual(ours: ClusterId, to: ClusterId, others: readonly Peer[]): boolean {
   return ours < to && others.some((peer) => peer.clusterId === to && peer.yieldsTo === ours);
 }

@@ -1,9 +1,11 @@
 /**
- * Before a node opens a log that it has from an earlier run, it looks whether another process runs from the same data. A copied directory or a cloned
- * disk holds the same votes and entries: two processes that both go on with them break what the one member has promised.
+ * Before a node opens a log from an earlier run, it checks whether another process is running from the same data. A
+ * copied directory or cloned disk holds the same votes and entries, and two processes that both use them would break
+ * the promises that the member has made.
  *
- * The node first asks those that could know: the nodes that the mDNS search finds, the addresses of `--join`, and the members that were known when
- * the node last ran. One member of the cluster is enough, for it knows where a process of this name runs (core/serf/name-claim-exchange.ts).
+ * The node first asks the nodes that could know: those that the mDNS search finds, the `--join` addresses, and the
+ * members that were known when the node last ran. One member of the cluster is enough, because it knows where a process
+ * with this name is running (core/serf/name-claim-exchange.ts).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { dataIdOf } from '../../../model/ids.ts';
@@ -12,17 +14,20 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Peer } from '../peers/peers.ts';
 
-/** A machine that runs has accepted or refused a TCP stream by then. Once it has accepted one, its answer is waited for however long it takes. */
+/**
+ * A running machine accepts or refuses a TCP connection within this time. Once it has accepted one, the node waits for
+ * its response indefinitely.
+ */
 const PATIENCE_MS = 750;
-/** DNS has this long to resolve the names of `--join`. */
+/** The time allowed for DNS to resolve the `--join` names. */
 const NAMES_MS = 2_000;
 const EVALUATE_MS = 50;
 
-/** The searches that will tell the node of others. */
+/** The discovery mechanisms that will report other nodes to this one. */
 export interface Seekers {
-  /** The mDNS search, which ends in an input `discovered` that is `searched`. */
+  /** Whether an mDNS search runs. It ends with a `discovered` input that has `searched` set. */
   readonly zeroconf: boolean;
-  /** `--join`: the first `discovered` that has `named` holds its addresses. */
+  /** Whether `--join` is used. Its addresses arrive in the first `discovered` input that has `named`. */
   readonly join: boolean;
 }
 
@@ -37,22 +42,25 @@ export class StartCheck {
     this.#context = context;
   }
 
-  /** The node has not served yet, and does not begin while another process may have its name. */
+  /** Whether the node has not served yet, and must not start to because another process may have its name. */
   get isHeldBack(): boolean {
     return !this.#hasServed && this.#context.serf.isNameInDoubt;
   }
 
-  /** The node has opened the log that it came with, if it has one. */
+  /** Whether the node has opened the log that it started with, if it has one. */
   get isOver(): boolean {
     return this.#isOver;
   }
 
-  /** The node neither sends nor takes messages of its cluster: its log is not open, or another process may have its name. */
+  /**
+   * Whether the node must neither send nor accept cluster messages, because its log is not open or another process may
+   * have its name.
+   */
   get isWaiting(): boolean {
     return !this.#isOver || (this.#context.serf.isNameInDoubt && !this.#isLed);
   }
 
-  /** Opens the log when no other process turns out to run from this data. */
+  /** Starts the check. The log is opened once it is clear that no other process is running from this data. */
   begin(now: MonotonicMs): void {
     this.#isOver = false;
     this.#startedAt = now;
@@ -71,7 +79,7 @@ export class StartCheck {
     return this.#isOver ? Number.POSITIVE_INFINITY : this.#evaluatedAt + EVALUATE_MS;
   }
 
-  /** What decides which of two processes of one name goes on. */
+  /** Returns the claim that decides which of two processes with the same name keeps running. */
   ownClaim(): OwnClaim {
     const { replica, self } = this.#context.ownMember;
     const { hardState, entries, snapshot } = this.#context.recovered;

@@ -1,6 +1,6 @@
 /**
- * The leader's checks of a write before it enters the log. Replicas cannot make these checks when they apply an entry: they must reach the same state as
- * replicas of older versions, which have no such limits.
+ * The checks that the leader performs on a write before it enters the log. Replicas cannot perform these checks when
+ * they apply an entry, because they must reach the same state as replicas of older versions, which have no such limits.
  */
 import { DecodeError } from '../../../base/errors.ts';
 import type { KvAnswer, StoreOperation } from '../../../model/kv.ts';
@@ -10,10 +10,16 @@ import { KV_REQUEST_BYTES_MAX, KV_RESULT_BYTES_MAX } from '../../../wire/kv/limi
 import type { Kv, ResultLimits } from '../../kv/kv.ts';
 import { invalid, refused } from './pending-requests.ts';
 
-/** A put with `ignoreValue` is a few bytes in the log, but copies a value of any size into the history of every replica. */
+/**
+ * A put with `ignoreValue` takes only a few bytes in the log, but copies a value of any size into every replica's
+ * history.
+ */
 const SHARE_OF_COPY: number = KV_REQUEST_BYTES_MAX / KV_RESULT_BYTES_MAX;
 
-/** Returns the refusal of an encoded write, or else its cost as a fraction of the limits, estimated from the applied state. */
+/**
+ * Returns a refusal if the encoded write must be rejected. Otherwise returns its cost as a fraction of the limits,
+ * estimated from the applied state.
+ */
 export function assessWrite(kv: Kv, encoded: Uint8Array, limits: ResultLimits): KvAnswer | number {
   if (isPlainPut(encoded)) return 0;
   let item: KvItem;
@@ -21,7 +27,7 @@ export function assessWrite(kv: Kv, encoded: Uint8Array, limits: ResultLimits): 
     item = decodeKvItem(encoded);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    // Every replica would stop at this entry, and again at every start.
+    // Every replica would crash on this entry, and again on every restart.
     return invalid(`the request is malformed: ${error.message}`);
   }
   if (item.kind === 'auth') {

@@ -1,8 +1,9 @@
 import type { HistoryLimits } from '../../../model/kv.ts';
 
 /**
- * How much history a cluster keeps from the first request of a client of etcd on. With etcd's own settings it keeps all until somebody compacts, and is
- * full one day. An hour is longer than clients are cut off and want to resume their watches; the bytes bound memory and snapshots under many writes:
- * a watch that resumes has missed 100,000 writes of 256 bytes at most.
+ * The amount of history that a cluster keeps, starting with the first request from an etcd client. By default, etcd
+ * keeps all history until it is compacted, and eventually fills up. An hour covers the time for which clients are
+ * typically disconnected before they resume their watches. The byte limit bounds memory use and snapshot size under
+ * heavy write load, and lets a watch resume after missing up to 100,000 writes of 256 bytes.
  */
 export const HISTORY: HistoryLimits = { revisions: 1_000_000, ageMs: 3_600_000, bytes: 32 * 1024 * 1024 };

@@ -1,6 +1,7 @@
 /**
- * Requests to the key-value store that another node must serve: sent to it over the link between nodes, those of a turn together. A write that
- * gets no answer has an unknown outcome and is never sent again by this node; a client that has a session may repeat it.
+ * Forwards the key-value requests that another node must serve over the peer link, batching the requests of each turn.
+ * A write that gets no response has an unknown outcome, and this node never resends it. A client with a session may
+ * retry it.
  */
 import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -14,9 +15,9 @@ import { FIRST_PULLING_ID, PulledAnswers } from './large-answers.ts';
 import { Pace } from './pace.ts';
 import { committedWithoutResult, OLD_TOO_LARGE, type OpenRequest, type PendingRequests } from './pending-requests.ts';
 
-/** A leader that does not answer for so long has not got the request, or does not lead any more. */
+/** A leader that does not respond within this time has either not received the request or lost its leadership. */
 const SILENT_MS = 3_000;
-/** A former leader may still answer for so long, with what it had committed. */
+/** For this long, a former leader may still send responses for what it had committed. */
 const LAST_ANSWER_MS = 250;
 const FRAME_BYTES = 512 * 1024;
 const TOO_LARGE_FOR_OLD_LEADER = 'its response is too large for a leader of version 0.2.0 or older to forward';
@@ -30,15 +31,18 @@ interface Sent {
 export class KvForwarding {
   readonly #context: ClusterContext;
   readonly #pending: PendingRequests;
-  /** Begins at random, so that an answer to an earlier run of this node is not taken for one to this run. */
+  /**
+   * The IDs start at a random value, so that a response to an earlier run of this node is not mistaken for a response
+   * to this run.
+   */
   #nextId: number | undefined;
   readonly #sent: InFlightMap<number, Sent> = new InFlightMap();
   readonly #gathered: Map<string, { to: MemberId; hops: number; asks: ForwardedRequest[]; bytes: number }> = new Map();
   readonly #pulled: PulledAnswers;
   readonly #pace: Pace = new Pace();
-  /** Messages with requests, less those with answers. */
+  /** The number of request messages sent, minus the number of response messages received. */
   #underWay = 0;
-  /** The earliest deadline of all requests, or earlier. */
+  /** A lower bound on the earliest deadline of all requests. */
   #dueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   count = 0;
 
@@ -57,7 +61,7 @@ export class KvForwarding {
     const id = this.#nextId ?? FIRST_PULLING_ID + Math.floor(this.#context.random.next() * 2 ** 31) * 2 ** 20;
     this.#nextId = id + 1;
     this.count += 1;
-    // Not later than the caller waits.
+    // Do not wait longer than the caller does.
     const deadline = Math.min(now + SILENT_MS, Math.max(request.deadline, now + LAST_ANSWER_MS));
     this.#sent.set(id, { request, to, deadline });
     this.#dueAt = Math.min(this.#dueAt, deadline);
@@ -71,7 +75,7 @@ export class KvForwarding {
     this.#context.router.send(to, { kind: 'kvRequests', hops: frame.hops + 1, asks: frame.asks }, effects);
   }
 
-  /** The end of a turn. */
+  /** Sends the batched requests at the end of a turn. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#gathered.size === 0 || now < this.#pace.next(this.#underWay)) return;
     this.#pace.onSent(now);
@@ -109,13 +113,13 @@ export class KvForwarding {
     const done = (answer: CarriedAnswer | undefined, at: MonotonicMs): void => {
       if (answer !== undefined) this.#pending.answer(request.asker, answer);
       else if (request.request.kind !== 'item') this.#pending.retry(request, at);
-      // Refusals are small and never announced, so the write was committed.
+      // Refusals are small and never announced, so the write must have been committed.
       else this.#pending.answer(request.asker, committedWithoutResult('its response was lost between nodes'));
     };
     this.#pulled.add(from, { id, size, done }, now, effects);
   }
 
-  /** That member cannot be reached, or does not lead any more. */
+  /** Called when the member is unreachable or has lost its leadership. */
   onLost(to: MemberId, now: MonotonicMs): void {
     for (const sent of this.#sent.values()) {
       if (sent.to !== to) continue;

@@ -1,7 +1,8 @@
 /**
- * Writes to the key-value store on the leader: those of one turn become one entry of the log, and each is answered when that entry is applied here.
- * A request ends as committed, refused before it was appended, or unknown (raft.md 6.3; I-22). Writes with large results wait until those before
- * them are applied, so that the results that one turn builds stay within the limits.
+ * Proposes key-value writes on the leader. The writes of one turn become one log entry, and each gets its response when
+ * that entry is applied on this node. A request is either committed, rejected before it was appended, or has an unknown
+ * outcome (raft.md 6.3; I-22). Writes with large results wait until earlier ones are applied, so that the results of
+ * one turn stay within the limits.
  */
 import { InFlightMap } from '../../../base/in-flight-map.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -22,7 +23,7 @@ import { Pace } from './pace.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 import { beyondQuota } from './quota.ts';
 
-/** The requests of one entry together, unless a single one is larger. */
+/** The maximum total size of the requests in one entry, unless a single request is larger. */
 const BATCH_BYTES = 512 * 1024;
 
 interface Batch {
@@ -38,13 +39,13 @@ export class KvProposals {
   readonly #pace: Pace = new Pace();
   readonly limits: ResultLimits;
   #gathered: OpenRequest[] = [];
-  /** The share of the first gathered request, if it had to wait for those before it; else 0. */
+  /** The share of the first gathered request if it had to wait for earlier ones, and 0 otherwise. */
   #waitingShare = 0;
   #hasStoreRequests = false;
-  /** Proposed and not applied yet, by log index. */
+  /** The batches that were proposed but not yet applied, by log index. */
   readonly #proposed: InFlightMap<LogIndex, Batch> = new InFlightMap();
   readonly #indexOf: Map<RequestId, LogIndex> = new Map();
-  /** Set while Raft is given a proposal: it may refuse it within that call. */
+  /** Set while a proposal is being passed to Raft, which may reject it during that call. */
   #taking: { readonly requestId: RequestId; readonly requests: readonly OpenRequest[] } | undefined;
   batches = 0;
   items = 0;
@@ -55,13 +56,13 @@ export class KvProposals {
     this.limits = new ResultLimits(context.config.resultKeysMax);
   }
 
-  /** When {@link flush} is wanted. */
+  /** Returns the time at which {@link flush} should be called. */
   nextDeadline(): MonotonicMs {
     const mustWait = this.#waitingShare > 0 && !fitsBeside(this.#proposedShare(), this.#waitingShare);
     return this.#gathered.length === 0 || mustWait ? Number.POSITIVE_INFINITY : this.#pace.next(this.#proposed.size);
   }
 
-  /** Results are built only for entries that this node proposed in its present run. */
+  /** Results are built only for entries that this node proposed in its current run. */
   wantedResults({ index, term }: Entry): WantedResults {
     return this.#proposed.get(index)?.term === term ? this.limits : 'none';
   }
@@ -71,7 +72,7 @@ export class KvProposals {
     this.#hasStoreRequests ||= isOfStore(request.request);
   }
 
-  /** The end of a turn. */
+  /** Proposes the gathered requests at the end of a turn. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (now < this.nextDeadline()) return;
     this.#pace.onSent(now);
@@ -87,7 +88,7 @@ export class KvProposals {
     }
   }
 
-  /** Takes the gathered requests that may be proposed now, in their order, and refuses those beyond the limits. */
+  /** Takes the gathered requests that may be proposed now, in order, and rejects those that exceed the limits. */
   #admit(): { readonly admitted: OpenRequest[]; readonly shares: ReadonlyMap<OpenRequest, number> } {
     const { kv } = this.#context.ownMember.replica.state;
     const admitted: OpenRequest[] = [];
@@ -123,13 +124,13 @@ export class KvProposals {
     const { config, ownMember } = this.#context;
     const refusals = beyondQuota(ownMember.replica.state.kv, requests, config.quotaBytes);
     if (refusals.length === 0) return requests;
-    // Not as the store itself refuses: that would say that no earlier attempt of a session took effect.
+    // Do not use the store's own refusal, which would imply that no earlier attempt in the session took effect.
     const reason = `keys and values have reached the quota of ${config.quotaBytes} bytes: delete some keys`;
     for (const { asker } of refusals) this.#pending.answer(asker, refused('STORAGE_FULL', reason));
     return requests.filter((request) => !refusals.includes(request));
   }
 
-  /** True when the reply was to a proposal of this part. */
+  /** Returns true if the reply belongs to one of this component's proposals. */
   onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs): boolean {
     const taking = this.#taking?.requestId === requestId ? this.#taking.requests : undefined;
     if (taking !== undefined) {
@@ -140,13 +141,13 @@ export class KvProposals {
     const index = this.#indexOf.get(requestId);
     if (index === undefined) return false;
     this.#indexOf.delete(requestId);
-    // A committed entry is answered when it is applied, in this step or a later one.
+    // A committed entry gets its response when it is applied, in this step or a later one.
     if (outcome.kind !== 'committed')
       this.#giveUp(index, outcome.kind === 'unknown' ? outcome.reason : 'leadership was lost');
     return true;
   }
 
-  /** Returns the requests that were carried out. */
+  /** Responds to the entry's requests, and returns those that were executed. */
   onApplied({ index, term }: Entry, replies: readonly KvReply[]): readonly OpenRequest[] {
     const batch = this.#proposed.get(index);
     if (batch === undefined) return [];
@@ -162,20 +163,26 @@ export class KvProposals {
     return batch.term === term ? batch.requests : [];
   }
 
-  /** A snapshot has replaced the state through `index`. It holds the results of those entries, and no replies. */
+  /**
+   * Called when a snapshot has replaced the state through `index`. The snapshot reflects the effects of those entries,
+   * but does not contain their replies.
+   */
   onSnapshot(index: LogIndex): void {
     for (const [at] of this.#proposed.entries())
       if (at <= index) this.#giveUp(at, 'a snapshot has replaced the log entry of this request');
   }
 
-  /** This node has left the cluster. */
+  /** Fails all requests when this node leaves the cluster. */
   end(reason: string): void {
     for (const { asker } of this.#gathered.splice(0)) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
     for (const [index] of this.#proposed.entries()) this.#giveUp(index, reason);
     this.#indexOf.clear();
   }
 
-  /** Requests of clients of etcd may only be written when all members read them. The first one begins the history. */
+  /**
+   * Enables requests from etcd clients, which may be written to the log only if all members can read them. The first
+   * such request starts the history.
+   */
   #openStore(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#hasStoreRequests = false;
     const { features, replica } = this.#context.ownMember;

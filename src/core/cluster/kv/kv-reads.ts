@@ -1,6 +1,7 @@
 /**
- * Linearizable reads on a member of the Raft group: those of a turn share one read index (raft.md 7.1) and are served from the state of this node
- * once it is applied that far. With lease reads a leader serves at once while its lease runs (7.2).
+ * Serves linearizable reads on a member of the Raft group. The reads of one turn share a read index (raft.md 7.1), and
+ * are served from this node's state once it has applied that index. With lease reads, a leader serves them immediately
+ * while its lease is valid (7.2).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, RequestId } from '../../../model/ids.ts';
@@ -14,7 +15,10 @@ import type { LeaseClock } from './lease-clock.ts';
 import { Pace } from './pace.ts';
 import { type OpenRequest, type PendingRequests, refused } from './pending-requests.ts';
 
-/** Once the results of a turn reach this fraction of the limits, further reads wait for the next turn, by when those results have been sent. */
+/**
+ * Once the results of a turn reach this fraction of the limits, further reads wait for the next turn, by which time
+ * those results have been sent.
+ */
 const TURN_LOAD_MAX = 1 / 8;
 
 export class KvReads {
@@ -24,12 +28,12 @@ export class KvReads {
   readonly #pace: Pace = new Pace();
   readonly #limits: ResultLimits;
   #gathered: OpenRequest[] = [];
-  /** Reads that may be served, and wait for the next turn. */
+  /** The reads that are ready to be served, but were deferred to the next turn. */
   #deferred: OpenRequest[] = [];
   readonly #asked: Map<RequestId, readonly OpenRequest[]> = new Map();
-  /** The read index is known, and the state is not applied that far yet. */
+  /** The reads whose read index is known but has not been applied yet. */
   #confirmed: { readonly index: LogIndex; readonly requests: readonly OpenRequest[] }[] = [];
-  /** The earliest deadline of all reads, or earlier. */
+  /** A lower bound on the earliest deadline of all reads. */
   #dueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   readonly counts = { quorum: 0, lease: 0, stale: 0 };
 
@@ -49,13 +53,13 @@ export class KvReads {
     return this.#gathered.length === 0 ? this.#dueAt : Math.min(this.#dueAt, this.#pace.next(this.#asked.size));
   }
 
-  /** The start of a turn. */
+  /** Serves the deferred reads at the start of a turn. */
   beginTurn(now: MonotonicMs): void {
     this.#limits.reset();
     if (this.#deferred.length > 0) for (const request of this.#deferred.splice(0)) this.#serve(request, now);
   }
 
-  /** Refuses reads that a leader or a quorum did not confirm in time. */
+  /** Rejects the reads that a leader or quorum did not confirm in time. */
   tick(now: MonotonicMs): void {
     if (now < this.#dueAt) return;
     this.#dueAt = Number.POSITIVE_INFINITY;
@@ -79,13 +83,13 @@ export class KvReads {
     });
   }
 
-  /** From the state as it is here now, without asking a leader. */
+  /** Serves a read from this node's current state, without contacting a leader. */
   serveStale(request: OpenRequest, now: MonotonicMs): void {
     this.counts.stale += 1;
     this.#serve(request, now);
   }
 
-  /** The end of a turn. */
+  /** Requests a read index for the gathered reads, or serves them under the lease, at the end of a turn. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#gathered.length === 0 || now < this.#pace.next(this.#asked.size)) return;
     this.#pace.onSent(now);
@@ -147,7 +151,10 @@ export class KvReads {
     this.#confirmed = [];
   }
 
-  /** No other node can lead at `now`, and this one has applied every entry that a client may know of. */
+  /**
+   * Returns true if no other node can be the leader at `now`, and this node has applied every entry that a client may
+   * have observed.
+   */
   #isCurrent(now: MonotonicMs): boolean {
     const { raft, state } = this.#context.ownMember.replica;
     return raft !== undefined && now < raft.leaderLeaseUntil && state.appliedIndex >= raft.commitIndex;
@@ -178,7 +185,7 @@ export class KvReads {
   }
 }
 
-/** For a forwarded read the node that it came from keeps the time. */
+/** A forwarded read has no deadline here, because the node that forwarded it enforces the timeout. */
 function dueOf({ asker, deadline }: OpenRequest): MonotonicMs {
   return asker.kind === 'peer' ? Number.POSITIVE_INFINITY : deadline;
 }

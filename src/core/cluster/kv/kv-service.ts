@@ -1,7 +1,8 @@
 /**
- * Requests to the key-value store. A leader writes them to the log, and every member of the Raft group serves reads itself. Other requests are
- * forwarded to the leader, or to a voter that may know it: two hops at most (raft.md 6.5). A request that finds no leader is held until there is
- * one, as long as it is certainly in no log.
+ * Handles requests to the key-value store. The leader appends writes to the log, and every member of the Raft group
+ * serves reads itself. Other requests are forwarded to the leader, or to a voter that may know the leader, in at most
+ * two hops (raft.md 6.5). A request that finds no leader is held until there is one, provided that it is certainly not
+ * in any log.
  */
 import { InvariantError } from '../../../base/assert.ts';
 import { FunkError } from '../../../base/errors.ts';
@@ -40,15 +41,15 @@ import {
 } from './pending-requests.ts';
 import { type CarriedStoreRequest, carriedStoreRequest } from './store-requests.ts';
 
-/** Beyond it a request is refused as BUSY (raft.md 6.3). */
+/** Beyond this many pending requests, new ones are rejected as BUSY (raft.md 6.3). */
 const WAITING_MAX = 5_000;
-/** How long a request waits for a leader unless the settings say: longer than two elections. */
+/** The default time that a request waits for a leader, which is longer than two elections. */
 const PATIENCE_MS = 4_000;
-/** The same for a request that another node forwarded: that node tries again, until its own time is up. */
+/** How long a forwarded request waits for a leader. The forwarding node retries until its own timeout expires. */
 const FORWARDED_PATIENCE_MS = 500;
-/** A request that was forwarded so often is not forwarded again. */
+/** A request that has been forwarded this many times is not forwarded again. */
 const HOPS_MAX = 2;
-/** A session ends after so long without a request. */
+/** A session expires after this long without a request. */
 const SESSION_IDLE_MS = 3_600_000;
 const SESSION_SWEEP_MS = 30_000;
 
@@ -61,7 +62,7 @@ export class KvService {
   readonly #reads: KvReads;
   readonly #forwarding: KvForwarding;
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** As of the last turn. */
+  /** The leader as of the last turn. */
   #leader: MemberId | undefined;
 
   constructor(context: ClusterContext) {
@@ -92,12 +93,12 @@ export class KvService {
     };
   }
 
-  /** The most keys in one result. */
+  /** The maximum number of keys in one result. */
   get keysMax(): number {
     return this.#proposals.limits.keysMax;
   }
 
-  /** The start of a turn: the results of the last turn have been sent. */
+  /** Called at the start of a turn, when the results of the previous turn have been sent. */
   beginTurn(now: MonotonicMs): void {
     this.#proposals.limits.reset();
     this.#reads.beginTurn(now);
@@ -128,7 +129,7 @@ export class KvService {
     }
   }
 
-  /** Of clients of etcd. */
+  /** Handles requests from etcd clients. */
   onStoreRequests(requests: readonly StoreCall[], now: MonotonicMs, effects: ClusterEffect[]): void {
     for (const { requestId, request } of requests) {
       if (request.kind === 'hash') {
@@ -148,7 +149,7 @@ export class KvService {
     }
   }
 
-  /** As the first write of a client of etcd does. */
+  /** Starts keeping history, as the first write from an etcd client does. */
   beginHistory(now: MonotonicMs, effects: ClusterEffect[]): void {
     const request: CarriedRequest = { kind: 'item', item: encodeKvItem({ kind: 'keepHistory', limits: HISTORY }) };
     this.#take({ kind: 'nobody' }, request, { hops: 0, until: now + this.#patienceMs }, now, effects);
@@ -169,7 +170,7 @@ export class KvService {
     return { kind: 'store', revision: kv.revision, result: { kind: 'hash', hash, compacted: kv.compacted } };
   }
 
-  /** `role`: what the certificate of the sender is for; undefined without TLS. */
+  /** Handles a message from a peer. `role` is the role in the sender's certificate, or undefined without TLS. */
   onPeerMessage(
     { from, role }: { readonly from: MemberId; readonly role: NodeKind | undefined },
     message: KvMessage,
@@ -193,7 +194,7 @@ export class KvService {
     this.#forwarding.onLost(peer, now);
   }
 
-  /** True when the reply was to a request of this part. */
+  /** Returns true if the reply belongs to one of this component's requests. */
   onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs): boolean {
     return this.#proposals.onRaftReply(requestId, outcome, now) || this.#reads.onRaftReply(requestId, outcome, now);
   }
@@ -212,7 +213,7 @@ export class KvService {
     this.#reads.onApplied(index, now);
   }
 
-  /** Before Raft acts in a turn: gives it the requests that the turn has gathered. */
+  /** Passes the requests gathered in this turn to Raft. It is called before Raft acts. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#watchLeader(now);
     this.#forwarding.tick(now, effects);
@@ -226,12 +227,12 @@ export class KvService {
     this.#forwarding.flush(now, effects);
   }
 
-  /** After Raft has acted: sends the answers. */
+  /** Sends the responses. It is called after Raft has acted. */
   flushAnswers(effects: ClusterEffect[]): void {
     this.#pending.flush(effects);
   }
 
-  /** This node has left the cluster. */
+  /** Fails all requests when this node leaves the cluster. */
   end(reason: string, effects: ClusterEffect[]): void {
     this.#proposals.end(reason);
     this.#reads.end(reason);
@@ -261,7 +262,7 @@ export class KvService {
     if (!this.#dispatch(open, now, effects)) this.#pending.hold(open, now);
   }
 
-  /** Passes a request to the part or the node that can carry it out; false when none is known now. */
+  /** Passes a request to the component or node that can execute it. Returns false if none is currently known. */
   #dispatch(open: OpenRequest, now: MonotonicMs, effects: ClusterEffect[]): boolean {
     const { self, replica, features } = this.#context.ownMember;
     const { request } = open;
@@ -270,7 +271,7 @@ export class KvService {
       return true;
     }
     if (replica.state.hasRemoved(self) && !concernsUsers(request)) {
-      // A node that forwarded the request tries another voter.
+      // NO_LEADER makes a forwarding node try another voter.
       const code = open.asker.kind === 'peer' ? 'NO_LEADER' : 'NOT_A_MEMBER';
       this.#pending.answer(open.asker, refused(code, NODE_REMOVED));
       return true;
@@ -303,7 +304,10 @@ export class KvService {
     return true;
   }
 
-  /** For a node outside the group: the leader if it is known, else any voter. None before this node has a cluster: nobody would answer. */
+  /**
+   * Returns the forwarding target for a node outside the Raft group, which is the leader if it is known, and otherwise
+   * any voter. There is no target until this node has a cluster, because no node would respond.
+   */
   #outsideTarget({ request, deadline, isRetried }: OpenRequest, now: MonotonicMs): MemberId | undefined {
     const { peers, random, ownMember } = this.#context;
     const { self, replica } = ownMember;
@@ -311,7 +315,8 @@ export class KvService {
     const { leader } = replica.knownLeader(self, now);
     const peer = leader === undefined ? undefined : peers.peer(leader);
     if (peer?.isAlive === true && peer.clusterId === replica.clusterId) return peer.member;
-    // A write without an answer is unknown: near its deadline it is better refused, for it is certainly in no log.
+    // A write without a response has an unknown outcome. Close to its deadline, it is better to reject it while it is
+    // certainly not in any log.
     if (isRetried === true && request.kind === 'item' && deadline - now < 2 * FORWARDED_PATIENCE_MS) return undefined;
     const { known, possible } = peers.votersOf(replica.clusterId, replica.state.configuration.voters);
     const pool = known.length > 0 ? known : possible;
@@ -335,7 +340,10 @@ export class KvService {
     this.#sweepAt = replica.isLeader ? now + SESSION_SWEEP_MS : Number.POSITIVE_INFINITY;
   }
 
-  /** By an entry of the log, so that all replicas end the same sessions at the same index (raft.md 6.4). */
+  /**
+   * Expires idle sessions through a log entry, so that all replicas expire the same sessions at the same index (raft.md
+   * 6.4).
+   */
   #sweepSessions(now: MonotonicMs): void {
     if (now < this.#sweepAt) return;
     this.#sweepAt = now + SESSION_SWEEP_MS;
@@ -353,8 +361,9 @@ export class KvService {
 }
 
 /**
- * The request in the form in which nodes and the log carry it; or why it is invalid. A request that no replica could read must never reach the log:
- * each would stop at it, and again at every start.
+ * Converts a request to the form that is forwarded and written to the log, or returns the reason why it is invalid. A
+ * request that replicas cannot decode must never reach the log, because each of them would crash on it, and again on
+ * every restart.
  */
 function readRequest(request: KvRequest): CarriedRequest | string {
   try {

@@ -1,6 +1,7 @@
 /**
- * Watches of clients at this node's copy of the keys and values. The store gives each what it applies (`core/kv/watchers.ts`); here the outcomes of a turn
- * leave together, and watches that are behind read the history in short steps, with other work between them.
+ * Manages client watches on this node's copy of the store. The store passes each applied change to the watches
+ * (`core/kv/watchers.ts`). This class emits the output of each turn as one batch, and lets lagging watches read the
+ * history in short steps that are interleaved with other work.
  */
 import { unreachable } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -11,18 +12,21 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect, WatchChange } from '../messages.ts';
 import { NODE_REMOVED } from './pending-requests.ts';
 
-/** Events that a step looks at: about half a millisecond. */
+/** The number of events that one step processes, which takes about half a millisecond. */
 const STEP_EVENTS = 1_000;
-/** Between two steps, so that they take no more than a part of the time. */
+/** The pause between steps, which limits their share of the CPU time. */
 const REST_MS = 1;
-/** Members of an older version hold the history back. */
+/** Starting the history is retried at this interval, because members that run an older version can block it. */
 const HISTORY_RETRY_MS = 1_000;
 
 export class KvWatches {
   readonly #context: ClusterContext;
   #stepAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #historyAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** Somebody has opened a watch: then a node that would do without the agreed state needs it. */
+  /**
+   * Whether a watch has ever been opened. If so, even a node that would otherwise not need the replicated state must
+   * follow it.
+   */
   wasAsked = false;
 
   constructor(context: ClusterContext) {
@@ -60,7 +64,7 @@ export class KvWatches {
     if (!wasBehind) this.#stepAt = now;
   }
 
-  /** The end of a turn. */
+  /** Called at the end of a turn. */
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
     const watchers = this.#watchers;
     const { replica, self } = this.#context.ownMember;
@@ -73,18 +77,21 @@ export class KvWatches {
     this.#flush(effects);
   }
 
-  /** The watch has all events up to this revision; undefined if there is no such watch. */
+  /** Returns the revision up to which the watch has received all events, or undefined if the watch does not exist. */
   progressOf(watch: WatchId): Revision | undefined {
     return this.#watchers.progressOf(watch);
   }
 
-  /** This node has left the cluster. */
+  /** Ends all watches when this node leaves the cluster. */
   end(reason: string, effects: ClusterEffect[]): void {
     this.#watchers.end(reason);
     this.#flush(effects);
   }
 
-  /** Without it a watch that was paused or cut off could not go on. A cluster without keys stays so: it may still join another one. */
+  /**
+   * Starts keeping history, without which a paused or disconnected watch could not resume. A cluster without keys is
+   * left untouched, so that it can still join another cluster.
+   */
   #beginHistory(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { kv, replica } = this.#context.ownMember;
     if (replica.state.kv.keepsHistory || replica.state.kv.isUntouched) return;

@@ -1,6 +1,7 @@
 /**
- * Transfers answers that are too large for one frame between nodes. The node that has the answer announces it with an empty part and keeps it. The node
- * that forwarded the request then pulls it part by part, so a transfer never fills the link, which also carries Raft, and a lost part is pulled again.
+ * Transfers responses that are too large for one frame between nodes. The node that has the response announces it with
+ * an empty part, and keeps it. The node that forwarded the request then pulls it part by part. A transfer therefore
+ * never saturates the link, which also carries Raft, and a lost part is simply pulled again.
  */
 import { ByteReader, EMPTY_BYTES } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
@@ -12,19 +13,22 @@ import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 
-/** A request with an ID from here on comes from a node that can pull its answer. Version 0.2.0 chooses lower IDs. */
+/**
+ * A request with an ID at or above this value comes from a node that can pull its response. Version 0.2.0 uses lower
+ * IDs.
+ */
 export const FIRST_PULLING_ID: number = 2 ** 52;
 const PART_BYTES = 512 * 1024;
-/** A node keeps at most this much for other nodes to pull, or a single answer. */
+/** The maximum number of bytes that a node keeps for other nodes to pull, unless a single response is larger. */
 const KEPT_BYTES_MAX: number = KV_BYTES_MAX;
-/** No answer is larger than the store with its history. */
+/** No response is larger than the store including its history. */
 const ANSWER_BYTES_MAX: number = 2 * KV_BYTES_MAX;
-/** Answers that are pulled from one node at the same time. */
+/** The maximum number of responses that are pulled from one node concurrently. */
 const PULLS_MAX = 4;
 const PULL_AGAIN_MS = 500;
 /** The receiver gives up after this time without progress, and the sender after twice as long. */
 const STALLED_MS = 3_000;
-/** The sender drops an answer at this age even while the receiver pulls others. */
+/** The sender drops a response at this age, even if the receiver is still pulling others. */
 const KEPT_MS_MAX = 120_000;
 
 type Part = Extract<PeerMessage, { kind: 'kvAnswerPart' }>;
@@ -40,7 +44,7 @@ export class KeptAnswers {
   readonly #context: ClusterContext;
   readonly #peers: Map<MemberId, KeptForPeer> = new Map();
   #bytes = 0;
-  /** The time of the present turn. */
+  /** The time of the current turn. */
   #now: MonotonicMs = 0;
   #sweepAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
@@ -56,7 +60,7 @@ export class KeptAnswers {
     return (this.#peers.get(peer)?.answers.size ?? 0) > 0;
   }
 
-  /** Keeps an encoded answer and announces it. Returns false if there is no space for it. */
+  /** Stores an encoded response and announces it. Returns false if there is no space for it. */
   offer(to: MemberId, id: number, bytes: Uint8Array, effects: ClusterEffect[]): boolean {
     const now = this.#now;
     if (this.#bytes > 0 && this.#bytes + bytes.length > KEPT_BYTES_MAX) return false;
@@ -136,7 +140,7 @@ export class PulledAnswers {
     return next;
   }
 
-  /** Starts to pull an answer that was announced. */
+  /** Starts pulling a response that was announced. */
   add(from: MemberId, transfer: Transfer, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (transfer.size === 0 || transfer.size > ANSWER_BYTES_MAX) return transfer.done(undefined, now);
     const transfers: TransfersFromPeer = this.#peers.get(from) ?? { waiting: [], active: new Map(), progressAt: now };

@@ -1,9 +1,11 @@
 /**
- * Counts the time of leases, on the leader alone. A lease ends by an entry of the log, when its holder was silent for its whole time.
+ * Tracks the remaining time of leases, on the leader only. A lease expires through a log entry once its holder has not
+ * renewed it for its whole TTL.
  *
- * A lease never ends early: time in which this process did not run is not counted, for its holder may have renewed in vain. A new leader gives each lease
- * what was left when that was last written down, which is more than is left, and the time of an election on top. What is left is written down once a
- * minute for leases that are not renewed; renewing such a lease writes down that it has its whole time again, before the holder is told.
+ * A lease never expires early. Time during which this process was not running does not count, because the holder may
+ * have tried to renew the lease in vain. A new leader gives each lease the remaining time from its last checkpoint,
+ * which is more than actually remains, plus the duration of an election. Leases that are not renewed are checkpointed
+ * once a minute. When such a lease is renewed, its full TTL is checkpointed before the holder gets the response.
  */
 import { DeadlineHeap } from '../../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -18,29 +20,35 @@ import type { ClusterContext } from '../context.ts';
 import type { KvProposals } from './kv-proposals.ts';
 import type { OpenRequest, PendingRequests } from './pending-requests.ts';
 
-/** Leases that end at once, in a step of this length: about 1,000 a second, so that their ends do not hold up other requests. */
+/**
+ * The maximum number of leases that expire in one step of `STEP_MS`. This allows about 1,000 per second, so that
+ * expirations do not delay other requests.
+ */
 const ENDS_AT_ONCE = 100;
 const STEP_MS = 100;
-/** While there are leases this node looks at the clock so often. */
+/** The interval at which this node reads the clock while there are leases. */
 const LOOK_MS = 500;
-/** What passes between two looks beyond this is time in which this process did not run. */
+/** Any time beyond this between two clock readings counts as time during which this process was not running. */
 const GAP_MS = 1_000;
 const CHECKPOINT_MS = 60_000;
-/** A renewal that came in time may wait so long for the confirmation that this node leads. */
+/** How long a renewal that arrived in time may wait for confirmation that this node is the leader. */
 const CONFIRMATION_MS = 1_000;
-/** An entry that ends a lease may be refused: after so long it is written again. */
+/** The entry that revokes a lease may be rejected, so it is proposed again after this delay. */
 const REPEAT_MS = 2_000;
-/** etcd grants no less than one and a half elections, in whole seconds: with its defaults 2 s, for which clients are made. */
+/**
+ * etcd's minimum TTL is one and a half election timeouts, rounded up to whole seconds. With its defaults that is 2 s,
+ * which clients expect.
+ */
 const ELECTIONS_MIN = 1.5;
 const SECONDS_MIN = 2;
 
 interface HeldLease {
   readonly ttlMs: number;
-  /** By the time that is counted here. */
+  /** The expiry time on this class's clock, which excludes skipped time. */
   endsAt: number;
-  /** What was left when that was last written down. */
+  /** The remaining time at the last checkpoint. */
   writtenMs: number;
-  /** When a renewal came that is not confirmed yet. */
+  /** The arrival time of a renewal that has not been confirmed yet. */
   askedAt: number;
   isEnding: boolean;
 }
@@ -49,14 +57,14 @@ export class LeaseClock {
   readonly #context: ClusterContext;
   readonly #pending: PendingRequests;
   readonly #proposals: KvProposals;
-  /** The term in which this node counts; undefined while it does not lead. */
+  /** The term in which this node tracks leases, or undefined while it is not the leader. */
   #term: Term | undefined;
   readonly #held: Map<LeaseId, HeldLease> = new Map();
-  /** When to look at each lease next: at its end, or to write down what is left. */
+  /** The time at which each lease is next checked, either to expire it or to checkpoint it. */
   readonly #looks: DeadlineHeap<LeaseId> = new DeadlineHeap();
   #seenAt: MonotonicMs = 0;
   #skippedMs = 0;
-  /** Too many leases have ended: the next ones do from then on. */
+  /** The time at which expirations resume after the limit for one step was reached. */
   #resumesAt = 0;
 
   constructor(context: ClusterContext, pending: PendingRequests, proposals: KvProposals) {
@@ -71,7 +79,7 @@ export class LeaseClock {
     return Math.min(next, this.#seenAt + LOOK_MS);
   }
 
-  /** In each turn. */
+  /** Called in every turn. */
   flush(now: MonotonicMs): void {
     const { raft, state, yieldsTo } = this.#context.ownMember.replica;
     const leads = raft?.isReady === true && state.appliedTerm === raft.term && yieldsTo === undefined;
@@ -80,12 +88,12 @@ export class LeaseClock {
     if (this.#held.size > 0) this.#look(this.#time(now), raft.term);
   }
 
-  /** A request of this leader was carried out. */
+  /** Called when a request that this leader proposed has been applied. */
   onApplied(item: Uint8Array, now: MonotonicMs): void {
     if (this.#term === undefined || !isLeaseItem(item)) return;
     const applied = decodeKvItem(item);
     if (applied.kind === 'grantLease') {
-      // A second grant of the same ID was refused: the first one keeps its time.
+      // A second grant of the same ID was rejected, so the first lease keeps its time.
       if (this.#held.has(applied.id)) return;
       const ttlMs = applied.ttlSeconds * 1_000;
       this.#hold(applied.id, { ttlMs, leftMs: ttlMs, writtenMs: ttlMs }, this.#time(now));
@@ -100,13 +108,13 @@ export class LeaseClock {
     }
   }
 
-  /** A question has come, and waits for the confirmation that this node leads. */
+  /** Records the arrival of a request, which then waits for confirmation that this node is the leader. */
   onAsked(question: LeaseQuestion, now: MonotonicMs): void {
     const lease = question.kind === 'renewLease' ? this.#held.get(question.id) : undefined;
     if (lease !== undefined) lease.askedAt = this.#time(now);
   }
 
-  /** No other node led when the question came. */
+  /** Responds to a request once it is confirmed that no other node was the leader when the request arrived. */
   answer(open: OpenRequest, question: LeaseQuestion, now: MonotonicMs): void {
     const { raft, state } = this.#context.ownMember.replica;
     if (this.#term === undefined || raft?.term !== this.#term || raft.role !== 'leader')
@@ -129,7 +137,7 @@ export class LeaseClock {
       this.#answer(open, { kind: 'lease', id, ttlSeconds, remainingSeconds, keys });
       return;
     }
-    // Its end is in the log: the answer is known when that is applied.
+    // The lease's revocation is already in the log, so the result is known only once that entry is applied.
     if (lease.isEnding) return this.#pending.retry(open, now);
     lease.endsAt = time + lease.ttlMs;
     const renewed = { kind: 'lease', id, ttlSeconds, remainingSeconds: ttlSeconds, keys: [] } as const;
@@ -147,7 +155,7 @@ export class LeaseClock {
     this.#proposals.add({ ...open, asker: told, request: { kind: 'item', item } });
   }
 
-  /** Whole seconds that a lease lasts at least. */
+  /** The minimum TTL of a lease, in whole seconds. */
   get ttlMin(): number {
     return Math.max(SECONDS_MIN, Math.ceil((ELECTIONS_MIN * this.#electionMs) / 1_000));
   }
@@ -165,7 +173,7 @@ export class LeaseClock {
     const electionMs = this.#electionMs;
     for (const [at, { id, ttlSeconds, remainingMs }] of this.#context.ownMember.replica.state.kv.leases().entries()) {
       const times = { ttlMs: ttlSeconds * 1_000, leftMs: remainingMs + electionMs, writtenMs: remainingMs };
-      // The first looks are spread: those that follow are as well then.
+      // Stagger the first checks, which also staggers all later ones.
       this.#hold(id, times, time, (at * STEP_MS) % CHECKPOINT_MS);
     }
   }

@@ -1,15 +1,24 @@
 import type { MonotonicMs } from '../../../base/machine.ts';
 
-/** More under way at a time makes nothing faster: the nodes only work on more and smaller entries and messages. */
+/**
+ * More in-flight messages would not increase throughput. The nodes would only process more and smaller entries and
+ * messages.
+ */
 const UNDER_WAY_MAX = 2;
-/** Where an answer takes longer, no request waits longer than this for those before it. */
+/** The maximum time that a request is held back for earlier ones when responses are slow. */
 const HOLD_MS = 5;
 
-/** Gathers requests while those before them are under way, so that a busy node sends few and full messages. A node that is idle sends at once. */
+/**
+ * Batches requests while earlier ones are in flight, so that a busy node sends fewer, fuller messages. An idle node
+ * sends immediately.
+ */
 export class Pace {
   #lastAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
-  /** When the next requests may leave while so many messages with earlier ones are not answered. */
+  /**
+   * Returns the earliest time at which the next requests may be sent, given the number of earlier messages that await a
+   * response.
+   */
   next(underWay: number): MonotonicMs {
     return underWay < UNDER_WAY_MAX ? Number.NEGATIVE_INFINITY : this.#lastAt + HOLD_MS;
   }

@@ -1,4 +1,4 @@
-/** Requests to the key-value store that are not answered yet, and the answers of a turn, which are sent together. */
+/** Tracks the key-value requests that await a response, and batches the responses of each turn. */
 import { ByteWriter } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, RequestId } from '../../../model/ids.ts';
@@ -11,16 +11,19 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect, KvOutcome, StoreOutcome } from '../messages.ts';
 import { FIRST_PULLING_ID, KeptAnswers } from './large-answers.ts';
 
-/** Version 0.2.0 cannot pull an answer, so it must fit a frame. */
+/** Version 0.2.0 cannot pull a response, so the response must fit in one frame. */
 const OLD_ANSWER_BYTES_MAX: number = 4 * 1024 * 1024;
-/** What version 0.2.0 says about a larger answer, even if it is the answer to a committed write. */
+/** The message that version 0.2.0 sends for a larger response, even if it is the response to a committed write. */
 export const OLD_TOO_LARGE = 'the answer is too large to be sent between nodes: ask for a part of the range';
-/** Once a turn has sent this much to one node, that node pulls further answers, except small ones: a link drops what it cannot queue. */
+/**
+ * Once a turn has sent this much to one node, that node must pull all further responses except small ones, because a
+ * link drops what it cannot queue.
+ */
 const PUSHED_BYTES_MAX: number = 1024 * 1024;
 const SMALL_ANSWER_BYTES = 1_024;
-/** A frame is sent when it holds so much. */
+/** A frame is sent when it reaches this size. */
 const FRAME_BYTES = 256 * 1024;
-/** While requests wait for a leader, it is looked for in this interval. */
+/** The interval at which requests that are waiting for a leader are retried. */
 const LOOK_MS = 20;
 
 export const NODE_REMOVED = 'this node was removed from the cluster and no longer serves keys: use another node';
@@ -33,46 +36,46 @@ interface PeerAnswer extends ForwardedAnswer {
 
 export type Asker =
   | { readonly kind: 'local'; readonly requestId: RequestId }
-  /** A client of etcd. `done`: what it is told instead of the store's reply when the request was carried out. */
+  /** An etcd client. If `done` is set, it is returned instead of the store's reply when the request succeeds. */
   | { readonly kind: 'store'; readonly requestId: RequestId; readonly done?: StoreResult | undefined }
-  /** Another node, under the id that it gave the request. */
+  /** Another node, with the ID that it assigned to the request. */
   | {
       readonly kind: 'peer';
       readonly from: MemberId;
       readonly id: number;
       readonly done?: StoreOnlyResult;
-      /** Set if the request is a write, and which API it came through. */
+      /** The API through which the request arrived if it is a write, and undefined otherwise. */
       readonly write?: WriteKind | undefined;
-      /** It is told of users, and not what the store keeps of their passwords. */
+      /** Whether password hashes are removed from the users in the response. */
       readonly hidesPasswords?: boolean;
     }
-  /** A request of the leader itself. */
+  /** The leader itself, which needs no response. */
   | { readonly kind: 'nobody' };
 
-/** A request that was accepted and not answered yet. */
+/** A request that has been accepted and awaits a response. */
 export interface OpenRequest {
   readonly asker: Asker;
   readonly request: CarriedRequest;
-  /** How often it was forwarded before it came here. */
+  /** The number of times the request was forwarded before it reached this node. */
   readonly hops: number;
-  /** How long it may be tried. It is tried again only when it is certainly in no log. */
+  /** The time until which the request may be attempted. It is retried only if it is certainly not in any log. */
   readonly deadline: MonotonicMs;
-  /** It was tried once, in vain. */
+  /** Whether an earlier attempt has failed. */
   readonly isRetried?: boolean;
 }
 
 export class PendingRequests {
   readonly #context: ClusterContext;
-  /** Held until a leader is known. */
+  /** The requests that are held until a leader is known. */
   #held: OpenRequest[] = [];
-  /** When the held requests are to be tried again. */
+  /** The time at which the held requests are retried. */
   #retryAt: MonotonicMs = Number.POSITIVE_INFINITY;
   #local: KvOutcome[] = [];
   #store: StoreOutcome[] = [];
   readonly #peers: Map<MemberId, PeerAnswer[]> = new Map();
-  /** Large answers, until other nodes have pulled them. */
+  /** The large responses that other nodes have yet to pull. */
   readonly kept: KeptAnswers;
-  /** Requests that were accepted and not answered yet. */
+  /** The number of accepted requests that await a response. */
   open = 0;
   readonly counts = { refused: 0, unknown: 0 };
 
@@ -81,7 +84,7 @@ export class PendingRequests {
     this.kept = new KeptAnswers(context);
   }
 
-  /** Answers wait to be sent. */
+  /** Whether any responses are waiting to be sent. */
   get hasAnswers(): boolean {
     return this.#local.length > 0 || this.#store.length > 0 || this.#peers.size > 0;
   }
@@ -95,17 +98,17 @@ export class PendingRequests {
     this.#retryAt = Math.min(this.#retryAt, now + LOOK_MS);
   }
 
-  /** For a request that was tried and is certainly in no log. */
+  /** Holds a request for a retry. The earlier attempt must certainly not be in any log. */
   retry(request: OpenRequest, now: MonotonicMs): void {
     this.hold({ ...request, isRetried: true }, now);
   }
 
-  /** The leader has changed. */
+  /** Retries the held requests immediately, because the leader has changed. */
   hasten(now: MonotonicMs): void {
     if (this.#held.length > 0) this.#retryAt = now;
   }
 
-  /** The held requests, when it is time to try them again. */
+  /** Removes and returns the held requests if their retry is due. */
   takeHeld(now: MonotonicMs): readonly OpenRequest[] {
     return now < this.#retryAt ? [] : this.takeAllHeld();
   }
@@ -115,7 +118,7 @@ export class PendingRequests {
     return this.#held.splice(0);
   }
 
-  /** Answers a request that is counted in `open`. */
+  /** Responds to a request that is counted in `open`. */
   answer(asker: Asker, answer: CarriedAnswer): void {
     this.open -= 1;
     this.answerUncounted(asker, answer);
@@ -141,7 +144,7 @@ export class PendingRequests {
     }
   }
 
-  /** At the end of a turn. */
+  /** Sends the responses at the end of a turn. */
   flush(effects: ClusterEffect[]): void {
     if (this.#local.length > 0) {
       effects.push({ kind: 'kvAnswers', answers: this.#local });
@@ -205,12 +208,12 @@ export function invalid(reason: string): KvAnswer {
   return { kind: 'reply', reply: { kind: 'refused', code: 'INVALID', reason } };
 }
 
-/** Returns the answer to a write that took effect, but whose result cannot reach the caller. */
+/** Returns the response to a write that took effect, but whose result cannot reach the caller. */
 export function committedWithoutResult(why: string): KvAnswer {
   return { kind: 'reply', reply: { kind: 'refused', code: 'REPLY_GONE', reason: `the request took effect; ${why}` } };
 }
 
-/** Version 0.2.0 would report REPLY_GONE to a client of etcd as a refusal. */
+/** Adapts a response for version 0.2.0, which would report REPLY_GONE to an etcd client as a rejection. */
 function forOldNode(answer: CarriedAnswer, write: WriteKind | undefined): CarriedAnswer {
   if (write !== 'etcd' || answer.kind !== 'reply' || answer.reply.kind === 'done') return answer;
   return answer.reply.code === 'REPLY_GONE' ? { kind: 'unknown', reason: answer.reply.reason } : answer;
@@ -228,7 +231,7 @@ function storeAnswerOf(answer: CarriedAnswer, done: StoreResult | undefined): St
   if (reply.kind === 'done')
     return done === undefined ? reply : { kind: 'done', revision: reply.revision, result: done };
   if (reply.code === 'REPLY_GONE') return { kind: 'unknown', reason: reply.reason, isCommitted: true };
-  // Refusals that concern sessions come only to requests of one.
+  // Session-related refusals occur only for requests that belong to a session.
   return reply as Extract<StoreAnswer, { kind: 'refused' }>;
 }
 
@@ -237,7 +240,7 @@ function told(answer: CarriedAnswer, result: StoreOnlyResult): CarriedAnswer {
   return isDone ? { kind: 'store', revision: answer.reply.revision, result } : answer;
 }
 
-/** Returns undefined for answers that are certainly small. Most are, and they are not encoded twice. */
+/** Returns undefined for responses that are certainly small. Most are, and this avoids encoding them twice. */
 function encodeIfLarge(answer: CarriedAnswer): Uint8Array | undefined {
   if (answer.kind === 'refused' || answer.kind === 'unknown') return undefined;
   const result =

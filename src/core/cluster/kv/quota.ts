@@ -1,16 +1,17 @@
 /**
- * The limit that an operator sets for keys and values, below the one that all replicas check alike. The leader goes by its own setting, so it refuses a write
- * before that is in the log. What is in the log and not applied yet is not counted: under load the store may grow beyond the quota by a few MiB.
+ * Enforces the operator's quota for keys and values, which is below the limit that all replicas check identically. The
+ * leader uses its own setting, so it rejects a write before the write enters the log. Entries that are in the log but
+ * not yet applied are not counted, so under load the store may exceed the quota by a few MiB.
  */
 import { decodeKvItem } from '../../../wire/kv/batch.ts';
 import type { CarriedRequest } from '../../../wire/kv/request.ts';
 import type { Kv } from '../../kv/kv.ts';
 import type { OpenRequest } from './pending-requests.ts';
 
-/** A transaction of 128 operations may add so much to what its request has in bytes. */
+/** A transaction of 128 operations may grow the store by this much more than the size of its request. */
 const OVERHEAD_BYTES_MAX = 16 * 1024;
 
-/** Those of the requests for which there is no room. */
+/** Returns the requests that would exceed the quota. */
 export function beyondQuota(
   kv: Kv,
   requests: readonly OpenRequest[],
@@ -18,7 +19,7 @@ export function beyondQuota(
 ): readonly OpenRequest[] {
   if (bytesMax === undefined) return [];
   let free = bytesMax - kv.stats.bytes;
-  // Far from the quota nothing needs to be decoded.
+  // If the store is far from the quota, nothing needs to be decoded.
   const most = requests.reduce((sum, { request }) => sum + sizeOf(request) + OVERHEAD_BYTES_MAX, 0);
   if (most <= free) return [];
   return requests.filter(({ request }) => {

@@ -1,4 +1,4 @@
-/** Requests of clients of etcd in the form in which nodes and the log carry them. */
+/** Converts requests from etcd clients to the form in which they are forwarded and written to the log. */
 import { unreachable } from '../../../base/assert.ts';
 import type { BytePool } from '../../../base/byte-pool.ts';
 import type { Random } from '../../../base/random.ts';
@@ -15,13 +15,18 @@ import type { ClusterContext } from '../context.ts';
 
 export interface CarriedStoreRequest {
   readonly request: CarriedRequest;
-  /** What the client is told when the log has carried it out. Undefined: what the store replies. */
+  /**
+   * The result to return to the client once the request has been applied. If undefined, the store's reply is returned.
+   */
   readonly done?: StoreResult | undefined;
 }
 
 const DONE: StoreResult = { kind: 'done' };
 
-/** Or etcd's text for what is wrong with the request. Throws if it holds what no client of etcd could send. */
+/**
+ * Converts a request, or returns etcd's error message if it is invalid. Throws if the request contains something that
+ * no etcd client could send.
+ */
 export function carriedStoreRequest(
   request: Exclude<StoreRequest, { kind: 'hash' }>,
   ttlMin: number,
@@ -63,12 +68,12 @@ function itemOf(item: KvItem, pool?: BytePool): CarriedRequest {
   return { kind: 'item', item: encodeKvItem(item, pool) };
 }
 
-/** Clients may ask for a negative one, which is compacted as 0 is. */
+/** Clamps a revision. Clients may request a negative one, which is treated like 0 for compaction. */
 function asRevision(revision: Revision): Revision {
   return Math.min(Number.MAX_SAFE_INTEGER, Math.max(0, revision));
 }
 
-/** As in etcd: positive, of 63 bits. */
+/** Generates a positive 63-bit lease ID, as etcd does. */
 function mintLease(random: Random): LeaseId {
   const id = leaseOfWords(Math.floor(random.next() * 2 ** 31), Math.floor(random.next() * 2 ** 32));
   return id === NO_LEASE ? '1' : id;

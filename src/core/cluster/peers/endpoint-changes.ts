@@ -1,4 +1,4 @@
-/** Turns changes of tags into changes of the endpoints that members publish. */
+/** Turns tag changes into changes of the endpoints that members publish. */
 import { type Endpoint, parseEndpoint, sameEndpoint } from '../../../model/endpoint.ts';
 import type { Member } from '../../../model/member.ts';
 import type { NodeEvent } from '../../../model/node-event.ts';
@@ -8,7 +8,10 @@ type EndpointChanged = Extract<NodeEvent, { kind: 'endpointChanged' }>;
 export class EndpointChanges {
   readonly #published: Map<string, ReadonlyMap<string, Endpoint>> = new Map();
 
-  /** What has changed for `member` since the last call. A member that is gone publishes nothing. */
+  /**
+   * Returns the endpoint changes of `member` since the last call. A member that has left or failed publishes no
+   * endpoints.
+   */
   onMember(member: Member): EndpointChanged[] {
     const before = this.#published.get(member.name) ?? new Map<string, Endpoint>();
     const after =

@@ -1,4 +1,7 @@
-/** Drives the Serf core: passes on its effects and events, and answers the requests that it has carried out. */
+/**
+ * Drives the Serf core. It forwards the core's effects and events, and responds to the requests that the core has
+ * completed.
+ */
 import { assert, unreachable } from '../../../base/assert.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Endpoint } from '../../../model/endpoint.ts';
@@ -13,7 +16,7 @@ import { EndpointChanges } from './endpoint-changes.ts';
 import type { JoinFailure } from './peers.ts';
 import { RemovedMembers } from './removed-members.ts';
 
-/** Changes of members are gathered for so long before their addresses are written to disk. */
+/** Membership changes are batched for this long before the members' addresses are written to disk. */
 const REMEMBER_EVERY_MS = 2_000;
 const NAME_CURE = 'give this node a different --node-id';
 const COPY_CURE =
@@ -24,13 +27,19 @@ type JoinRequest = ClusterRequest & { readonly kind: 'join' };
 
 export class Gossip {
   readonly #context: ClusterContext;
-  /** Joins under way: by its address when the node itself tries one, undefined for a caller's. */
+  /**
+   * The joins in progress. The value is the address if the node started the join itself, and undefined if a caller
+   * requested it.
+   */
   readonly #joins: Map<RequestId, Endpoint | undefined> = new Map();
-  /** Other requests of callers that Serf has not answered yet. */
+  /** The other requests from callers to which Serf has not yet responded. */
   readonly #requests: Set<RequestId> = new Set();
   readonly #endpoints: EndpointChanges = new EndpointChanges();
   readonly removed: RemovedMembers;
-  /** The next deadline of Serf, which only its inputs and ticks change. Undefined after an input: a tick must follow. */
+  /**
+   * Serf's next deadline, which changes only through its inputs and ticks. It is undefined after an input, which forces
+   * a tick.
+   */
   #serfDueAt: MonotonicMs | undefined;
   #leaving: RequestId | undefined;
   #rememberAt: MonotonicMs = Number.POSITIVE_INFINITY;
@@ -59,12 +68,12 @@ export class Gossip {
     return this.#serfDueAt ?? this.#context.serf.nextDeadline();
   }
 
-  /** When {@link rememberPeers} is wanted. */
+  /** The time at which {@link rememberPeers} should be called. */
   get rememberAt(): MonotonicMs {
     return this.#rememberAt;
   }
 
-  /** Publishes changes of this node's tags; undefined removes one. */
+  /** Publishes changes to this node's tags. A value of undefined removes the tag. */
   changeTags(changes: ReadonlyMap<string, string | undefined>, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { peers } = this.#context;
     peers.setTags(this.#fitTags(changes));
@@ -89,13 +98,16 @@ export class Gossip {
     return new Map([...tags].filter(([name]) => !isOptional(name)));
   }
 
-  /** For a caller, who gets a reply. */
+  /** Joins on behalf of a caller, which gets a reply. */
   join(requestId: RequestId, request: JoinRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#joins.set(requestId, undefined);
     this.step({ ...request, requestId }, now, effects);
   }
 
-  /** Joins through the next address that is due: one that was found, or a failed member that may be back. */
+  /**
+   * Joins through the next address that is due, which is either a discovered address or that of a failed member that
+   * may be back.
+   */
   joinNext(now: MonotonicMs, effects: ClusterEffect[]): void {
     const endpoint = this.#context.peers.nextJoin(now);
     if (endpoint === undefined) return;
@@ -104,7 +116,7 @@ export class Gossip {
     this.step({ kind: 'join', requestId, addresses: [endpoint] }, now, effects);
   }
 
-  /** Tells all members the new address of this node, under its next incarnation. */
+  /** Announces this node's new address to all members, under its next incarnation. */
   readdress(
     { gossip: advertise, endpoints }: Extract<ClusterRequest, { kind: 'readdress' }>,
     now: MonotonicMs,
@@ -116,7 +128,7 @@ export class Gossip {
     this.step({ kind: 'setTags', tags, advertise }, now, effects);
   }
 
-  /** Any other request to gossip, for a caller who gets a reply. */
+  /** Passes any other request to gossip on behalf of a caller, which gets a reply. */
   request(requestId: RequestId, request: GossipRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#requests.add(requestId);
     this.step({ ...request, requestId }, now, effects);
@@ -127,7 +139,7 @@ export class Gossip {
     this.step({ kind: 'leave', requestId: this.#leaving }, now, effects);
   }
 
-  /** Keeps the gossip addresses of the members on disk, to find them after a restart. */
+  /** Stores the members' gossip addresses on disk, so that the node can find them after a restart. */
   rememberPeers(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (now < this.#rememberAt) return;
     this.#rememberAt = Number.POSITIVE_INFINITY;
@@ -166,7 +178,7 @@ export class Gossip {
     this.#context.clusterIdentity.hasten(now);
   }
 
-  /** The log has removed members, or taken them back. */
+  /** Called when the log has removed or readmitted members. */
   onRemovals(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { peers, ownMember } = this.#context;
     const own = ownMember.tags().get(TAG_REMOVED);

@@ -1,7 +1,8 @@
 /**
- * Messages between nodes: encodes and addresses those that leave, checks those that come, and passes them to the part they are for. A frame of
- * another cluster or for another member changes nothing (I-30). Two exceptions: the requests `describe`, `claim` and `hasAbandoned`, and Raft
- * messages to a node that is bound to no cluster yet, by which a leader takes it in.
+ * Routes messages between nodes. It encodes and addresses outgoing messages, validates incoming ones, and dispatches
+ * them to the responsible component. A frame from another cluster or for another member has no effect (I-30), with two
+ * exceptions: the requests `describe`, `claim` and `hasAbandoned`, and the Raft messages with which a leader adds a
+ * node that is not yet bound to a cluster.
  */
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -23,7 +24,7 @@ export class PeerRouter {
     this.#context = context;
   }
 
-  /** Best effort: dropped when gossip does not know the address of that member. */
+  /** Sends a message on a best-effort basis. It is dropped if gossip does not know the member's address. */
   send(to: MemberId, message: PeerMessage, effects: ClusterEffect[], when?: 'soon'): void {
     if (this.#context.startCheck.isWaiting) return;
     const endpoint = this.#context.peers.raftEndpoint(to);
@@ -38,7 +39,7 @@ export class PeerRouter {
     effects.push({ kind: 'sendPeer', to, endpoint, bytes, when });
   }
 
-  /** To the Raft member that a node is now, as gossip knows it. */
+  /** Sends a message to the node's current Raft member, according to gossip. */
   sendToNode(node: NodeId, message: PeerMessage, effects: ClusterEffect[]): void {
     const member = this.#context.peers.peer(node)?.member;
     if (member !== undefined) this.send(member, message, effects);
@@ -92,7 +93,10 @@ export class PeerRouter {
     }
   }
 
-  /** The frame that makes this node a member is dropped itself: Raft sends it again. */
+  /**
+   * Handles a frame from outside this node's cluster. A frame that makes this node a member is itself dropped, because
+   * Raft resends it.
+   */
   #onForeign(frame: PeerFrame, effects: ClusterEffect[]): void {
     const { peers, clusterJoin } = this.#context;
     const peer = peers.peer(nodeIdOf(frame.from));
@@ -121,7 +125,7 @@ export class PeerRouter {
     const respond = (answer: PeerResponse, out: ClusterEffect[]): void =>
       this.send(frame.from, { kind: 'response', id: request.id, answer }, out);
     if (request.ask === 'describe') {
-      // No cluster may yield to one without a leader, which may never have one again.
+      // Stay silent without a leader. No cluster may yield to a leaderless one, which may never elect a leader again.
       if (replica.knownLeader(self, now).leader === undefined) return;
       const voters = replica.configuration.voters.length;
       respond(
@@ -145,7 +149,7 @@ export class PeerRouter {
       respond({ kind: 'refused', reason: 'not the leader', leader: replica.knownLeader(self, now).leader }, effects);
     } else {
       const isRetire = request.ask === 'retire';
-      // Nodes before 0.3.0 only send `retire`, and only understand `done`.
+      // Nodes older than 0.3.0 send only `retire`, and understand only `done`.
       const onDecision: RespondToStop = (decision, out) =>
         respond({ kind: decision === 'removed' || isRetire ? 'done' : 'voteKept' }, out);
       autopilot.onStopRequest(frame.from, { hasSuccessor: isRetire, respond: onDecision }, now);
@@ -153,13 +157,16 @@ export class PeerRouter {
   }
 }
 
-/** Their parts report it themselves when one of them concerns others. */
+/**
+ * Returns true for routine messages. The components that handle them report any change that affects other components
+ * themselves.
+ */
 function isRoutine(message: PeerMessage): boolean {
   const { kind } = message;
   return kind === 'raft' || kind === 'lease' || kind === 'follow' || isKvMessage(message);
 }
 
-/** Messages that only a member of the Raft group can take. */
+/** Returns true for messages that only a member of the Raft group can process. */
 function isForRaft(message: PeerMessage): boolean {
   return message.kind === 'raft' || (message.kind === 'snapshotChunk' && message.forRaft);
 }

@@ -1,6 +1,6 @@
 /**
- * The other nodes: reads them from Serf's members and their tags, keeps this node's own tags, and chooses the addresses through which gossip
- * is joined, and joined again after a failure.
+ * Derives the list of peers from Serf's members and their tags, maintains this node's own tags, and chooses the
+ * addresses through which to join gossip, or rejoin it after a failure.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type Random, randomBelow } from '../../../base/random.ts';
@@ -36,45 +36,48 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterInput } from '../messages.ts';
 import type { Deployment, NodeTraits } from '../../sharding/messages.ts';
 
-/** Addresses that were found and are not members yet. */
+/** The maximum number of discovered addresses that are not members yet. */
 const FOUND_MAX = 256;
-/** Until the next try of an address that did not answer; doubled after each, up to the maximum. */
+/** The delay before retrying an address that did not respond. It doubles after each attempt, up to the maximum. */
 const RETRY_MIN_MS = 500;
 const RETRY_MAX_MS = 15_000;
-/** Failed members are asked to join again, one in each interval: gossip is whole again soon after a network split has healed. */
+/**
+ * The interval between attempts to rejoin a failed member, so that gossip recovers soon after a network partition
+ * heals.
+ */
 const REJOIN_MS = 1_000;
 
-/** Priorities reach from minus this to this. */
+/** The largest absolute value of a leader priority. */
 export const LEADER_PRIORITY_MAX = 100;
-/** Between two push/pulls that are made because the own table of members must be old. */
+/** The minimum interval between push/pulls that are triggered by a stale member table. */
 const COMPARE_MS = 1_000;
 
-/** A gossip member that is a funknode of this cluster's name. */
+/** A gossip member that is a funknode with the same cluster name as this node. */
 export interface Peer {
   readonly node: NodeId;
   readonly member: MemberId;
   readonly kind: NodeKind;
   readonly clusterId: ClusterId | undefined;
-  /** The cluster that its own cluster has yielded to. */
+  /** The cluster that the peer's cluster has yielded to. */
   readonly yieldsTo?: ClusterId | undefined;
   readonly raft: Endpoint;
   readonly liveness: Endpoint | undefined;
   readonly isAlive: boolean;
-  /** Its disk is nearly full, or it has a health problem: it should not lead. */
+  /** Whether the peer should not be the leader, because its disk is nearly full or it has a health problem. */
   readonly isUnfit: boolean;
-  /** The highest feature of the log that it reads; 0 for none. */
+  /** The highest log feature that the peer supports, or 0 if it supports none. */
   readonly reads: number;
-  /** How much operators want it to lead; see {@link LEADER_PRIORITY_MAX}. */
+  /** The leader priority that operators have given the peer. See {@link LEADER_PRIORITY_MAX}. */
   readonly priority: number;
-  /** The minimum number of voters that its options declare; 0 for none. */
+  /** The minimum number of voters that the peer's options declare, or 0 if they declare none. */
   readonly votersMin: number;
 }
 
 /** Why a join through an address failed. */
 export interface JoinFailure {
-  /** `host:port: reason` */
+  /** The message, in the form `host:port: reason`. */
   readonly text: string;
-  /** A node gossips there, and refused this one. */
+  /** Whether a gossip node responded at that address and rejected this node. */
   readonly hasAnswered: boolean;
 }
 
@@ -92,15 +95,15 @@ export class Peers {
   readonly #clusterName: string;
   readonly #tags: Map<string, string> = new Map();
   readonly #found: Map<string, Found> = new Map();
-  /** By address: why the last join through it failed; undefined when it succeeded. */
+  /** The result of the last join through each address: the failure, or undefined if it succeeded. */
   readonly #answers: Map<string, JoinFailure | undefined> = new Map();
   #named: readonly JoinName[] | undefined;
-  /** Where this node is reached, by tag. */
+  /** This node's endpoints, keyed by tag name. */
   endpoints: ReadonlyMap<string, Endpoint> = new Map();
-  /** Set while the machine has lost the address of this node: what to tell the operator. */
+  /** The message for the operator while this node's address is missing from the machine. */
   addressLost: string | undefined;
   #peers: Peer[] | undefined;
-  /** By node id, and by member id, which has an `@`. */
+  /** The peers, keyed by both node ID and member ID. The keys cannot collide, because a member ID contains an `@`. */
   #index: ReadonlyMap<NodeId | MemberId, Peer> | undefined;
   #traits: ReadonlyMap<NodeId, NodeTraits> | undefined;
   #isSearchOver = false;
@@ -115,14 +118,14 @@ export class Peers {
     this.#clusterName = config.clusterName;
   }
 
-  /** To be called after each change of Serf's members. */
+  /** Must be called whenever Serf's members change. */
   membersChanged(): void {
     this.#peers = undefined;
     this.#index = undefined;
     this.#traits = undefined;
   }
 
-  /** Nodes of this cluster name that Serf knows, dead ones and this node included; sorted by id. */
+  /** Returns all nodes with this cluster name that Serf knows, sorted by ID. This includes dead nodes and this node. */
   all(): readonly Peer[] {
     this.#peers ??= this.#serf
       .members()
@@ -141,36 +144,39 @@ export class Peers {
     return this.#index.get(id);
   }
 
-  /** Alive, and not suspected of being dead. */
+  /** Returns true if the node is alive and not suspect. */
   answers(node: NodeId): boolean {
     return this.peer(node)?.isAlive === true && !this.#serf.isSuspect(node);
   }
 
-  /** Members that should not lead: unfit ones, and those that are stopping. */
+  /** Returns the members that should not be the leader, because they are unfit or stopping. */
   unfit(): MemberId[] {
     return this.all()
       .filter((peer) => peer.isUnfit || this.isLeaving(peer.node))
       .map((peer) => peer.member);
   }
 
-  /** Undefined when gossip does not know that member, or knows its node under another data id. */
+  /** Returns undefined if gossip does not know the member, or knows its node under a different data ID. */
   raftEndpoint(member: MemberId): Endpoint | undefined {
     return this.peer(member)?.raft;
   }
 
-  /** The nodes that one outside the group may follow: voters by the given configuration, and all that may be voters. */
+  /**
+   * Returns the nodes that a node outside the Raft group can follow: the voters in the given configuration (`known`),
+   * and all nodes that might be voters (`possible`).
+   */
   votersOf(clusterId: ClusterId | undefined, voters: readonly MemberId[]): { known: MemberId[]; possible: MemberId[] } {
-    // The tag of a node that has just joined may not be known here yet.
+    // The tag of a node that has just joined may not have reached this node yet.
     const isOurs = (peer: Peer): boolean => peer.clusterId === clusterId || peer.clusterId === undefined;
     const all = this.all().filter((peer) => peer.kind === 'voter' && isOurs(peer) && peer.node !== this.#self);
     const alive = all.filter((peer) => peer.isAlive);
-    // Gossip may be cut while the voters can be reached: then all are tried that have not left.
+    // The voters may be reachable even if gossip is partitioned, so fall back to all that have not left.
     const likely = alive.length > 0 ? alive : all.filter(({ member }) => !this.hasLeft(member));
     const members = likely.map((peer) => peer.member);
     return { known: members.filter((member) => voters.includes(member)), possible: members };
   }
 
-  /** The member of the highest priority above `floor`, the first of equals. */
+  /** Returns the member with the highest priority above `floor`. If there is a tie, the first one wins. */
   mostPreferred(members: readonly MemberId[], floor: number = Number.NEGATIVE_INFINITY): MemberId | undefined {
     let best: { readonly member?: MemberId; readonly priority: number } = { priority: floor };
     for (const member of members) {
@@ -180,14 +186,20 @@ export class Peers {
     return best.member;
   }
 
-  /** Living nodes that may own shards of that cluster: its own, and those without a cluster; this node included. */
+  /**
+   * Returns the live nodes, including this one, that may own shards in the cluster: those that belong to it and those
+   * that have no cluster yet.
+   */
   shardCandidates(clusterId: ClusterId | undefined): NodeId[] {
     return this.alive()
       .filter((peer) => peer.kind !== 'non-member' && (peer.clusterId ?? clusterId) === clusterId)
       .map((peer) => peer.node);
   }
 
-  /** The weight and zone in the tags of each node, dead ones included. The same object until something may have changed. */
+  /**
+   * Returns the traits, such as weight and zone, that each node publishes in its tags, including dead nodes. The result
+   * is cached until the members change.
+   */
   traits(): ReadonlyMap<NodeId, NodeTraits> {
     this.#traits ??= new Map(
       this.all().map(({ node }) => {
@@ -202,7 +214,7 @@ export class Peers {
     return this.#traits;
   }
 
-  /** Gossip addresses of the living nodes, to find them after a restart of this one. */
+  /** Returns the gossip addresses of the live nodes, so that this node can find them after it restarts. */
   addressesToRemember(): Endpoint[] {
     return this.alive()
       .filter((peer) => peer.node !== this.#self && peer.kind !== 'non-member')
@@ -210,23 +222,23 @@ export class Peers {
       .filter((address) => address !== undefined);
   }
 
-  /** Where a node gossips. */
+  /** Returns the node's gossip address. */
   gossipOf(node: NodeId): Endpoint | undefined {
     return this.#serf.member(node)?.address;
   }
 
-  /** It has left gossip, as opposed to failed. */
+  /** Returns true if the member has left gossip, as opposed to having failed. */
   hasLeft(member: MemberId): boolean {
     const node = nodeIdOf(member);
     return this.peer(node)?.member === member && this.#serf.member(node)?.status === 'left';
   }
 
-  /** Since when gossip has known it alive without interruption. */
+  /** Returns the time since which gossip has continuously considered the peer alive. */
   since({ node }: Peer): MonotonicMs {
     return this.#serf.knownSince(node) ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** It has announced that it leaves gossip. */
+  /** Returns true if the node has announced that it is leaving gossip. */
   isLeaving(node: NodeId): boolean {
     return this.#serf.member(node)?.status === 'leaving';
   }
@@ -235,7 +247,7 @@ export class Peers {
     return this.#tags;
   }
 
-  /** What the tags would be after `changes`. */
+  /** Returns a copy of the tags with `changes` applied. */
   tagsWith(changes: ReadonlyMap<string, string | undefined>): Map<string, string> {
     const tags = new Map(this.#tags);
     for (const [name, value] of changes) {
@@ -245,7 +257,7 @@ export class Peers {
     return tags;
   }
 
-  /** Keeps new tags; the caller gives them to Serf. False when nothing changes. */
+  /** Stores new tags, which the caller must pass to Serf. Returns false if they are unchanged. */
   setTags(tags: ReadonlyMap<string, string>): boolean {
     const isSame = tags.size === this.#tags.size && [...tags].every(([name, value]) => this.#tags.get(name) === value);
     if (isSame) return false;
@@ -255,8 +267,9 @@ export class Peers {
   }
 
   /**
-   * Sets the endpoints of this node and returns its tags with them. A tag that the application has set to another endpoint stays. Other nodes with
-   * the old address `from` run on the same machine, so they are looked for at the new one, `to`.
+   * Updates this node's endpoints and returns its updated tags. A tag that the application has set to a different
+   * endpoint is preserved. Other nodes at the old address `from` run on the same machine, so this node looks for them
+   * at the new address `to`.
    */
   readdress(endpoints: ReadonlyMap<string, Endpoint>, from: string, to: string, now: MonotonicMs): Map<string, string> {
     const changes = [...endpoints].filter(([name]) => {
@@ -272,7 +285,7 @@ export class Peers {
     return new Map(this.#tags);
   }
 
-  // Finding others.
+  // Discovery
 
   onDiscovered(
     { gossip, searched, named = this.#named }: Omit<Extract<ClusterInput, { kind: 'discovered' }>, 'kind'>,
@@ -288,35 +301,38 @@ export class Peers {
     }
   }
 
-  /** The mDNS search has run its time, and every address that it found has answered or failed to. */
+  /** Whether the mDNS search has finished, and every address that it found has either responded or failed. */
   get isSearchAnswered(): boolean {
     return this.#isSearchOver && !this.isAsking;
   }
 
-  /** The mDNS search has run its time. */
+  /** Whether the mDNS search has finished. */
   get isSearchOver(): boolean {
     return this.#isSearchOver;
   }
 
-  /** The names of `--join` are known, and each has been resolved or could not be. */
+  /** Whether the `--join` names are known, and each has either been resolved or failed to resolve. */
   get isNamed(): boolean {
     return this.#named?.every(({ addresses, problem }) => addresses.length > 0 || problem !== undefined) ?? false;
   }
 
-  /** At least one join has succeeded: its node has sent all members that it knows. */
+  /** Whether at least one join has succeeded, which means that another node has sent its full member list. */
   get hasJoined(): boolean {
     for (const failure of this.#answers.values()) if (failure === undefined) return true;
     return false;
   }
 
-  /** Some address was found and has neither answered yet nor failed to. */
+  /** Whether any discovered address has neither responded nor failed yet. */
   get isAsking(): boolean {
     for (const found of this.#found.values())
       if (found.retryMs === RETRY_MIN_MS && !this.#isMember(found.endpoint)) return true;
     return false;
   }
 
-  /** The same, leaving out addresses where a join began before `since` and no TCP stream was accepted yet. */
+  /**
+   * Like `isAsking`, but ignores addresses whose join started before `since` and that have not yet accepted a TCP
+   * connection.
+   */
   isAwaiting(since: MonotonicMs): boolean {
     for (const { endpoint, retryMs, isTrying, nextAt } of this.#found.values()) {
       if (retryMs !== RETRY_MIN_MS || this.#isMember(endpoint)) continue;
@@ -325,7 +341,7 @@ export class Peers {
     return false;
   }
 
-  /** The next address to join through, if one is due. */
+  /** Returns the next address to join through, if a join is due. */
   nextJoin(now: MonotonicMs): Endpoint | undefined {
     for (const [key, found] of this.#found) {
       if (this.#isMember(found.endpoint)) {
@@ -341,8 +357,8 @@ export class Peers {
   }
 
   /**
-   * A message has come from `member`. If gossip calls it dead or does not know it, the table of members is old, and is compared with another node's
-   * at once instead of at the next regular push/pull.
+   * Handles a message from `member`. If gossip considers the member dead or does not know it, the member table is
+   * stale, so it is synchronized with another node immediately instead of at the next regular push/pull.
    */
   onHeardFrom(member: MemberId, now: MonotonicMs): void {
     if (this.peer(member)?.isAlive === true) return;
@@ -351,7 +367,10 @@ export class Peers {
     this.#compareAt = Math.max(this.#compareAt, now);
   }
 
-  /** The names of `--join` that no join has succeeded through, each with the reason. Of several addresses of a name one is enough. */
+  /**
+   * Returns the `--join` names through which no join has succeeded, each with the reason. If a name has several
+   * addresses, one successful join is enough.
+   */
   unreached(): string[] {
     return (this.#named ?? []).flatMap(({ name, addresses, problem }) => {
       if (problem !== undefined) return [`${name}: ${problem}`];
@@ -364,7 +383,7 @@ export class Peers {
     });
   }
 
-  /** The addresses that refused to gossip with this node, each with the reason. */
+  /** Returns the addresses that refused to gossip with this node, each with the reason. */
   refusals(): string[] {
     return [...this.#answers.values()].flatMap((answer) => (answer?.hasAnswered === true ? [answer.text] : []));
   }
@@ -413,7 +432,7 @@ export class Peers {
     return this.all().some((peer) => !peer.isAlive && this.#serf.member(peer.node)?.status === 'failed');
   }
 
-  /** Forgets the address that has failed most often: addresses change, and old ones never answer. */
+  /** Evicts the address that has failed most often. Addresses change over time, and the old ones never respond. */
   #forgetLeastLikely(): void {
     let least: [key: string, retryMs: number] | undefined;
     for (const [key, { retryMs }] of this.#found) if (least === undefined || retryMs > least[1]) least = [key, retryMs];
@@ -447,7 +466,10 @@ export class Peers {
   }
 }
 
-/** Refuses to merge gossip with nodes of another cluster name. Plain Serf agents and seeds are accepted. */
+/**
+ * Returns a filter that rejects gossip merges with nodes that have a different cluster name. Plain Serf agents and
+ * seeds are accepted.
+ */
 export function mergeFilterFor(clusterName: string): (tags: ReadonlyMap<string, string>) => string | undefined {
   return (tags) => {
     const name = tags.get(TAG_SERVICE_NAME);
@@ -468,7 +490,7 @@ function featuresOf(text: string | undefined): number {
   return /^\d{1,4}$/.test(text ?? '') ? Number(text) : 0;
 }
 
-/** 0 for a malformed tag: any node can publish one. */
+/** Returns 0 for a malformed tag, which any node could publish. */
 function priorityOf(text: string | undefined): number {
   const priority = /^-?\d{1,3}$/.test(text ?? '') ? Number(text) : 0;
   return Math.abs(priority) <= LEADER_PRIORITY_MAX ? priority : 0;
@@ -478,7 +500,7 @@ function kindOf(text: string | undefined): NodeKind | undefined {
   return text === 'voter' || text === 'non-voter' || text === 'non-member' ? text : undefined;
 }
 
-/** `name@start`, as {@link TAG_DEPLOYMENT} says. */
+/** Parses the {@link TAG_DEPLOYMENT} tag, which has the form `name@start`. */
 function deploymentIn(tags: ReadonlyMap<string, string> | undefined): Deployment | undefined {
   const [, name, startedMs] = /^([^@]+)@(\d{1,15})$/.exec(tags?.get(TAG_DEPLOYMENT) ?? '') ?? [];
   return name === undefined ? undefined : { name, startedMs: Number(startedMs) };

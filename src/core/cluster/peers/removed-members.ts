@@ -1,6 +1,6 @@
 /**
- * Members that an operator has taken out of the cluster. Gossip goes on with them for as long as they run, so that they can be taken back; whoever looks at
- * the cluster is told that they have left.
+ * Tracks members that an operator has removed from the cluster. They stay in gossip as long as they run, so that they
+ * can be added again, but they are reported to observers as having left.
  */
 import type { Member } from '../../../model/member.ts';
 import type { NodeId } from '../../../model/ids.ts';
@@ -12,26 +12,26 @@ type MemberEvent = Extract<NodeEvent, { readonly member: Member }>;
 
 export class RemovedMembers {
   readonly #context: ClusterContext;
-  /** Those whose leaving was told. */
+  /** The members that have been reported as having left. */
   readonly #told: Set<string> = new Set();
 
   constructor(context: ClusterContext) {
     this.#context = context;
   }
 
-  /** It was removed, and still runs. */
+  /** Returns true if the member has been removed but is still running. */
   has({ name, status, tags }: Member): boolean {
     const { config, peers, ownMember } = this.#context;
     if ((status !== 'alive' && status !== 'leaving') || name === config.nodeId) return false;
-    // Such a node has no copy of the log, and goes by what the other says of itself.
+    // A non-member has no copy of the log, so it relies on the member's own tag.
     if (config.kind === 'non-member') return tags.has(TAG_REMOVED);
     const { state } = ownMember.replica;
-    // To look for a member among thousands takes time, and hardly any cluster has removed one.
+    // Looking up a member among thousands is slow, and few clusters have any exclusions.
     const peer = state.hasExclusions ? peers.peer(name as NodeId) : undefined;
     return peer !== undefined && state.hasRemoved(peer.member);
   }
 
-  /** What is told of an event of gossip; undefined for nothing. */
+  /** Translates a gossip event into the event to report. Returns undefined if nothing should be reported. */
   told(event: MemberEvent): MemberEvent | undefined {
     const { member } = event;
     if (!this.has(member)) {
@@ -43,7 +43,7 @@ export class RemovedMembers {
     return { kind: 'memberLeft', member: { ...member, status: 'left' } };
   }
 
-  /** What is told when the log has removed a member, or taken one back. */
+  /** Returns the events to report after the log has removed a member or added one again. */
   changes(): MemberEvent[] {
     return this.#context.serf.members().flatMap((member) => {
       if (this.has(member) === this.#told.has(member.name)) return [];

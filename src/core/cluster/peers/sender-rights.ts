@@ -1,6 +1,6 @@
 /**
- * Which messages a node may send to others, by its certificate: one of a node without a vote neither votes nor leads, and one of a non-member owns no shards,
- * and reads and writes no keys.
+ * Determines which messages a node may send, based on the role in its certificate. A non-voter cannot vote or lead. A
+ * non-member also cannot own shards, or read or write keys.
  */
 import { mayBe, type NodeProof } from '../../../model/identity.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
@@ -8,7 +8,7 @@ import type { NodeKind } from '../../../model/node-state.ts';
 import { isAuthItem } from '../../../wire/kv/batch.ts';
 import type { PeerFrame, PeerMessage } from '../../../wire/peer/peer-message.ts';
 
-/** The least that a node must be to send a message. */
+/** The minimum role required to send each kind of message. */
 const SENDERS: Readonly<Record<PeerMessage['kind'], NodeKind>> = {
   raft: 'voter',
   followEntries: 'voter',
@@ -19,12 +19,12 @@ const SENDERS: Readonly<Record<PeerMessage['kind'], NodeKind>> = {
   lease: 'non-voter',
   handOver: 'non-voter',
   handOverAck: 'non-voter',
-  // What they bring is the log with all keys.
+  // These messages give access to the log, which contains all keys.
   follow: 'non-voter',
   snapshotAck: 'non-voter',
   digest: 'non-voter',
   kvRequests: 'non-voter',
-  // A node can pull only the answers to its own requests.
+  // A node can pull only the responses to its own requests.
   kvAnswerPull: 'non-member',
   request: 'non-member',
   response: 'non-member',
@@ -32,25 +32,28 @@ const SENDERS: Readonly<Record<PeerMessage['kind'], NodeKind>> = {
 
 type KvRequests = Extract<PeerMessage, { kind: 'kvRequests' }>;
 
-/** Whoever may do that may do everything. Nodes that may not do it themselves refuse it (`local-store-access.ts`), or ask a voter as a client. */
+/**
+ * Permission to change users implies every other permission. Nodes that lack it either reject such requests
+ * (`local-store-access.ts`) or send them to a voter as a client.
+ */
 function changesUsers({ asks }: KvRequests): boolean {
   return asks.some(({ request }) => request.kind === 'item' && isAuthItem(request.item));
 }
 
-/** Every node checks the rights of those who ask it. */
+/** Every node needs to read users in order to check its callers' permissions. */
 function readsUsers({ asks }: KvRequests): boolean {
   return asks.every(({ request }) => request.kind === 'readAuth');
 }
 
 function neededFor(message: PeerMessage): NodeKind {
-  // Voters pass on what others have sent them.
+  // Only voters relay messages for other nodes.
   if ('relayFor' in message && message.relayFor !== undefined) return 'voter';
   if (message.kind !== 'kvRequests') return SENDERS[message.kind];
   if (changesUsers(message)) return 'voter';
   return readsUsers(message) ? 'non-member' : SENDERS.kvRequests;
 }
 
-/** The reason to drop the frame; undefined if its sender may send it. */
+/** Returns the reason to drop the frame, or undefined if its sender is allowed to send it. */
 export function wrongSender({ from, message }: PeerFrame, { nodeId, role }: NodeProof): string | undefined {
   if (nodeId !== undefined && nodeIdOf(from) !== nodeId) return "the sender presented another node's certificate";
   return mayBe(role, neededFor(message)) ? undefined : "the sender's certificate is for a less privileged role";

@@ -1,4 +1,4 @@
-/** What a replica needs of whatever agrees on its log: the Raft core, or a standalone etcd. */
+/** The interface between a replica and its consensus backend, which is either the Raft core or a standalone etcd. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import type { RaftStats } from '../../../model/node-stats.ts';
@@ -12,7 +12,10 @@ export interface Consensus extends RaftReadings {
   readonly unsyncedSince: MonotonicMs | undefined;
   readonly compactFloor: number;
   readonly stats: RaftStats;
-  /** This node leads, and the member currently answers it. Absent where no node votes. */
+  /**
+   * Returns true if this node is the leader and the member is responding to it. Backends without voters omit this
+   * method.
+   */
   hears?(member: MemberId): boolean;
   step(input: RaftInput, now: MonotonicMs, effects: ConsensusEffect[]): void;
   tick(now: MonotonicMs, effects: ConsensusEffect[]): void;

@@ -1,6 +1,7 @@
 /**
- * Raises the fencing tokens of this cluster above those of another one that has yielded to it: a store that has seen the higher tokens refuses
- * writes under lower ones. Tokens are log indexes. So the leader makes the log longer, and each node then takes its shards again.
+ * Raises this cluster's fencing tokens above those of a cluster that has yielded to it, because a store that has seen
+ * the higher tokens rejects writes with lower ones. Tokens are log indexes, so the leader pads the log, and each node
+ * then reacquires its shards.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBetween } from '../../../base/random.ts';
@@ -12,16 +13,16 @@ import { warn } from '../effects.ts';
 import { mintBoot } from '../identity/cluster-creation.ts';
 import type { ClusterEffect } from '../messages.ts';
 
-/** Entries that are proposed at once. */
+/** The number of entries in each proposal. */
 const BATCH = 500;
-/** The log is made longer by at most this: more entries would cost a busy cluster more than the higher tokens are worth. */
+/** The maximum number of padding entries. More would cost a busy cluster more than the higher tokens are worth. */
 const ENTRIES_MAX = 100_000;
-/** The nodes of a cluster take their shards again spread over this time, not all at once. */
+/** The period over which nodes spread the reacquisition of their shards, so that they do not all do it at once. */
 const SPREAD_MS = 2_000;
-/** The next try, when no new map was agreed on. */
+/** The delay before retrying if no new map has been committed. */
 const AGAIN_MS = 5_000;
 
-/** Includes a member that was never excluded: members of every version can read it, and it changes nothing. */
+/** A no-op command that every version can read: it includes a member that was never excluded. */
 const WITHOUT_EFFECT: Uint8Array = encodeCommand({
   kind: 'include',
   member: memberId('-' as NodeId, '0'.repeat(16) as DataId),
@@ -57,7 +58,7 @@ export class EpochLift {
     ownMember.renewOwnership(mintBoot(random), now, effects);
   }
 
-  /** True when it is long enough. */
+  /** Pads the log. Returns true once it is long enough. */
   #lengthenLog(now: MonotonicMs, effects: ClusterEffect[]): boolean {
     const { replica } = this.#context.ownMember;
     const { raft } = replica;
@@ -80,7 +81,7 @@ export class EpochLift {
     return false;
   }
 
-  /** The lowest token under which this process serves a shard; Infinity when it serves none. */
+  /** Returns the lowest token under which this process serves a shard, or Infinity if it serves none. */
   #lowestEpoch(): number {
     const { self, shardingDriver } = this.#context.ownMember;
     const map = shardingDriver.sharding.activeMap();

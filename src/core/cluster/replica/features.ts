@@ -1,7 +1,8 @@
 /**
- * Entries that older versions cannot read stay out of the log until every node of the cluster reads them (model/features.ts). The leader then turns
- * the feature on, by an entry. From there on nodes of older versions are kept out: they get no entry, no snapshot and no lease, so that nothing
- * stops them, and go on when they are upgraded.
+ * Keeps entries that older versions cannot read out of the log until every node in the cluster supports them
+ * (model/features.ts). The leader then enables the feature with a log entry. From then on, nodes that run older
+ * versions are locked out: they receive no entries, snapshots or leases, so that unreadable data does not stop them.
+ * They resume once they are upgraded.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { FEATURES, type Feature, type FeatureName, type FeatureState, LAST_FEATURE } from '../../../model/features.ts';
@@ -15,12 +16,12 @@ import type { Peer } from '../peers/peers.ts';
 import type { ConsensusEffect } from './consensus.ts';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 
-/** Nodes that a refusal names. */
+/** The maximum number of nodes listed in a rejection message. */
 const NAMED_MAX = 5;
-/** A node that is kept out asks again several times within this. */
+/** How long a rejection remains valid. A locked-out node retries several times within this period. */
 const REFUSED_MS = 5_000;
 
-/** A node that does not read a feature, as far as this one knows. */
+/** A node that, as far as this node knows, does not support a feature. */
 interface Laggard {
   readonly node: NodeId;
   readonly condition: 'alive' | 'down' | 'unknown';
@@ -29,26 +30,27 @@ interface Laggard {
 export class Features {
   readonly #context: ClusterContext;
   readonly #known: readonly Feature[];
-  /** The entry that turns a feature on, appended by this leader and not applied yet. */
+  /** The entry that enables a feature, if this leader has appended it but not yet applied it. */
   #appended: { readonly number: number; readonly term: Term } | undefined;
-  /** Set while Raft is given that entry: it may refuse it within that call. */
+  /** Set while that entry is being proposed, because Raft may reject it synchronously. */
   #proposing: RequestId | undefined;
-  /** Members that were kept out and reported. */
+  /** The locked-out members that have already been reported. */
   readonly #reported: Set<MemberId> = new Set();
-  /** As of the last turn. */
+  /** The inputs of the last evaluation. */
   #seen: { readonly peers: readonly Peer[]; readonly needed: number; readonly isLeader: boolean } | undefined;
-  /** A voter said lately that this node cannot read the log. */
+  /** Set if a voter has recently reported that this node cannot read the log. */
   #tooOld: { readonly since: string; readonly until: MonotonicMs } | undefined;
 
-  /** `known`: another table, for tests. */
+  /** Tests can pass `known` to replace the feature table. */
   constructor(context: ClusterContext, known: readonly Feature[] = FEATURES) {
     this.#context = context;
     this.#known = known;
   }
 
   /**
-   * For a leader, before it proposes entries of the feature. Undefined when the log may hold them from now on: it is on, or the entry that turns it on
-   * was appended just now. Else the reason, which names the nodes that hold it back.
+   * Enables the feature. The leader calls this before it proposes entries that need it. Returns undefined if the log
+   * may now contain such entries, because the feature is enabled or the enabling entry has just been appended.
+   * Otherwise returns the reason, which names the nodes that block the feature.
    */
   enable(name: FeatureName, now: MonotonicMs, effects: ClusterEffect[]): string | undefined {
     const feature = FEATURES.find((one) => one.name === name) as Feature;
@@ -60,14 +62,17 @@ export class Features {
     const requestId = this.#context.nextRequestId();
     this.#proposing = requestId;
     replica.step({ kind: 'propose', requestId, items: [encodeCommand({ kind: 'feature', number })] }, now, effects);
-    // If Raft has refused it, it refuses what the caller proposes next as well, and says why: nothing is smaller than this entry.
+    // No entry is smaller than this one, so if Raft rejected it, it will also reject the caller's next proposal and
+    // give the reason then.
     const { raft } = replica;
     if (this.#proposing === requestId && raft !== undefined) this.#appended = { number, term: raft.term };
     this.#proposing = undefined;
     return undefined;
   }
 
-  /** Why a member cannot be sent requests of the feature; undefined if it reads them. */
+  /**
+   * Returns the reason why the member cannot be sent requests that need the feature, or undefined if it supports them.
+   */
   refusalBy(member: MemberId, name: FeatureName): string | undefined {
     const feature = FEATURES.find((one) => one.name === name) as Feature;
     const node = nodeIdOf(member);
@@ -75,30 +80,32 @@ export class Features {
     return reads >= feature.number ? undefined : refusalText(feature, [{ node, condition: 'alive' }]);
   }
 
-  /** The highest feature that this node reads. */
+  /** The highest feature that this node supports. */
   get reads(): number {
     return this.#context.config.reads ?? LAST_FEATURE;
   }
 
-  /** True when the reply was to a proposal of this part. */
+  /** Returns true if the reply belongs to a proposal from this component. */
   onRaftReply(requestId: RequestId, outcome: RaftOutcome): boolean {
     if (requestId !== this.#proposing) return false;
     if (outcome.kind === 'refused') this.#proposing = undefined;
     return true;
   }
 
-  /** A node must read the features up to this number to take part in the cluster; 0 while every version may. */
+  /**
+   * The feature level that a node must support to participate in the cluster, or 0 if every version can participate.
+   */
   get needed(): number {
     return Math.max(this.#pending ?? 0, this.#context.ownMember.replica.state.highestFeature);
   }
 
-  /** The log may hold entries that this member cannot read. */
+  /** Returns true if the log may contain entries that the member cannot read. */
   isKeptOut(member: MemberId): boolean {
     const { needed } = this;
     return needed > 0 && (this.#context.peers.peer(nodeIdOf(member))?.reads ?? needed) < needed;
   }
 
-  /** For operators: why a member is kept out; undefined if it is not. */
+  /** Returns a message that tells operators why the member is locked out, or undefined if it is not. */
   problemOf(member: MemberId): string | undefined {
     if (!this.isKeptOut(member)) return undefined;
     const since = this.#sinceOf(this.needed);
@@ -108,7 +115,9 @@ export class Features {
     );
   }
 
-  /** Entries for a voter that was replaced by an older version: to Raft they are lost on the way. */
+  /**
+   * Returns true for entries addressed to a voter that has been downgraded. To Raft, they appear to be lost in transit.
+   */
   isWithheld(effect: ConsensusEffect): boolean {
     return (
       effect.kind === 'send' &&
@@ -118,32 +127,41 @@ export class Features {
     );
   }
 
-  /** What this node says that it reads when it asks `voter` for the log: version 0.1.0 knows the question only without that. */
+  /**
+   * Returns the feature level to advertise when requesting the log from `voter`. Version 0.1.0 understands the request
+   * only if it has no feature level.
+   */
   readsFor(voter: MemberId): number {
     return (this.#context.peers.peer(nodeIdOf(voter))?.reads ?? 0) === 0 ? 0 : this.reads;
   }
 
-  /** Whether a node that asks this one for the log gets it; `reads`: the highest feature that it reads, as it says itself. */
+  /**
+   * Returns true if the member may receive the log from this node. `reads` is the highest feature that the member
+   * claims to support.
+   */
   mayFollow(member: MemberId, reads: number, effects: ClusterEffect[]): boolean {
     if (reads >= this.needed) return true;
-    // Gossip may not know yet that its node was upgraded, or replaced by an older version.
+    // Gossip may not know yet that the node has been upgraded or downgraded.
     if (this.isKeptOut(member)) this.#report(member, effects);
     const answer = { kind: 'tooOld', since: this.#sinceOf(this.needed) } as const;
     if (reads > 0) this.#context.router.send(member, { kind: 'response', id: 0, answer }, effects);
     return false;
   }
 
-  /** A voter has refused the log to this node. */
+  /** Records that a voter has refused to send the log to this node. */
   onTooOld(since: string, now: MonotonicMs): void {
     this.#tooOld = { since, until: now + REFUSED_MS };
   }
 
-  /** The version that this node needs to take part in its cluster; undefined if it has that. */
+  /**
+   * Returns the version that this node needs in order to participate in its cluster, or undefined if it needs no
+   * upgrade.
+   */
   lacking(now: MonotonicMs): string | undefined {
     return this.#tooOld !== undefined && now < this.#tooOld.until ? this.#tooOld.since : undefined;
   }
 
-  /** After every input: a leader reports the nodes that it keeps out. */
+  /** Runs after every input. On the leader, reports the nodes that are locked out. */
   evaluate(effects: ClusterEffect[]): void {
     const { needed } = this;
     if (needed === 0) return;
@@ -159,8 +177,8 @@ export class Features {
   }
 
   /**
-   * On the leader: records which features the whole Raft group reads. Gossip forgets a voter that is down when the others restart, and that voter must not
-   * hold back a feature that it can read.
+   * On the leader, records the feature level that the whole Raft group supports. Gossip forgets a voter that is down
+   * while the others restart, and such a voter must not block a feature that it supports.
    */
   updateRecord(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { peers, ownMember } = this.#context;
@@ -174,7 +192,7 @@ export class Features {
     if (lowest !== recorded) records.write('all-read', lowest, now, effects);
   }
 
-  /** Empty while this node does not know the state of its cluster. */
+  /** Returns the state of each feature, or an empty list if this node does not have the cluster's state yet. */
   states(): FeatureState[] {
     const { state } = this.#context.ownMember.replica;
     if (state.creation === undefined) return [];
@@ -195,7 +213,10 @@ export class Features {
     return isLeader && this.#appended?.term === raft?.term ? this.#appended?.number : undefined;
   }
 
-  /** All who get the log: members of the Raft group, and nodes that follow it, also those that have failed and may return. */
+  /**
+   * Returns the nodes that receive the log but do not support the feature. This covers both members of the Raft group
+   * and nodes that follow it, including failed nodes that may return.
+   */
   #laggards(number: number): Laggard[] {
     const { peers, ownMember } = this.#context;
     const { configuration } = ownMember.replica;
@@ -210,7 +231,7 @@ export class Features {
     return [...found].map(([node, condition]) => ({ node, condition }));
   }
 
-  /** It reads the log of this cluster, or is about to. */
+  /** Returns true if the peer reads this cluster's log, or is about to. */
   #isOurs({ kind, member, clusterId, isAlive }: Peer): boolean {
     const { peers, ownMember } = this.#context;
     const { replica } = ownMember;

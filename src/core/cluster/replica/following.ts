@@ -1,6 +1,6 @@
 /**
- * How nodes outside the Raft group get its committed entries. Every 100 ms the follower asks for the entries above its applied index; the voter
- * answers at once, and sends new entries as it applies them.
+ * Delivers committed entries to nodes outside the Raft group. Every 100 ms, the follower requests the entries after its
+ * applied index. The voter responds immediately, and then pushes new entries as it applies them.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { randomBelow, type Random } from '../../../base/random.ts';
@@ -8,22 +8,25 @@ import type { LogIndex, MemberId } from '../../../model/ids.ts';
 import type { Entry } from '../../../model/log.ts';
 
 export const FOLLOW_INTERVAL_MS = 100;
-/** A voter that is silent for so long is replaced by another one (ownership.md O-16). */
+/** A follower switches to another voter after this much silence (ownership.md O-16). */
 const SILENT_MS = 180;
-/** After this an answer of the leader must have come through a newly chosen voter. */
+/** The time allowed for the leader's first response to arrive through a newly chosen voter. */
 const FIRST_ANSWER_MS = 500;
-/** A follower that was silent for so long is forgotten. It asks again if it is alive. */
+/** A voter forgets a follower after this much silence. If the follower is alive, it polls again. */
 const FOLLOWER_FORGOTTEN_MS = 1_000;
-/** Entries are sent again to a follower that has applied nothing for so long. */
+/** Entries are resent to a follower that has applied nothing for this long. */
 const RESEND_MS = 200;
-/** A node that never got an answer does not know the voters: it asks one node after the other, about a round trip apart. */
+/**
+ * A node that has never received a response does not know the voters, so it tries one node after another, about one
+ * round trip apart.
+ */
 const SEEK_INTERVAL_MS = 30;
-/** For each voter. Three voters serve three thousand non-voters. */
+/** The limit per voter. Three voters can serve three thousand non-voters. */
 const FOLLOWERS_MAX = 2_048;
 const RECENT_ENTRIES_MAX = 2_000;
 const RECENT_BYTES_MAX = 8 * 1024 * 1024;
 const FORGOTTEN_TOGETHER = 100;
-/** For entries that a follower lacks. */
+/** The higher limits that apply to entries that a follower still needs. */
 const LACKED_ENTRIES_MAX = 16_000;
 const LACKED_BYTES_MAX = 64 * 1024 * 1024;
 const PUSH_ENTRIES_MAX = 512;
@@ -32,12 +35,12 @@ const PUSH_BYTES_MAX = 512 * 1024;
 interface Follower {
   appliedIndex: LogIndex;
   sentIndex: LogIndex;
-  /** When it last lacked nothing, applied something, or was sent the entries again. */
+  /** The last time that the follower was up to date, applied an entry, or had entries resent to it. */
   progressAt: MonotonicMs;
   heardAt: MonotonicMs;
 }
 
-/** On a voter: its followers, and the last entries that it has applied. */
+/** The voter's side, which tracks its followers and the most recently applied entries. */
 export class FollowServer {
   readonly #followers: Map<MemberId, Follower> = new Map();
   readonly #recent: Entry[] = [];
@@ -54,7 +57,10 @@ export class FollowServer {
       this.#forgetOldest();
   }
 
-  /** What a follower lacks is kept for longer. It may be getting a snapshot, and would need another one if the entries after it were gone then. */
+  /**
+   * Entries that a follower still needs are kept longer. The follower may be receiving a snapshot, and would need
+   * another one if the subsequent entries had been dropped by then.
+   */
   #forgetOldest(): void {
     let lacked = Number.POSITIVE_INFINITY;
     for (const { appliedIndex } of this.#followers.values()) lacked = Math.min(lacked, appliedIndex + 1);
@@ -70,18 +76,18 @@ export class FollowServer {
     this.#recent.splice(0, count);
   }
 
-  /** Each asks again, and says what it reads. */
+  /** Forces every follower to poll again and report which features it supports. */
   forgetFollowers(): void {
     this.#followers.clear();
   }
 
-  /** A snapshot has replaced the state: there is a gap after the remembered entries. */
+  /** Must be called when a snapshot replaces the state, because that leaves a gap after the cached entries. */
   forgetEntries(): void {
     this.#recent.length = 0;
     this.#recentBytes = 0;
   }
 
-  /** False when there are too many followers. */
+  /** Returns false if there are too many followers. */
   onFollow(from: MemberId, appliedIndex: LogIndex, now: MonotonicMs): boolean {
     const known = this.#followers.get(from);
     if (known !== undefined) {
@@ -100,7 +106,7 @@ export class FollowServer {
     return true;
   }
 
-  /** The next entries for `to`; undefined when they are not remembered any more and it needs a snapshot. */
+  /** Returns the next entries for `to`, or undefined if they are no longer cached and it needs a snapshot. */
   take(to: MemberId, lastApplied: LogIndex, now: MonotonicMs): readonly Entry[] | undefined {
     const follower = this.#followers.get(to);
     if (follower === undefined || follower.sentIndex >= lastApplied) return [];
@@ -120,7 +126,7 @@ export class FollowServer {
     return entries;
   }
 
-  /** The followers that are not silent; the others are forgotten. */
+  /** Returns the active followers, and forgets the silent ones. */
   present(now: MonotonicMs): MemberId[] {
     for (const [member, follower] of this.#followers) {
       if (now - follower.heardAt > FOLLOWER_FORGOTTEN_MS) this.#followers.delete(member);
@@ -130,21 +136,24 @@ export class FollowServer {
 }
 
 export interface FollowChoice {
-  /** Voters by the newest configuration that is known here. It may be old: they are tried first. */
+  /** The voters in the latest configuration that this node knows, which may be stale. They are tried first. */
   readonly known: readonly MemberId[];
-  /** All nodes that may be voters. */
+  /** All nodes that might be voters. */
   readonly possible: readonly MemberId[];
-  /** When the leader last answered a lease renewal of this node: a voter that is cut off from the leader is replaced (O-16). */
+  /**
+   * The last time that the leader responded to this node's lease renewal. It is used to replace a voter that is cut off
+   * from the leader (O-16).
+   */
   readonly answeredAt: MonotonicMs;
 }
 
-/** On a follower: the voter that it follows, and when it chooses another one. */
+/** The follower's side, which tracks the followed voter and decides when to switch to another one. */
 export class FollowClient {
   readonly #random: Random;
   #followed: MemberId | undefined;
   #heardAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #chosenAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** How many chosen voters in a row have never answered. */
+  /** The number of consecutively chosen voters that never responded. */
   #misses = 0;
   #nextAskAt: MonotonicMs = Number.NEGATIVE_INFINITY;
 
@@ -156,7 +165,7 @@ export class FollowClient {
     return this.#followed;
   }
 
-  /** When the followed voter last answered. */
+  /** The last time that the followed voter responded. */
   get heardAt(): MonotonicMs {
     return this.#heardAt;
   }
@@ -165,7 +174,7 @@ export class FollowClient {
     return this.#nextAskAt;
   }
 
-  /** False when `from` is not the followed voter. The first voter that ever answers becomes it. */
+  /** Returns false if `from` is not the followed voter. The first voter to respond becomes the followed voter. */
   onHeard(from: MemberId, now: MonotonicMs): boolean {
     if (this.#isSeeking) this.#followed = from;
     if (from !== this.#followed) return false;
@@ -177,19 +186,22 @@ export class FollowClient {
     return this.#heardAt === Number.NEGATIVE_INFINITY;
   }
 
-  /** Ask again at once: there are more entries. */
+  /** Makes the next poll due immediately, because more entries are available. */
   hasten(now: MonotonicMs): void {
     this.#nextAskAt = now;
   }
 
-  /** A newly chosen voter may have to send a snapshot first, before the leader can answer through it. */
+  /**
+   * A newly chosen voter gets extra time, because it may have to send a snapshot before the leader can respond through
+   * it.
+   */
   #isSilent(answeredAt: MonotonicMs, now: MonotonicMs): boolean {
     const isQuiet = now - Math.max(this.#heardAt, this.#chosenAt) > SILENT_MS;
     const isUnanswered = now - Math.max(answeredAt, this.#chosenAt + FIRST_ANSWER_MS - SILENT_MS) > SILENT_MS;
     return isQuiet || isUnanswered;
   }
 
-  /** The voter to ask now, if it is time. Chooses another one when the followed one is silent, cut off or gone. */
+  /** Returns the voter to poll, if a poll is due. Switches voters if the followed one is silent, cut off or gone. */
   poll({ known, possible, answeredAt }: FollowChoice, now: MonotonicMs): MemberId | undefined {
     if (now < this.#nextAskAt) return undefined;
     this.#nextAskAt = now + (this.#isSeeking ? SEEK_INTERVAL_MS : FOLLOW_INTERVAL_MS);
@@ -210,7 +222,7 @@ export class FollowClient {
   }
 }
 
-/** The entries after `appliedIndex`; none when there is a gap. */
+/** Returns the entries after `appliedIndex`, or none if there is a gap. */
 export function continuing(entries: readonly Entry[], appliedIndex: LogIndex): readonly Entry[] {
   const start = entries.findIndex((entry) => entry.index === appliedIndex + 1);
   return start < 0 ? [] : entries.slice(start);

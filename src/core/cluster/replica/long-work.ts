@@ -1,18 +1,18 @@
 /**
- * Work that takes seconds with a large state: images are made and read in steps of a few milliseconds, with other turns in between, so that heartbeats,
- * leases and clients do not wait for it.
+ * Runs work that takes seconds when the state is large. Images are serialized and deserialized in steps of a few
+ * milliseconds, with other turns in between, so that heartbeats, leases and clients are not delayed.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { Steps } from '../../../base/steps.ts';
 import type { ClusterEffect } from '../messages.ts';
 
-/** Between two steps: about as long as a step takes, so that others get half of the time. */
+/** The pause between steps. It is about as long as a step, which leaves half of the time for other work. */
 const PAUSE_MS = 2;
 
 type Done<T> = (result: T, now: MonotonicMs, effects: ClusterEffect[]) => void;
 
 interface Task {
-  /** True at the end. */
+  /** Runs one step, and returns true if the task is complete. */
   readonly step: (now: MonotonicMs, effects: ClusterEffect[]) => boolean;
   readonly onAbandoned: ((effects: ClusterEffect[]) => void) | undefined;
 }
@@ -21,7 +21,10 @@ export class LongWork {
   readonly #tasks: Task[] = [];
   #nextStepAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  /** Takes the first step at once, so what is small is done before this returns. Either `done` or `onAbandoned` is called in the end. */
+  /**
+   * Runs the first step immediately, so a small task completes before this method returns. Eventually, either `done` or
+   * `onAbandoned` is called.
+   */
   begin<T>(
     steps: Steps<T>,
     now: MonotonicMs,
@@ -39,7 +42,7 @@ export class LongWork {
     this.#nextStepAt = Math.min(this.#nextStepAt, now + PAUSE_MS);
   }
 
-  /** One step of what was begun first. */
+  /** Runs one step of the oldest task. */
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (now < this.#nextStepAt) return;
     const [task] = this.#tasks;
@@ -51,7 +54,7 @@ export class LongWork {
     return this.#nextStepAt;
   }
 
-  /** Nothing more is done. */
+  /** Abandons all tasks. */
   end(effects: ClusterEffect[]): void {
     for (const { onAbandoned } of this.#tasks.splice(0)) onAbandoned?.(effects);
     this.#nextStepAt = Number.POSITIVE_INFINITY;

@@ -1,6 +1,7 @@
 /**
- * Small numbers in the replicated state. Each is stored as the exclusion of a member that does not exist, such as `min-voters.3@0000000000000000`.
- * Every released version applies such entries and keeps them in snapshots, so they need no feature gate and do not prevent a rollback.
+ * Stores small numbers in the replicated state. Each is encoded as the exclusion of a member that does not exist, such
+ * as `min-voters.3@0000000000000000`. Every released version applies such entries and keeps them in snapshots, so they
+ * need no feature gate and do not prevent a rollback.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type DataId, type LogIndex, type MemberId, memberId, type NodeId, type Term } from '../../../model/ids.ts';
@@ -9,12 +10,15 @@ import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 
 /**
- * `min-voters`: the declared minimum. `shrunk-from`: the number of voters before graceful stops reduced it. `all-read`: the highest feature that every
- * member of the Raft group was last seen to read.
+ * The name of a record:
+ *
+ * - `min-voters`: the declared minimum number of voters.
+ * - `shrunk-from`: the number of voters before graceful stops reduced it.
+ * - `all-read`: the highest feature that every member of the Raft group was last seen to support.
  */
 export type RecordName = 'min-voters' | 'shrunk-from' | 'all-read';
 
-/** Larger numbers are recorded as this one. */
+/** Larger numbers are clamped to this value. */
 const VALUE_MAX = 15;
 
 const MEMBERS: Readonly<Record<RecordName, readonly MemberId[]>> = {
@@ -28,33 +32,36 @@ export function isNumberRecord(member: MemberId): boolean {
   return ALL_MEMBERS.has(member);
 }
 
-/** The members that may stand for a record. */
+/** Returns the member IDs that can encode the record. */
 export function recordMembers(name: RecordName): readonly MemberId[] {
   return MEMBERS[name];
 }
 
 export class NumberRecords {
   readonly #context: ClusterContext;
-  /** The end of the log after this leader last wrote a record. */
+  /** The last log position after this leader's most recent write of a record. */
   #written: { readonly term: Term; readonly index: LogIndex } | undefined;
 
   constructor(context: ClusterContext) {
     this.#context = context;
   }
 
-  /** What this leader wrote last is not applied yet. */
+  /** Whether this leader's most recent write has yet to be applied. */
   get isWriting(): boolean {
     const { raft, state } = this.#context.ownMember.replica;
     return this.#written !== undefined && this.#written.term === raft?.term && state.appliedIndex < this.#written.index;
   }
 
-  /** 0 when there is no such record. */
+  /** Returns 0 if the record does not exist. */
   read(name: RecordName): number {
     const { state } = this.#context.ownMember.replica;
     return MEMBERS[name].findLastIndex((member) => state.isExcluded(member)) + 1;
   }
 
-  /** On the leader; 0 deletes the record. The new value comes first, so the record never reads as missing in between. */
+  /**
+   * Writes a record on the leader. A value of 0 deletes it. The new value is added before the old one is removed, so
+   * the record never appears to be missing.
+   */
   write(name: RecordName, value: number, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const wanted = MEMBERS[name][Math.min(value, VALUE_MAX) - 1];

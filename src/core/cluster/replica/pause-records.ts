@@ -1,4 +1,4 @@
-/** The pauses in the replicated state: a pure function of the log. */
+/** The pauses in the replicated state, which are a pure function of the log. */
 import { ByteReader, type ByteWriter } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { LogIndex } from '../../../model/ids.ts';
@@ -7,7 +7,7 @@ import type { Command } from '../../../wire/command/command.ts';
 
 type PauseCommand = Extract<Command, { kind: 'pause' | 'resume' }>;
 
-/** The pauses after a command. Those that have ended by its time are dropped. */
+/** Returns the pauses that result from a command. Pauses that have expired by the command's time are dropped. */
 export function pausesAfter(before: readonly Pause[], command: PauseCommand, index: LogIndex): readonly Pause[] {
   const { holder, timeMs } = command;
   const others = before.filter((pause) => pause.holder !== holder && pause.endsAt > timeMs);

@@ -1,6 +1,7 @@
 /**
- * The state in a log when all its entries are applied, committed or not: for an operator whose cluster has lost its quorum for good and who goes on
- * from the longest log that is left. raft.md 14, R-4; hashicorp/raft's RecoverCluster and etcd's force-new-cluster do the same.
+ * Computes the state that results from applying every entry in a log, whether or not it is committed. Operators use
+ * this to continue from the longest surviving log after a cluster has permanently lost its quorum (raft.md 14, R-4).
+ * hashicorp/raft's RecoverCluster and etcd's force-new-cluster do the same.
  */
 import { DecodeError } from '../../../base/errors.ts';
 import type { AgreedCopy } from '../../../model/backup.ts';
@@ -17,22 +18,24 @@ import { firstTimeAbove, floorsAt } from './token-floor.ts';
 
 export interface RecoveredState {
   readonly last: LogId;
-  /** How many entries are not known to be committed. They are from now on. */
+  /** The number of entries that are not known to be committed. Recovery treats them as committed. */
   readonly uncertain: number;
-  /** Undefined when the log never belonged to a cluster. */
+  /** Undefined if the log never belonged to a cluster. */
   readonly founding: CreationRecord | undefined;
   readonly configuration: Configuration;
   readonly shardMapVersion: LogIndex;
 }
 
 export interface ForcedState extends RecoveredState {
-  /** Where the new cluster's log begins. */
+  /** The position at which the new cluster's log starts. */
   readonly base: LogId;
-  /** For a snapshot at `base`. It excludes all former members: their nodes can only come back as new members. */
+  /**
+   * The image for a snapshot at `base`. It excludes all former members, so their nodes can return only as new members.
+   */
   readonly image: Uint8Array;
   /** The revision of the store in the image. */
   readonly revision: Revision;
-  /** The earliest time of a floor that is above the counters of the old state. */
+  /** The earliest time whose floors are above the old state's counters. */
   readonly floorNeededMs: number;
 }
 
@@ -41,8 +44,10 @@ export function recoveredState(log: RecoveredLog): RecoveredState {
 }
 
 /**
- * `replaced`: the cluster that the new one replaces; undefined when the old one may go on (a restored copy). `floorMs`: the time whose floors the
- * counters start from (raft.md I-29). Without one, the state is only a placeholder: its index is below that of any state with a floor.
+ * Computes the initial state of a new cluster. `replaced` is the cluster that it replaces, or undefined if the old
+ * cluster may keep running (as with a restored copy). `floorMs` is the time whose floors the counters start from
+ * (raft.md I-29). Without it, the state is only a placeholder, whose index is lower than that of any state with a
+ * floor.
  */
 export function forcedState(log: RecoveredLog, replaced?: ClusterId, floorMs?: number): ForcedState {
   const { state, map } = replay(log);
@@ -61,7 +66,7 @@ export function forcedState(log: RecoveredLog, replaced?: ClusterId, floorMs?: n
     const data = encodeCommand({ kind: 'exclude', member });
     state.apply({ index, term: base.term, kind: 'command', data });
   }
-  // The new cluster keeps the declared minimum of voters, but has not shrunk.
+  // The new cluster keeps the declared minimum number of voters, but does not inherit the record of a shrink.
   for (const member of recordMembers('shrunk-from').filter((one) => state.isExcluded(one))) {
     index = (index + 1) as LogIndex;
     state.apply({ index, term: base.term, kind: 'command', data: encodeCommand({ kind: 'include', member }) });
@@ -70,7 +75,10 @@ export function forcedState(log: RecoveredLog, replaced?: ClusterId, floorMs?: n
   return { ...found, base, image: state.image(map.image()), revision: state.kv.revision, floorNeededMs };
 }
 
-/** The state in the log of a stopped node, uncertain entries included; undefined when the node never belonged to a cluster. */
+/**
+ * Returns the state in a stopped node's log, including entries that are not known to be committed. Returns undefined if
+ * the node never belonged to a cluster.
+ */
 export function copyOfLog(log: RecoveredLog, clusterId: ClusterId | undefined): AgreedCopy | undefined {
   const { state, map } = replay(log);
   const { creation, configuration, configurationIndex } = state;
@@ -81,7 +89,7 @@ export function copyOfLog(log: RecoveredLog, clusterId: ClusterId | undefined): 
   return { meta, image, term: log.hardState.term, ledBy: '', uncertain, mapVersion, ...creation };
 }
 
-/** A log that holds the state of the copy. */
+/** Returns a log that contains the copy's state. */
 export function logOfCopy({ meta, image, term, uncertain }: AgreedCopy): RecoveredLog {
   const commitHint = (meta.lastLog.index - uncertain) as LogIndex;
   const snapshot = { meta, bytes: image };

@@ -1,6 +1,7 @@
 /**
- * This node's copy of what the cluster agreed on. A member of the Raft group applies the entries of its own log; any other node follows a
- * voter, which sends them. Entries are applied in log order, in the step that brought them.
+ * This node's copy of the replicated state. A member of the Raft group applies entries from its own log, and any other
+ * node receives them from the voter that it follows. Entries are applied in log order, in the step in which they
+ * arrive.
  */
 import { assert, unreachable } from '../../../base/assert.ts';
 import { DecodeError } from '../../../base/errors.ts';
@@ -26,16 +27,19 @@ import { Snapshots } from './snapshots.ts';
 import { ChecksumExchange } from './state-checksums.ts';
 import { applyEntry, unreadableSnapshot } from './unreadable-state.ts';
 
-/** Longer than an election, and than a follower takes to choose another voter: a leader that was silent for so long does not lead this node. */
+/**
+ * After this much silence from the leader, this node considers itself leaderless. It is longer than both an election
+ * and a follower's switch to another voter.
+ */
 const LEADER_SILENT_MS = 1_000;
 
-/** Messages between nodes that {@link Replica.onPeerMessage} takes. */
+/** The peer messages that {@link Replica.onPeerMessage} accepts. */
 export type ReplicaMessage = Exclude<
   PeerMessage,
   { kind: 'lease' | 'handOver' | 'handOverAck' | `kv${string}` | 'request' | 'response' }
 >;
 
-/** The leader and its term as this node knows them, from Raft or from the voter it follows. */
+/** The leader and its term, as learned from Raft or from the followed voter. */
 export interface KnownLeader {
   readonly leader: NodeId | undefined;
   readonly term: Term;
@@ -55,15 +59,15 @@ export class Replica {
   #diskSpace: DiskSpace = 'enough';
   #isSilent = false;
   #leaderHeardAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** This node leads, or a leader sends it messages, as of the last tick. */
+  /** Whether, as of the last tick, this node is the leader or is receiving messages from one. */
   #isLed = false;
-  /** The cluster that this node is of; set by {@link OwnMember}. */
+  /** The cluster that this node belongs to. It is set by {@link OwnMember}. */
   clusterId: ClusterId | undefined;
-  /** The cluster that this one has yielded to: nothing new is written. */
+  /** The cluster that this cluster has yielded to. While it is set, nothing new is written. */
   yieldsTo: ClusterId | undefined;
-  /** Why this node must stop; undefined while it need not. */
+  /** The reason why this node must stop, if there is one. */
   stopReason: string | undefined;
-  /** The times in the entry that created the cluster, which may not be applied yet. */
+  /** The timing settings from the entry that created the cluster, which may not have been applied yet. */
   timing: Timing | undefined;
   messagesSent = 0;
   messagesReceived = 0;
@@ -81,51 +85,54 @@ export class Replica {
     return this.#self;
   }
 
-  /** Undefined until the log is open, which it never is outside of the Raft group. */
+  /** Undefined until the log is opened, which never happens outside the Raft group. */
   get raft(): Consensus | undefined {
     return this.#consensus;
   }
 
-  /** The log that all nodes share, where a standalone etcd keeps it. Undefined until it is open. */
+  /** The log that all nodes share when a standalone etcd stores it. Undefined until it is opened. */
   get sharedLog(): EtcdLog | undefined {
     return this.#sharedLog;
   }
 
-  /** False where the nodes share a log: then none of them votes, and there are no members to change. */
+  /** False if the nodes share a log, in which case there are no voters and no membership changes. */
   get hasVoters(): boolean {
     return this.#context.config.etcd === undefined;
   }
 
-  /** What ends this node: its own software (EX_SOFTWARE), or the data in a shared log (EX_DATAERR). */
+  /**
+   * The exit code that goes with `stopReason`. It blames either this node's software (EX_SOFTWARE) or the data in a
+   * shared log (EX_DATAERR).
+   */
   get stopCode(): number {
     return this.hasVoters ? 70 : 65;
   }
 
-  /** The voter that this node follows while it is outside of the group. */
+  /** The voter that this node follows while it is outside the Raft group. */
   get followed(): MemberId | undefined {
     return this.#client.followed;
   }
 
-  /** The newest configuration known here: the log's, else the applied one. */
+  /** The latest configuration that this node knows: the one in its log, or otherwise the applied one. */
   get configuration(): Configuration {
     const own = this.#consensus?.configuration;
     return own === undefined || own.voters.length === 0 || this.#isOutrun ? this.state.configuration : own;
   }
 
-  /** Whether this node reads the log itself instead of following a voter. */
+  /** Returns true if this node reads the log itself instead of following a voter. */
   isInGroup(self: MemberId): boolean {
     return this.#consensus !== undefined && (!this.hasVoters || isNamed(this.configuration, self));
   }
 
-  /** Whether this node, started from its own disk, would take itself for a member of the group. */
+  /** Returns true if this node would consider itself a member of the group after restarting from its own disk. */
   wouldReturnToGroup(self: MemberId): boolean {
     const raft = this.#consensus;
     return raft !== undefined && (isNamed(raft.configuration, self) || !raft.isConfigurationDurable);
   }
 
   /**
-   * The group has removed this member while it was cut off. The state that it got from a voter takes the place of its log, if it reaches as far,
-   * so that the disk says so too.
+   * Handles this member having been removed from the group while it was cut off. To record the removal on disk, the log
+   * is replaced with the state received from a voter, provided that the state covers the whole log.
    */
   forgetMembership(self: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
     const isDropped = this.#isOutrun && !isNamed(this.state.configuration, self) && this.wouldReturnToGroup(self);
@@ -134,13 +141,19 @@ export class Replica {
     this.snapshots.installOwn(effects);
   }
 
-  /** The state came from a voter and is newer than the log, and no leader sends messages: the group may have removed this member. */
+  /**
+   * Whether the state came from a voter and is ahead of the log, while no leader is sending messages. If so, the group
+   * may have removed this member.
+   */
   get #isOutrun(): boolean {
     const raft = this.#consensus;
     return raft !== undefined && !this.#isLed && this.state.appliedIndex > raft.commitIndex;
   }
 
-  /** Raft alone does not tell: learners have no election timer, and keep the name of a dead leader. */
+  /**
+   * Raft's own state is not enough to decide this, because learners have no election timer and keep reporting a dead
+   * leader.
+   */
   #isLedAt(now: MonotonicMs): boolean {
     if (this.#consensus?.leader === undefined) return false;
     return this.isLeader || !this.hasVoters || now - this.#leaderHeardAt <= LEADER_SILENT_MS;
@@ -173,7 +186,7 @@ export class Replica {
     this.#openWith(raft, self, now, effects);
   }
 
-  /** Reads the log that a standalone etcd keeps, and leads if it can. */
+  /** Opens the log stored in a standalone etcd, and tries to become the leader. */
   openShared(self: MemberId, log: EtcdLog, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#sharedLog = log;
     this.#openWith(log, self, now, effects);
@@ -193,7 +206,10 @@ export class Replica {
     this.#perform(out, now, effects);
   }
 
-  /** This member has left the group: it stops leading, if it led, refuses the requests that wait, and ignores further Raft messages. */
+  /**
+   * Shuts down Raft after this member has left the group. The member steps down if it is the leader, rejects pending
+   * requests, and ignores further Raft messages.
+   */
   fallSilent(reason: string, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#isSilent) return;
     const out: ConsensusEffect[] = [];
@@ -210,7 +226,7 @@ export class Replica {
     this.#perform(out, now, effects);
   }
 
-  /** Appends commands, if this node leads. Nobody waits for the outcome. */
+  /** Appends commands if this node is the leader. The outcome is not reported. */
   propose(items: readonly Uint8Array[], now: MonotonicMs, effects: ClusterEffect[]): void {
     this.step({ kind: 'propose', requestId: this.#context.nextRequestId(), items }, now, effects);
   }
@@ -230,12 +246,12 @@ export class Replica {
     return Math.min(raft?.nextDeadline() ?? Number.POSITIVE_INFINITY, this.snapshots.nextDeadline());
   }
 
-  /** When {@link follow} is next wanted, for a node outside the group. */
+  /** Returns the time at which a node outside the group should next call {@link follow}. */
   nextFollowDeadline(): MonotonicMs {
     return this.#client.nextDeadline();
   }
 
-  /** Asks a voter for new entries, when it is time. */
+  /** Polls a voter for new entries, if a poll is due. */
   follow(choice: FollowChoice, now: MonotonicMs, effects: ClusterEffect[]): void {
     const voter = this.#client.poll(choice, now);
     if (voter === undefined) return;
@@ -254,7 +270,8 @@ export class Replica {
         this.#onRaftBytes(from, message.bytes, now, effects);
         return;
       case 'follow':
-        // Without a leader this node may have old entries: the follower turns to another voter.
+        // Without a leader, this node's entries may be stale. Not responding makes the follower switch to another
+        // voter.
         if (this.#consensus?.leader === undefined || !features.mayFollow(from, message.reads, effects)) return;
         if (this.#followers.onFollow(from, message.appliedIndex, now))
           this.#sendEntries(from, this.#consensus, now, effects);
@@ -277,7 +294,7 @@ export class Replica {
     }
   }
 
-  /** A snapshot that `saveSnapshot` asked for is durable. */
+  /** Called when a snapshot requested by `saveSnapshot` is durable. */
   onSnapshotSaved(meta: SnapshotMeta, firstIndex: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.snapshots.onSaved(meta.lastLog.index);
     this.step({ kind: 'compacted', meta, firstIndex }, now, effects);
@@ -290,11 +307,11 @@ export class Replica {
   onInstallRefused(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.snapshots.onInstallRefused();
     this.step({ kind: 'installRefused' }, now, effects);
-    // The log, which the snapshot would replace, may take the space that it needs.
+    // The log that the snapshot would replace may be using the space that the snapshot needs.
     this.snapshots.hasten(now, effects);
   }
 
-  /** The install that `installSnapshot` asked for is durable. */
+  /** Called when the installation requested by `installSnapshot` is durable. */
   onSnapshotInstalled(meta: SnapshotMeta, now: MonotonicMs, effects: ClusterEffect[]): void {
     const image = this.snapshots.onInstalled(meta);
     if (image === undefined) return;
@@ -302,7 +319,7 @@ export class Replica {
     this.step({ kind: 'snapshotInstalled', meta }, now, effects);
   }
 
-  /** How much the log may still grow. */
+  /** Records how much space is left for the log to grow. */
   setDiskSpace(diskSpace: DiskSpace, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#diskSpace === diskSpace) return;
     this.#diskSpace = diskSpace;
@@ -327,7 +344,7 @@ export class Replica {
     }
     this.messagesReceived += 1;
     this.step({ kind: 'message', from, message }, now, effects);
-    // Compared after the step, so that the first message of a new leader counts.
+    // Compare after the step, so that the first message from a new leader counts.
     if (from === this.#consensus.leader) this.#leaderHeardAt = now;
   }
 
@@ -396,7 +413,7 @@ export class Replica {
   #apply(entries: readonly Entry[], now: MonotonicMs, effects: ClusterEffect[]): void {
     let last = this.state.appliedIndex;
     for (const entry of entries) {
-      // A node that followed before it became a member has applied these already.
+      // A node that followed a voter before it became a member may already have applied this entry.
       if (entry.index > this.state.appliedIndex && !this.#applyOne(entry, now, effects)) return;
       last = entry.index;
     }
@@ -407,7 +424,7 @@ export class Replica {
     this.snapshots.onApplied(last, now, effects);
   }
 
-  /** False when the entry cannot be read: then this node stops, and applies nothing more. */
+  /** Returns false if the entry cannot be read, in which case this node stops and applies no more entries. */
   #applyOne(entry: Entry, now: MonotonicMs, effects: ClusterEffect[]): boolean {
     const applied = applyEntry(this.state, entry, this.#context.ownMember.kv.wantedResults(entry));
     if (typeof applied === 'string') {
@@ -423,7 +440,7 @@ export class Replica {
     return true;
   }
 
-  /** Sends a follower what it lacks, or an empty message as a sign of life. */
+  /** Sends a follower the entries that it is missing, or an empty message as a heartbeat. */
   #sendEntries(to: MemberId, { leader, term }: Consensus, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { appliedIndex: commitIndex } = this.state;
     const entries = this.snapshots.isSendingTo(to) ? [] : this.#followers.take(to, commitIndex, now);
@@ -433,8 +450,8 @@ export class Replica {
   }
 
   /**
-   * Whether to take an answer of the followed voter. A member that has a leader takes its state from its log alone: a late answer must not
-   * change under a leader what it has planned by.
+   * Returns true if a response from the followed voter should be accepted. A member that has a leader takes its state
+   * only from its log, so that a late response cannot change the state on which a leader has based its plans.
    */
   #isFollowAnswer(from: MemberId, now: MonotonicMs): boolean {
     return !this.#isLedAt(now) && this.#client.onHeard(from, now);
@@ -458,7 +475,7 @@ export class Replica {
     }
   }
 
-  /** The state of the followed voter. */
+  /** Handles a snapshot from the followed voter. */
   onFollowedState(
     meta: SnapshotMeta,
     image: ReadImage | DecodeError,
@@ -471,7 +488,7 @@ export class Replica {
   }
 
   #replaceBy(meta: SnapshotMeta, image: ReadImage | DecodeError, now: MonotonicMs, effects: ClusterEffect[]): void {
-    // Its checksum held: it is as the sender wrote it, in a version of the format that this node does not know.
+    // The checksum matched, so the image is intact, but it uses a format version that this node does not know.
     if (image instanceof DecodeError) {
       this.stopReason = unreadableSnapshot(meta, image);
       return;
@@ -486,14 +503,16 @@ export class Replica {
     return this.#context.ownMember.shardingDriver.sharding.image();
   }
 
-  /** The agreed state as it is here at the first step; undefined while there is none. */
+  /**
+   * Returns the steps that serialize the replicated state as of the first step, or undefined if there is no state yet.
+   */
   image(): { readonly meta: SnapshotMeta; readonly steps: Steps<Uint8Array> } | undefined {
     if (this.clusterId === undefined || this.state.appliedIndex === NO_INDEX) return undefined;
     return { meta: this.state.metaFor(this.clusterId), steps: this.state.imageSteps(this.#shardImage()) };
   }
 }
 
-/** As a voter of either half of a joint configuration, or a learner. */
+/** Returns true if the member is a learner, or a voter in either half of a joint configuration. */
 function isNamed({ voters, votersOutgoing, learners }: Configuration, member: MemberId): boolean {
   return voters.includes(member) || votersOutgoing.includes(member) || learners.includes(member);
 }

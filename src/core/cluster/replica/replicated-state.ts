@@ -1,6 +1,7 @@
 /**
- * The replicated state beside the shard map: how the cluster was created, which members operators removed, the configuration at the applied index,
- * the restart permit, the features that are on, and the keys and values. A pure function of the log: no clock, no randomness (raft.md 13).
+ * The replicated state other than the shard map: the cluster's creation record, the members that operators have
+ * removed, the configuration at the applied index, the restart permit, the enabled features, and the key-value store.
+ * It is a pure function of the log, and uses no clock or randomness (raft.md 13).
  */
 import { assert } from '../../../base/assert.ts';
 import { ByteReader, ByteWriter } from '../../../base/bytes.ts';
@@ -23,29 +24,37 @@ import { decodeConfiguration } from '../../../wire/raft/entry.ts';
 import { isNumberRecord } from './number-records.ts';
 import { pausesAfter, readPauses, writePauses } from './pause-records.ts';
 
-/** Without sections. A state that needs none has this form, so that its digest is the same in older versions. */
+/**
+ * The image format without sections. A state that needs no sections uses it, so that older versions compute the same
+ * digest.
+ */
 const IMAGE_PLAIN = 1;
-/** The same, followed by sections up to the end: each is a number and a blob. Numbers are append-only. */
+/**
+ * The plain format followed by sections, each of which consists of a number and a blob. Section numbers are
+ * append-only.
+ */
 const IMAGE_WITH_SECTIONS = 2;
 const SECTION_KV = 1;
 const SECTION_PERMIT = 10;
 const SECTION_FEATURES = 11;
-/** Only where the feature `pause` is on. */
+/** Present only if the `pause` feature is enabled. */
 const SECTION_PAUSES = 12;
 const SMALL_IMAGE_BYTES = 1_024 * 1_024;
-/** Members that operators removed, one for each machine. Beyond it the oldest is forgotten. */
+/**
+ * The maximum number of removed members, which allows for one per machine. Beyond this limit, the oldest is forgotten.
+ */
 const EXCLUDED_MAX = 1024;
 
-/** How the cluster was created: the second entry of its log. */
+/** The record of the cluster's creation, which is the second entry in its log. */
 export interface CreationRecord {
   readonly clusterName: string;
   readonly createdMs: number;
   readonly shardCount: number;
-  /** Undefined in clusters that an older version created: then each node uses its own options. */
+  /** Undefined if an older version created the cluster, in which case each node uses its own options. */
   readonly timing?: Timing;
 }
 
-/** The result of applying an entry, for the parts that it concerns. */
+/** The result of applying an entry, which is passed to the affected components. */
 export type Applied =
   | { readonly kind: 'nothing' }
   | { readonly kind: 'shard'; readonly bytes: Uint8Array }
@@ -54,9 +63,9 @@ export type Applied =
   | { readonly kind: 'created' }
   | { readonly kind: 'configured' }
   | { readonly kind: 'exclusions' }
-  /** The restart permit was granted, extended or ended. */
+  /** The restart permit was granted, extended or released. */
   | { readonly kind: 'permit' }
-  /** The log may hold entries that older versions cannot read. */
+  /** A feature was enabled, so the log may contain entries that older versions cannot read. */
   | { readonly kind: 'feature' };
 
 export class ReplicatedState {
@@ -71,7 +80,7 @@ export class ReplicatedState {
   #pauses: readonly Pause[] = [];
   readonly #features: Set<number> = new Set();
   #highestFeature = 0;
-  /** Of all but the keys, until something of it changes. */
+  /** The cached digest of everything except the key-value store. */
   #baseDigest: { readonly shardImage: Uint8Array; readonly digest: number } | undefined;
 
   get appliedIndex(): LogIndex {
@@ -94,7 +103,7 @@ export class ReplicatedState {
     return this.#configurationIndex;
   }
 
-  /** The header of an image of this state. */
+  /** Returns the snapshot header for the current state. */
   metaFor(clusterId: ClusterId): SnapshotMeta {
     const lastLog = { term: this.#appliedTerm, index: this.#appliedIndex };
     return { clusterId, lastLog, configuration: this.#configuration, configurationIndex: this.#configurationIndex };
@@ -104,17 +113,17 @@ export class ReplicatedState {
     return this.#permit;
   }
 
-  /** Those of before too, until the next one is taken or ended. */
+  /** The pauses, including expired ones until the next pause or resume command is applied. */
   get pauses(): readonly Pause[] {
     return this.#pauses;
   }
 
-  /** Numbers of the features that are on (model/features.ts). */
+  /** The numbers of the enabled features (model/features.ts). */
   get features(): ReadonlySet<number> {
     return this.#features;
   }
 
-  /** 0 while none is on. */
+  /** The highest enabled feature, or 0 if none is enabled. */
   get highestFeature(): number {
     return this.#highestFeature;
   }
@@ -123,29 +132,32 @@ export class ReplicatedState {
     return this.#excluded.has(member);
   }
 
-  /** Some member was taken out. */
+  /** Whether any member has been excluded. */
   get hasExclusions(): boolean {
     for (const member of this.#excluded) if (!isNumberRecord(member)) return true;
     return false;
   }
 
-  /** It was taken out, and has no part in the group any more: one that cannot be spared keeps its vote. */
+  /**
+   * Returns true if the member has been excluded and is no longer in the group. An excluded voter that the group cannot
+   * do without keeps its vote.
+   */
   hasRemoved(member: MemberId): boolean {
     const { voters, votersOutgoing, learners } = this.#configuration;
     return this.#excluded.has(member) && ![...voters, ...votersOutgoing, ...learners].includes(member);
   }
 
-  /** A member with this node id was taken out, under whatever data. */
+  /** Returns true if a member with this node ID has been excluded, under any data ID. */
   hasExcluded(node: NodeId): boolean {
     return [...this.#excluded].some((member) => nodeIdOf(member) === node);
   }
 
-  /** Clusters that an operator replaced by this one, the newest last. */
+  /** The clusters that an operator has replaced with this one, oldest first. */
   get replaces(): ClusterId[] {
     return [...this.#excluded].flatMap((member) => replacedBy(member) ?? []);
   }
 
-  /** Applies the next entry. State and applied index change together, or neither does. */
+  /** Applies the next entry. The state and the applied index change atomically. */
   apply(entry: Entry, wanted: WantedResults = 'none'): Applied {
     assert(entry.index === this.#appliedIndex + 1, 'entries must be applied in order, without gaps');
     const result = this.#effectOf(entry, wanted);
@@ -154,12 +166,17 @@ export class ReplicatedState {
     return result;
   }
 
-  /** Everything that a new replica needs to continue after `appliedIndex`. `shardImage`: the state of the shard map. */
+  /**
+   * Serializes everything that a new replica needs to continue after `appliedIndex`. `shardImage` is the serialized
+   * shard map.
+   */
   image(shardImage: Uint8Array): Uint8Array {
     return inOneTurn(this.imageSteps(shardImage));
   }
 
-  /** The same in steps, each of which takes a few milliseconds at most. It is of the state at the first one. */
+  /**
+   * Like `image`, but works in steps of at most a few milliseconds. The result reflects the state at the first step.
+   */
   *imageSteps(shardImage: Uint8Array): Steps<Uint8Array> {
     const out = new ByteWriter(shardImage.length + this.kv.imageBytes + 1_024);
     this.#writeBase(out, shardImage);
@@ -169,11 +186,14 @@ export class ReplicatedState {
       yield* this.kv.imageSteps(out);
       end();
     }
-    // What was reserved is larger than what is needed. Where that is much, it is not written to, and takes no memory.
+    // The buffer is larger than needed. A large buffer is not copied, because its unused part is never written and so
+    // takes no memory.
     return out.size < SMALL_IMAGE_BYTES ? out.finish() : out.take();
   }
 
-  /** Equal in replicas with the same state. Its cost does not grow with the number of keys. */
+  /**
+   * Returns a digest that is equal on all replicas with the same state. Its cost does not depend on the number of keys.
+   */
   digest(shardImage: Uint8Array): number {
     const digest = this.#digestOfBase(shardImage);
     return this.kv.isUntouched ? digest : crc32c(new ByteWriter(4).u32(this.kv.digest()).finish(), digest);
@@ -199,7 +219,8 @@ export class ReplicatedState {
   }
 
   #writeSections(out: ByteWriter): void {
-    // First, so that an older version stops here, where it finds which version to install.
+    // This section comes first, so that an older version stops at the point where it can learn which version to
+    // install.
     if (this.#features.size > 0) out.u8(SECTION_FEATURES).section((section) => writeFeatures(section, this.#features));
     if (this.#pauses.length > 0) out.u8(SECTION_PAUSES).section((section) => writePauses(section, this.#pauses));
     const permit = this.#permit;
@@ -209,14 +230,20 @@ export class ReplicatedState {
     });
   }
 
-  /** Replaces the whole state by an image; returns the shard map's part. Changes nothing if it throws a {@link DecodeError}. */
+  /**
+   * Replaces the whole state with an image, and returns the serialized shard map. If it throws a {@link DecodeError},
+   * nothing has changed.
+   */
   restore(meta: SnapshotMeta, bytes: Uint8Array): Uint8Array {
     const image = inOneTurn(readImage(bytes));
     if (image instanceof DecodeError) throw image;
     return this.replaceBy(meta, image);
   }
 
-  /** Replaces the whole state by what {@link readImage} has returned, which must not be used again; returns the shard map's part. */
+  /**
+   * Replaces the whole state with the result of {@link readImage}, which must not be reused. Returns the serialized
+   * shard map.
+   */
   replaceBy(
     meta: SnapshotMeta,
     { creation, excluded, shardImage, kv, permit, pauses, features }: ReadImage,
@@ -250,11 +277,11 @@ export class ReplicatedState {
   }
 
   #effectOfCommand(entry: Entry, command: Command, wanted: WantedResults): Applied {
-    // The first key changes the form of the image.
+    // The first key changes the image format.
     if (command.kind !== 'kv' || this.kv.isUntouched) this.#baseDigest = undefined;
     switch (command.kind) {
       case 'create':
-        // Only the first record counts: nodes have relied on it since.
+        // Only the first record counts, because nodes already rely on it.
         this.#creation ??= creationOf(command);
         return { kind: 'created' };
       case 'shard':
@@ -273,7 +300,7 @@ export class ReplicatedState {
         return { kind: 'exclusions' };
       case 'takePermit': {
         const before = this.#permit;
-        // Of two requests at once the first gets the permit. Its holder may extend it.
+        // Of two concurrent requests, the first gets the permit. The holder may extend it.
         if (before !== undefined && before.holder !== command.holder) return { kind: 'nothing' };
         const { holder, node, boot, leaseMs } = command;
         this.#permit = { holder, node, boot, leaseMs, index: entry.index };
@@ -310,8 +337,8 @@ export class ReplicatedState {
 const REPLACED_PREFIX = 'replaced.';
 
 /**
- * Records that this cluster replaces another one, as the exclusion of a member that does not exist: so members of every version can read it, keep
- * it in their snapshots, and have the same state.
+ * Returns the member ID that records that this cluster replaces another one. The record is encoded as the exclusion of
+ * a member that does not exist, so that every version can read it, keep it in snapshots and arrive at the same state.
  */
 export function replacedMember(clusterId: ClusterId): MemberId {
   return memberId(`${REPLACED_PREFIX}${clusterId}` as NodeId, '0'.repeat(16) as DataId);
@@ -323,12 +350,12 @@ function replacedBy(member: MemberId): ClusterId | undefined {
   return isClusterId(clusterId) && replacedMember(clusterId) === member ? clusterId : undefined;
 }
 
-/** What was read from an image. */
+/** A decoded image. */
 export interface ReadImage extends Omit<ImageParts, 'kv'> {
   readonly kv: RestoredKv | undefined;
 }
 
-/** In steps, each of which takes a few milliseconds at most. Nothing in the result is a view of `bytes`. */
+/** Decodes an image in steps of at most a few milliseconds. The result shares no memory with `bytes`. */
 export function* readImage(bytes: Uint8Array): Steps<ReadImage | DecodeError> {
   try {
     const { kv, ...others } = decodeImage(bytes);
@@ -374,7 +401,7 @@ function decodeImage(bytes: Uint8Array): ImageParts {
     else if (section === SECTION_PERMIT) permit = readPermit(reader.section());
     else if (section === SECTION_PAUSES) pauses = readPauses(reader.section());
     else if (section === SECTION_FEATURES) features = readFeatures(reader.section());
-    // A section of another version cannot be skipped: this replica would have another state than the rest.
+    // A section from another version cannot be skipped, because this replica's state would diverge from the others.
     else throw new DecodeError(`section ${section} of a state image is unknown`);
   }
   reader.end();
@@ -419,7 +446,7 @@ function creationOf({
   return { clusterName, createdMs, shardCount, ...(timing && { timing }) };
 }
 
-/** Forms of the creation record in an image: none, without timing, with timing. */
+/** The forms of the creation record in an image: absent, without timing, and with timing. */
 const NO_CREATION = 0;
 const CREATION = 1;
 const CREATION_TIMED = 2;
@@ -444,8 +471,8 @@ function readCreation(reader: ByteReader): CreationRecord | undefined {
 }
 
 /**
- * The creation record in a log: in its snapshot, or in its second entry. Undefined as well when it cannot be read: the error is reported when the
- * state is restored.
+ * Returns the creation record from a log's snapshot or second entry. It also returns undefined if the record cannot be
+ * decoded, because that error is reported when the state is restored.
  */
 export function creationIn({ snapshot, entries }: RecoveredLog): CreationRecord | undefined {
   try {

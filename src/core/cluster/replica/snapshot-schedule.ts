@@ -1,31 +1,46 @@
-/** When a snapshot is due, and how many entries the log keeps below it. raft.md 10.1. */
+/** Decides when a snapshot is due, and how many earlier entries the log retains (raft.md 10.1). */
 import type { Random } from '../../../base/random.ts';
 import { randomBelow } from '../../../base/random.ts';
 import { type LogIndex, NO_INDEX } from '../../../model/ids.ts';
 
 export interface SnapshotPolicy {
-  /** Entries between two snapshots. Up to a tenth is added at random, so that voters do not write theirs at the same time. */
+  /**
+   * The number of entries between snapshots. Up to 10% is added at random, so that voters do not write their snapshots
+   * at the same time.
+   */
   readonly entries: number;
-  /** Bytes of entries that make a snapshot due earlier, with up to a half added at random. About as many are kept below a snapshot at most. */
+  /**
+   * The total size of entries that triggers a snapshot earlier, with up to 50% added at random. It also roughly limits
+   * the size of the entries retained before a snapshot.
+   */
   readonly bytes: number;
-  /** Entries kept below a snapshot, so that a slow peer does not need the snapshot. */
+  /** The number of entries retained before a snapshot, so that a slow peer can catch up without the snapshot. */
   readonly trailing: number;
-  /** Entries between two digests of the state; 64 by default. */
+  /** The number of entries between state digests. Defaults to 64. */
   readonly digests?: number;
 }
 
 export const DEFAULT_SNAPSHOT_POLICY: SnapshotPolicy = { entries: 10_000, bytes: 32 * 1024 * 1024, trailing: 5_000 };
 
-/** Above it snapshots are as much rarer as the state is larger: else most of what is written to the disk would be snapshots. */
+/**
+ * Above this size, the snapshot interval grows in proportion to the state. Otherwise, snapshots would account for most
+ * disk writes.
+ */
 const LARGE_STATE_BYTES: number = 160 * 1024 * 1024;
-/** The entries since the last snapshot are in memory, and read at a start. */
+/**
+ * The maximum factor by which the interval grows. It is limited because the entries since the last snapshot are kept in
+ * memory and replayed at startup.
+ */
 const RARER_MAX = 4;
-/** What is drawn counts so many times for bytes, of which a busy cluster writes a tenth in less time than a snapshot takes. */
+/**
+ * The multiplier for the random jitter of the byte threshold. A busy cluster writes a tenth of that threshold in less
+ * time than a snapshot takes.
+ */
 const BYTES_SPREAD = 5;
-/** The log is cut by bytes in steps of this part of `bytes`. */
+/** The granularity with which the log is compacted by size, as a fraction of `bytes`. */
 const MARK_PART: number = 1 / 16;
 
-/** An entry, and the bytes of all that were applied before it. */
+/** An entry's index, and the total size of all entries applied before it. */
 interface Mark {
   readonly index: LogIndex;
   readonly bytesBefore: number;
@@ -39,10 +54,10 @@ export class SnapshotSchedule {
   #bytesAfter: number;
   #bytesSince = 0;
   #bytesApplied = 0;
-  /** Oldest first; none is further back than the log could be kept. */
+  /** The marks, oldest first. They go back no further than the log could be retained. */
   readonly #marks: Mark[] = [];
   #isPending = false;
-  /** The disk is nearly full: the next snapshot is due at once, and no entries are kept below it. */
+  /** Set when the disk is nearly full. The next snapshot is then due immediately, and retains no earlier entries. */
   #isUrgent = false;
 
   constructor(policy: SnapshotPolicy, random: Random) {
@@ -51,7 +66,7 @@ export class SnapshotSchedule {
     [this.#after, this.#bytesAfter] = this.#draw();
   }
 
-  /** The last index in the newest snapshot. */
+  /** The last index in the latest snapshot. */
   get index(): LogIndex {
     return this.#index;
   }
@@ -70,12 +85,12 @@ export class SnapshotSchedule {
     if (marks.length > 1 + RARER_MAX / MARK_PART) marks.shift();
   }
 
-  /** The disk is nearly full. */
+  /** Makes a snapshot due immediately, because the disk is nearly full. */
   hasten(): void {
     this.#isUrgent = true;
   }
 
-  /** `stateBytes`: about the size that the snapshot would have. */
+  /** `stateBytes` is the approximate size of the snapshot. */
   isDue(applied: LogIndex, stateBytes: number): boolean {
     if (this.#isPending) return false;
     const entries = applied - this.#index;
@@ -84,7 +99,7 @@ export class SnapshotSchedule {
     return isLongAgo || (this.#isUrgent && entries > 0);
   }
 
-  /** A snapshot at `applied` is being written. Returns the first entry to keep. */
+  /** Records that a snapshot at `applied` is being written. Returns the index of the first entry to retain. */
   begin(applied: LogIndex, stateBytes: number): number {
     const trailing = this.#isUrgent ? 0 : this.#policy.trailing;
     this.#isPending = true;
@@ -96,14 +111,16 @@ export class SnapshotSchedule {
     return Math.max(applied - trailing, enough?.index ?? Number.NEGATIVE_INFINITY);
   }
 
-  /** By this node, or by another one where all share a log. */
+  /** Records that a snapshot was saved, either by this node or, if the log is shared, by another node. */
   onSaved(index: LogIndex): void {
     if (!this.#isPending) this.#bytesSince = 0;
     this.#isPending = false;
     this.#index = index;
   }
 
-  /** It could not be written: the next one is due after a tenth of the usual number of entries. */
+  /**
+   * Records that the snapshot could not be written. The next one is due after a tenth of the usual number of entries.
+   */
   onRefused(applied: LogIndex): void {
     this.#isPending = false;
     this.#after = applied - this.#index + Math.ceil(this.#policy.entries / 10);

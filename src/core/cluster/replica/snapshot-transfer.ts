@@ -1,6 +1,6 @@
 /**
- * Sends snapshots in chunks, one at a time to each receiver. The receiver answers each with the offset that it wants next, so a lost chunk and an
- * interrupted transfer are handled alike (raft.md 10.3).
+ * Sends snapshots in chunks, with one chunk in flight per receiver. The receiver responds to each chunk with the offset
+ * that it expects next, so a lost chunk and an interrupted transfer are handled the same way (raft.md 10.3).
  */
 import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -12,7 +12,7 @@ const CHUNK_BYTES = 256 * 1024;
 const RESEND_MS = 500;
 const NO_PROGRESS_MS = 10_000;
 const SNAPSHOT_BYTES_MAX = 1024 * 1024 * 1024;
-/** Transfers at the same time. Another receiver is refused, and asks again by itself. */
+/** The maximum number of concurrent transfers. Additional receivers are rejected, and retry automatically. */
 const OUTGOING_MAX = 16;
 
 interface Outgoing {
@@ -40,7 +40,7 @@ export class SnapshotSender {
     return this.#outgoing.has(to);
   }
 
-  /** False when there are too many transfers. */
+  /** Returns false if there are too many transfers. */
   begin(
     stream: { to: MemberId; forRaft: boolean; term: Term; meta: SnapshotMeta; bytes: Uint8Array },
     now: MonotonicMs,
@@ -61,7 +61,7 @@ export class SnapshotSender {
       this.#end(outgoing, true, events);
       return;
     }
-    if (ack.offset === outgoing.offset) return; // A repeated answer; the timer resends.
+    if (ack.offset === outgoing.offset) return; // Ignore a duplicate acknowledgement. The timer resends the chunk.
     outgoing.offset = ack.offset;
     outgoing.progressAt = now;
     outgoing.sentAt = now;
@@ -92,19 +92,22 @@ export class SnapshotSender {
   }
 }
 
-/** Collects one snapshot at a time; a newer one, or one from another sender, replaces it. */
+/** Reassembles one snapshot at a time. A newer snapshot, or one from another sender, replaces the current one. */
 export class SnapshotReceiver {
   #key = '';
-  /** Memory for all of it from the beginning: what comes is copied once, and never as a whole. */
+  /**
+   * The buffer for the whole snapshot. It is allocated up front, so each chunk is copied once and the whole is never
+   * copied.
+   */
   #bytes: Uint8Array = EMPTY_BYTES;
   #offset = 0;
 
-  /** `wanted`: the offset to answer with. `complete`: the whole snapshot, when this was its last chunk. */
+  /** Returns the offset to acknowledge (`wanted`) and, if this was the last chunk, the whole snapshot (`complete`). */
   onChunk(from: MemberId, chunk: SnapshotChunk): { wanted: number; complete: Uint8Array | undefined } {
     if (chunk.size > SNAPSHOT_BYTES_MAX || chunk.bytes.length === 0) return { wanted: 0, complete: undefined };
     const key = `${from} ${chunk.term} ${chunk.meta.lastLog.term} ${chunk.meta.lastLog.index} ${chunk.size}`;
     if (key !== this.#key) {
-      // A transfer begins at offset 0 (P-42): ask for that.
+      // A transfer must start at offset 0 (P-42), so request that offset.
       if (chunk.offset !== 0) return { wanted: 0, complete: undefined };
       this.#key = key;
       this.#bytes = new Uint8Array(chunk.size);

@@ -1,4 +1,4 @@
-/** Snapshots of one replica: when it takes them, and how they travel between members (raft.md 10). */
+/** Takes a replica's snapshots, and transfers them between members (raft.md 10). */
 import { present } from '../../../base/assert.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -15,7 +15,7 @@ import { DEFAULT_SNAPSHOT_POLICY, SnapshotSchedule } from './snapshot-schedule.t
 import { type SnapshotChunk, SnapshotReceiver, SnapshotSender, type TransferEvent } from './snapshot-transfer.ts';
 import { unreadableSnapshot } from './unreadable-state.ts';
 
-/** An image of the agreed state, with its header. */
+/** An image of the replicated state, with its header. */
 export interface StateCopy {
   readonly meta: SnapshotMeta;
   readonly bytes: Uint8Array;
@@ -38,17 +38,20 @@ export class Snapshots {
   readonly #schedule: SnapshotSchedule;
   readonly #sender: SnapshotSender = new SnapshotSender();
   readonly #receiver: SnapshotReceiver = new SnapshotReceiver();
-  /** Images in the making, and one that is being read. */
+  /** The images that are being serialized or decoded. */
   readonly #work: LongWork = new LongWork();
-  /** Members that wait for an image in the making. */
+  /** The members that are waiting for an image that is still being serialized. */
   #preparing: { readonly index: LogIndex; readonly receivers: Map<MemberId, Receiver> } | undefined;
   #isReading = false;
-  /** Those that Raft was told of, by the header that it keeps while it may still ask for the install. */
+  /**
+   * The snapshots that have been offered to Raft. They are keyed by their header, which Raft retains for as long as it
+   * may request the installation.
+   */
   readonly #offered: WeakMap<SnapshotMeta, Received> = new WeakMap();
-  /** It takes the place of the log. */
+  /** The snapshot that is replacing the log. */
   #received: Received | undefined;
   #isInstalling = false;
-  /** The last entry that came through the log, as opposed to the stream of a voter. */
+  /** The index of the last entry that came from the log, rather than from a followed voter. */
   #committedIndex: LogIndex = NO_INDEX;
 
   constructor(context: ClusterContext, replica: Replica) {
@@ -57,7 +60,7 @@ export class Snapshots {
     this.#schedule = new SnapshotSchedule(context.config.snapshots ?? DEFAULT_SNAPSHOT_POLICY, context.random);
   }
 
-  /** Of the newest snapshot on disk, or in etcd. */
+  /** The index of the latest snapshot on disk or in etcd. */
   get index(): LogIndex {
     return this.#schedule.index;
   }
@@ -77,24 +80,24 @@ export class Snapshots {
     this.#work.tick(now, effects);
   }
 
-  /** This node has left the cluster. */
+  /** Abandons pending work after this node has left the cluster. */
   end(effects: ClusterEffect[]): void {
     this.#work.end(effects);
   }
 
-  // Taking them.
+  // Taking snapshots
 
   onEntry(index: LogIndex, bytes: number): void {
     this.#schedule.onEntry(index, bytes);
   }
 
-  /** All committed entries through `index` are applied. */
+  /** Called when all committed entries up to and including `index` have been applied. */
   onApplied(index: LogIndex, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#committedIndex = index;
     this.#takeIfDue(now, effects);
   }
 
-  /** The disk is nearly full: a snapshot lets the log give back what it can. */
+  /** Takes a snapshot early because the disk is nearly full, so that the log can release as much space as possible. */
   hasten(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#schedule.hasten();
     this.#takeIfDue(now, effects);
@@ -104,7 +107,7 @@ export class Snapshots {
     this.#schedule.onSaved(index);
   }
 
-  /** It could not be written, and is tried again later. */
+  /** Called when the snapshot could not be written. It is retried later. */
   onRefused(): void {
     this.#schedule.onRefused(this.#replica.state.appliedIndex);
   }
@@ -112,7 +115,8 @@ export class Snapshots {
   #takeIfDue(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { state, sharedLog } = this.#replica;
     const { appliedIndex } = state;
-    // A node that followed before it was a member is ahead of its log, and a snapshot that is being installed is newer than the state.
+    // A node that followed a voter before it became a member is ahead of its log, and a snapshot that is being
+    // installed is newer than the state.
     const isBesideLog = this.#committedIndex !== appliedIndex || this.#isInstalling;
     if (isBesideLog || !this.#schedule.isDue(appliedIndex, state.kv.imageBytes) || sharedLog?.takesImage === false)
       return;
@@ -125,7 +129,7 @@ export class Snapshots {
 
   #save(copy: StateCopy, keepFrom: number, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { raft, sharedLog } = this.#replica;
-    // Another one may have taken its place while it was made.
+    // Another snapshot may have superseded this one while it was being serialized.
     const isLate = this.#isInstalling || copy.meta.lastLog.index < this.index || sharedLog?.takesImage === false;
     if (isLate) this.onRefused();
     else if (sharedLog !== undefined) sharedLog.keepImage(copy.meta, copy.bytes, now);
@@ -136,7 +140,7 @@ export class Snapshots {
     }
   }
 
-  /** For a backup. False if there is no agreed state here. */
+  /** Copies the state for a backup. Returns false if this node has no replicated state. */
   copy(
     now: MonotonicMs,
     effects: ClusterEffect[],
@@ -150,16 +154,20 @@ export class Snapshots {
     return true;
   }
 
-  // Sending them.
+  // Sending snapshots
 
   isSendingTo(to: MemberId): boolean {
     return this.#sender.isSendingTo(to) || this.#preparing?.receivers.has(to) === true;
   }
 
-  /** `forRaft`: to a member whose log lacks too much; else to a node that follows this one. */
+  /**
+   * Sends a snapshot. `forRaft` is true for a member whose log is too far behind, and false for a node that follows
+   * this one.
+   */
   send(to: MemberId, forRaft: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
     const receiver = { to, forRaft, term: this.#replica.raft?.term ?? NO_TERM };
-    // The log still has all entries after an image that is no older than its snapshot.
+    // An image can be shared if it is no older than the latest snapshot, because the log still has all entries after
+    // it.
     if (this.#preparing !== undefined && this.#preparing.index >= this.index) {
       this.#preparing.receivers.set(to, receiver);
       return;
@@ -207,9 +215,12 @@ export class Snapshots {
     }
   }
 
-  // Receiving them.
+  // Receiving snapshots
 
-  /** The last chunk is acknowledged when all is read: until then the sender sends nothing else, and repeats that chunk. */
+  /**
+   * The last chunk is acknowledged only after the whole image has been decoded. Until then, the sender resends that
+   * chunk and sends nothing else.
+   */
   onChunk(from: MemberId, chunk: SnapshotChunk, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#isReading) return;
     const { wanted, complete } = this.#receiver.onChunk(from, chunk);
@@ -228,7 +239,10 @@ export class Snapshots {
     });
   }
 
-  /** A snapshot that is to take the place of the log. One at a time: Raft asks again for another that it still needs. */
+  /**
+   * Offers Raft a snapshot to replace its log. Only one is handled at a time, and Raft requests another if it still
+   * needs one.
+   */
   #onReceived(
     from: MemberId,
     { term, meta }: SnapshotChunk,
@@ -236,7 +250,7 @@ export class Snapshots {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    // One that cannot be read is not installed: it would stop this node at every start.
+    // An unreadable snapshot is not installed, because it would stop this node at every startup.
     if (!(image instanceof DecodeError)) {
       this.#offered.set(meta, { meta, bytes, image });
       this.#replica.step({ kind: 'snapshotReceived', from, term, meta }, now, effects);
@@ -251,7 +265,7 @@ export class Snapshots {
     effects.push({ kind: 'installSnapshot', meta, bytes: this.#received.bytes });
   }
 
-  /** The state as it is here takes the place of the log, for good: this member has left the group. */
+  /** Permanently replaces the log with the local state, after this member has left the group. */
   installOwn(effects: ClusterEffect[]): void {
     const image = this.#replica.image();
     if (image === undefined) return;
@@ -259,13 +273,19 @@ export class Snapshots {
     effects.push({ kind: 'installSnapshot', meta: image.meta, bytes: inOneTurn(image.steps) });
   }
 
-  /** The disk is full: the log stays as it is, and the leader offers its snapshot again. */
+  /**
+   * Called when the disk is too full for the installation. The log is unchanged, and the leader offers its snapshot
+   * again.
+   */
   onInstallRefused(): void {
     this.#received = undefined;
     this.#isInstalling = false;
   }
 
-  /** It is durable: only now the state may change to it. Undefined when another one was asked for since. */
+  /**
+   * Called when the snapshot is durable, which must happen before it replaces the state. Returns undefined if another
+   * snapshot has been requested in the meantime.
+   */
   onInstalled(meta: SnapshotMeta): ReadImage | undefined {
     const received = this.#received;
     if (received === undefined || received.meta.lastLog.index !== meta.lastLog.index) return undefined;

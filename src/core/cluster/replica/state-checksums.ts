@@ -1,7 +1,7 @@
 /**
- * Checks that all replicas hold the same state. Each sends the leader a digest of its state after every 64th entry. A member whose digest differs
- * from that of a majority of the voters has a fault of memory, disk or software, and must stop before it serves wrong data (raft.md 13; I-5). etcd's
- * corruption check compares the same way.
+ * Verifies that all replicas have the same state. Each replica sends the leader a digest of its state after every 64th
+ * entry. A member whose digest differs from the majority of the voters has a memory, disk or software fault, and must
+ * stop before it serves wrong data (raft.md 13; I-5). etcd's corruption check works the same way.
  */
 import type { LogIndex, MemberId } from '../../../model/ids.ts';
 import type { PeerMessage } from '../../../wire/peer/peer-message.ts';
@@ -10,15 +10,15 @@ import { warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Replica } from './replica.ts';
 
-/** Entries of the log between two digests. */
+/** The number of log entries between digests. */
 const DIGEST_ENTRIES = 64;
-/** Indexes whose digests are kept: a member that lags further is compared at a later one. */
+/** The number of indexes for which digests are kept. A member that lags further behind is compared at a later index. */
 const KEPT_MAX = 8;
-/** Members whose digests are kept for an index; more than any cluster has. */
+/** The maximum number of digests kept per index, which exceeds the number of members in any cluster. */
 const REPORTS_MAX = 1_024;
 
 export type DigestVerdict =
-  /** The majority of the voters holds `digest` there; these members hold something else. */
+  /** A majority of the voters has `digest` at this index, and the listed members have a different one. */
   | {
       readonly kind: 'differ';
       readonly index: LogIndex;
@@ -30,7 +30,7 @@ export type DigestVerdict =
 
 interface Reports {
   readonly of: Map<MemberId, number>;
-  /** Members that a verdict has named. */
+  /** The members that have already been included in a verdict. */
   readonly named: Set<MemberId>;
   wasUndecided: boolean;
 }
@@ -38,19 +38,19 @@ interface Reports {
 export class StateChecksums {
   readonly #reports: Map<LogIndex, Reports> = new Map();
 
-  /** The digest of the state of `member` after the entry at `index`. */
+  /** Records the digest of `member`'s state after the entry at `index`. */
   note(member: MemberId, index: LogIndex, digest: number): void {
     const reports = this.#at(index);
     if (reports !== undefined && (reports.of.has(member) || reports.of.size < REPORTS_MAX))
       reports.of.set(member, digest);
   }
 
-  /** A snapshot has replaced the state: older digests do not apply to it. */
+  /** Discards all digests, because they do not apply after a snapshot has replaced the state. */
   clear(): void {
     this.#reports.clear();
   }
 
-  /** For the leader, after each report. Names each member once for an index. */
+  /** Compares the digests. The leader calls this after each report. A member is reported at most once per index. */
   judge(index: LogIndex, voters: readonly MemberId[]): DigestVerdict | undefined {
     const reports = this.#reports.get(index);
     if (reports === undefined) return undefined;
@@ -73,7 +73,7 @@ export class StateChecksums {
     return members.length === 0 ? undefined : { kind: 'differ', index, digest, members };
   }
 
-  /** Undefined for an index below those that are kept. */
+  /** Returns undefined if the index is older than the ones that are kept. */
   #at(index: LogIndex): Reports | undefined {
     const found = this.#reports.get(index);
     if (found !== undefined) return found;
@@ -90,13 +90,13 @@ export class StateChecksums {
 
 type ChecksumMessage = Extract<PeerMessage, { kind: 'digest' | 'digestDiffers' }>;
 
-/** Sends digests to the leader, compares them there, and passes on the verdicts. */
+/** Sends digests to the leader, which compares them and distributes the verdicts. */
 export class ChecksumExchange {
   readonly #context: ClusterContext;
   readonly #replica: Replica;
   readonly #every: number;
   readonly #digests: StateChecksums = new StateChecksums();
-  /** Those of this node. */
+  /** This node's own digests. */
   readonly #own: Map<LogIndex, number> = new Map();
 
   constructor(context: ClusterContext, replica: Replica) {
@@ -109,7 +109,7 @@ export class ChecksumExchange {
     return index % this.#every === 0;
   }
 
-  /** `digest`: of the state after the entry at `index`. Returns why this node must stop, if it must. */
+  /** Reports the digest of the state after the entry at `index`. Returns a reason if this node must stop. */
   onApplied(index: LogIndex, digest: number, effects: ClusterEffect[]): string | undefined {
     this.#own.set(index, digest);
     for (const old of this.#own.keys()) if (this.#own.size > KEPT_MAX) this.#own.delete(old);
@@ -125,13 +125,13 @@ export class ChecksumExchange {
     return undefined;
   }
 
-  /** A snapshot has replaced the state. */
+  /** Called when a snapshot has replaced the state. */
   onRestored(): void {
     this.#digests.clear();
     this.#own.clear();
   }
 
-  /** Returns why this node must stop, if it must. */
+  /** Returns a reason if this node must stop. */
   onMessage(from: MemberId, message: ChecksumMessage, effects: ClusterEffect[]): string | undefined {
     const { self, raft } = this.#replica;
     const leader = raft?.leader;
@@ -142,7 +142,7 @@ export class ChecksumExchange {
     }
     const { index, digest, relayFor } = message;
     if (leader !== self || self === undefined) {
-      // Relayed once only, so that no report goes round in circles.
+      // A report is relayed only once, so that it cannot loop.
       if (leader !== undefined && relayFor === undefined)
         this.#context.router.send(leader, { ...message, relayFor: from }, effects);
       return undefined;

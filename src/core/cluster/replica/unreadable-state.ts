@@ -1,4 +1,7 @@
-/** A node stops at an entry or snapshot that it cannot read: others have applied it, and a node that skipped it would have another state. */
+/**
+ * A node stops when it cannot read an entry or a snapshot. Other nodes have applied it, so skipping it would make this
+ * node's state diverge.
+ */
 import { DecodeError } from '../../../base/errors.ts';
 import type { LogIndex } from '../../../model/ids.ts';
 import type { Entry, SnapshotMeta } from '../../../model/log.ts';
@@ -6,12 +9,12 @@ import { NewerVersionError } from '../../../wire/command/command.ts';
 import type { WantedResults } from '../../kv/kv.ts';
 import type { ReplicatedState, Applied } from './replicated-state.ts';
 
-/** Applies the next entry. Returns the reason to stop when it cannot be read; then nothing has changed. */
+/** Applies the next entry. If the entry cannot be read, changes nothing and returns the reason to stop. */
 export function applyEntry(state: ReplicatedState, entry: Entry, wanted?: WantedResults): Applied | string {
   try {
     return state.apply(entry, wanted);
   } catch (error) {
-    // The checksum of the entry is right: a newer version wrote it.
+    // The entry's checksum is valid, so a decoding error means that a newer version wrote it.
     if (!(error instanceof DecodeError)) throw error;
     return unreadableEntry(entry.index, error);
   }
@@ -25,7 +28,7 @@ export function unreadableSnapshot({ lastLog }: SnapshotMeta, problem: DecodeErr
   return `a snapshot at index ${lastLog.index} cannot be read by this version of funknode (${problem.message}): ${cure(problem)}`;
 }
 
-/** What the operator can do. */
+/** Returns the advice for the operator. */
 function cure(problem: DecodeError): string {
   const since = problem instanceof NewerVersionError ? problem.since : undefined;
   const version = since === undefined ? 'the version that the other nodes run' : `version ${since} or newer`;

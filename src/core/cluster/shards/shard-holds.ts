@@ -1,6 +1,7 @@
 /**
- * Nodes that failed repeatedly get no shards for a while (`--flap-hold`, ownership.md section 5). Only the leader knows which, and for how
- * long: a node that waits for shards asks it, to tell its operator.
+ * Tracks nodes from which shards are temporarily withheld because they failed repeatedly (`--flap-hold`,
+ * ownership.md section 5). Only the leader knows which nodes are affected and for how long, so a node that is waiting
+ * for shards queries the leader in order to inform its operator.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, NodeId } from '../../../model/ids.ts';
@@ -11,18 +12,18 @@ import type { NodeStateInput } from '../health/node-state.ts';
 import { isLeftOut } from '../health/waiting.ts';
 import type { ClusterEffect } from '../messages.ts';
 
-/** Between two requests of a node that waits. */
+/** The interval between queries from a waiting node. */
 const ASK_MS = 5_000;
 
 export interface ShardHold {
-  /** Recent failures. */
+  /** The number of recent failures. */
   readonly deaths: number;
   readonly until: MonotonicMs;
 }
 
 export class ShardHolds {
   readonly #context: ClusterContext;
-  /** Of the nodes that this leader holds back. */
+  /** The holds that this leader has placed on nodes. */
   readonly #held: Map<NodeId, ShardHold> = new Map();
   #own: ShardHold | undefined;
   #askedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
@@ -31,23 +32,23 @@ export class ShardHolds {
     this.#context = context;
   }
 
-  /** Of this node, as the leader last said. */
+  /** The hold on this node, as last reported by the leader. */
   get own(): ShardHold | undefined {
     return this.#own;
   }
 
-  /** This leader gives `node` no shards from now on. */
+  /** Records that this leader has started to withhold shards from `node`. */
   onHeld(node: NodeId, hold: ShardHold, now: MonotonicMs): void {
     for (const [other, { until }] of this.#held) if (until <= now) this.#held.delete(other);
     this.#held.set(node, hold);
   }
 
-  /** A new leader starts without the memory of its predecessor. */
+  /** Clears the holds, because a new leader does not inherit them from its predecessor. */
   onRoleChanged(): void {
     this.#held.clear();
   }
 
-  /** After every input. */
+  /** Runs after every input. */
   evaluate(input: NodeStateInput, effects: ClusterEffect[]): void {
     const { leader, isLeader, now } = input;
     if (leader === undefined || isLeader || !isLeftOut(input) || now - this.#askedAt < ASK_MS) return;
@@ -55,7 +56,7 @@ export class ShardHolds {
     this.#context.router.sendToNode(leader, { kind: 'request', id: 0, ask: 'shardHold' }, effects);
   }
 
-  /** The answer to a node that waits for shards; undefined if this node does not hold it back. */
+  /** Returns the response for a node that is waiting for shards, or undefined if this node has no hold on it. */
   answerTo(member: MemberId, now: MonotonicMs): PeerResponse | undefined {
     const hold = this.#held.get(nodeIdOf(member));
     if (hold === undefined || hold.until <= now) return undefined;

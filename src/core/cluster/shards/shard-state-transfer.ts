@@ -1,9 +1,11 @@
 /**
- * Sends application state from the owner of a shard to the next one: node to node, in pieces, after the application has released the shard and
- * before the leader is told so. Best effort: a state that is lost or late is dropped, and the shard moves all the same.
+ * Sends application state from a shard's owner directly to the next owner, in pieces. This happens after the
+ * application has released the shard, and before the release is acknowledged to the leader. The transfer is best
+ * effort: state that is lost or late is dropped, and the shard moves anyway.
  *
- * A state of an older proposal is never given to an application. A shard map proposal names the active owner and epoch of each shard, which do not
- * change until it is committed. So a state is valid for the commit of exactly that proposal, from exactly that owner and epoch.
+ * State from an older proposal is never passed to an application. A shard map proposal names each shard's active owner
+ * and epoch, which do not change until it is committed. State is therefore valid only for the commit of that proposal,
+ * and only from that owner and epoch.
  */
 import { concatBytes } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -20,22 +22,22 @@ import type { PeerMessage, StatePiece } from '../../../wire/peer/peer-message.ts
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 
-/** Of one message. Small, because heartbeats use the same link. */
+/** The size of one message. It is small because heartbeats share the link. */
 const MESSAGE_BYTES = 256 * 1024;
-/** Size of a piece beside its bytes, about. */
+/** The approximate overhead of a piece, excluding its payload. */
 const PIECE_HEAD_BYTES = 16;
 const RESEND_MS = 50;
-/** Kept free before the deadline, so that the leader is told of the release in time. */
+/** The margin before the deadline, which ensures that the release is acknowledged to the leader in time. */
 const SPARE_MS = 25;
-/** Of states for shards that this node does not own yet. */
+/** The maximum total size of the state buffered for shards that this node does not own yet. */
 const INCOMING_BYTES_MAX = 2 * HANDED_OVER_BYTES_MAX;
-/** The largest number of shards. */
+/** The largest possible number of shards. */
 const INCOMING_SHARDS_MAX = 65_536;
 
 export type StateMessage = Extract<PeerMessage, { kind: 'handOver' }>;
 export type StateAck = Extract<PeerMessage, { kind: 'handOverAck' }>;
 
-/** A release that the leader asks for; the columns have one element for each shard. */
+/** A release that the leader has requested. The arrays are parallel, with one element per shard. */
 export interface Releasing {
   readonly version: LogIndex;
   readonly deadline: MonotonicMs;
@@ -69,9 +71,12 @@ export class ShardStateTransfer {
   readonly #boot: Boot;
   readonly #outgoing: Map<NodeId, Outgoing> = new Map();
   readonly #incoming: Map<ShardId, Incoming> = new Map();
-  /** Released by this application and not served by another one yet: a shard that stays after all gets its state back. */
+  /**
+   * The state of shards that this application has released and that no other node serves yet. If a shard ends up
+   * staying, its state is returned to the application.
+   */
   readonly #own: Map<ShardId, { readonly epoch: LogIndex; readonly bytes: Uint8Array }> = new Map();
-  /** Of shards that have started here, until the application fetches it. */
+  /** The state of shards that have started on this node, which is kept until the application fetches it. */
   readonly #ready: Map<ShardId, { readonly epoch: LogIndex; readonly bytes: Uint8Array }> = new Map();
   readonly stats: HandOverStats = {
     statesSent: 0,
@@ -80,7 +85,10 @@ export class ShardStateTransfer {
     statesDropped: 0,
   };
   #releasing: Releasing | undefined;
-  /** When the leader is told of the release, even if an acknowledgement is missing. Infinity while there is nothing to tell. */
+  /**
+   * The time at which the release is reported to the leader even if an acknowledgement is missing, or Infinity if there
+   * is nothing to report.
+   */
   #until: MonotonicMs = Number.POSITIVE_INFINITY;
   #seq = 0;
   #incomingBytes = 0;
@@ -96,20 +104,23 @@ export class ShardStateTransfer {
     return next;
   }
 
-  // On the node that releases.
+  // Releasing side
 
-  /** The application is asked to release these shards. */
+  /** Called when the application is asked to release these shards. */
   onRelease(releasing: Releasing): void {
     this.#cancel();
     this.#releasing = releasing;
   }
 
-  /** That release is void. */
+  /** Called when the release no longer applies. */
   onReleaseOver(version: LogIndex): void {
     if (this.#releasing?.version === version) this.#cancel();
   }
 
-  /** The application has released its shards and left these states. True: `tick` returns the version when the leader may be told. */
+  /**
+   * Starts sending the states that the application provided when it released its shards. Returns true if a transfer has
+   * started, in which case `tick` returns the version once the release can be reported to the leader.
+   */
   begin(
     { version, states }: { readonly version: LogIndex; readonly states: readonly ShardState[] },
     now: MonotonicMs,
@@ -137,7 +148,7 @@ export class ShardStateTransfer {
     else this.#send(outgoing, now, effects);
   }
 
-  /** The version of the release that the leader may be told of now; undefined when there is none. */
+  /** Returns the version of the release that can now be reported to the leader, if there is one. */
   tick(now: MonotonicMs, effects: ClusterEffect[]): LogIndex | undefined {
     for (const outgoing of this.#outgoing.values())
       if (now >= outgoing.sentAt + RESEND_MS) this.#send(outgoing, now, effects);
@@ -149,18 +160,21 @@ export class ShardStateTransfer {
     return this.#releasing?.version;
   }
 
-  // On the next owner.
+  // Receiving side
 
   onPieces(from: NodeId, message: StateMessage, effects: ClusterEffect[]): void {
     const { version, seq, fromBoot, toBoot, pieces } = message;
     if (toBoot !== this.#boot) return;
-    // Also acknowledged when it is dropped, so that it is not sent again.
+    // Acknowledge the message even if it is dropped, so that it is not resent.
     this.#context.router.sendToNode(from, { kind: 'handOverAck', version, seq }, effects);
     if (!this.#context.config.hasAcquireHook) return;
     for (const piece of pieces) this.#onPiece({ node: from, boot: fromBoot, epoch: piece.epoch }, version, piece);
   }
 
-  /** These shards have started by the commit of `version`: the states that have arrived for it can be fetched. */
+  /**
+   * Called when the commit of `version` has started these shards. Makes the states received for that version available
+   * to `fetch`.
+   */
   onStart(
     started: {
       readonly shards: readonly ShardId[];
@@ -179,13 +193,16 @@ export class ShardStateTransfer {
     }
   }
 
-  /** The shard maps have changed: states of an older proposal are dropped. `newest`: the pending version, else the active one. */
+  /**
+   * Drops the states from older proposals after the shard maps have changed. `newest` is the pending version, or the
+   * active version if none is pending.
+   */
   onMaps(newest: LogIndex, isOwn: (shard: ShardId) => boolean): void {
     for (const [shard, incoming] of this.#incoming) if (incoming.version < newest) this.#drop(shard, incoming);
     for (const shard of this.#own.keys()) if (!isOwn(shard)) this.#own.delete(shard);
   }
 
-  /** Returns each state once. */
+  /** Returns each state only once. */
   fetch(shard: ShardId, epoch: LogIndex): Uint8Array | undefined {
     const ready = this.#ready.get(shard);
     this.#ready.delete(shard);

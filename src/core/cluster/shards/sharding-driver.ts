@@ -1,6 +1,7 @@
 /**
- * Connects the sharding core to the node: tells it who leads and what was applied, proposes its shard maps, and carries lease messages between
- * the owners of shards and the leader. Nodes outside the Raft group renew their lease through the voter that they follow (ownership.md O-16).
+ * Connects the sharding core to the node. It notifies the core of leader changes and applied entries, proposes its
+ * shard maps, and carries lease messages between shard owners and the leader. Nodes outside the Raft group renew their
+ * leases through the voter that they follow (ownership.md O-16).
  */
 import { unreachable } from '../../../base/assert.ts';
 import { DecodeError } from '../../../base/errors.ts';
@@ -29,15 +30,18 @@ import { unreadableEntry } from '../replica/unreadable-state.ts';
 import { ShardStateTransfer, type StateAck, type StateMessage } from './shard-state-transfer.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
-/** Members through which answers go back to owners outside the Raft group. One per owner. */
+/**
+ * The maximum number of routes. Each owner has one route, which is the member through which responses reach it if it is
+ * outside the Raft group.
+ */
 const ROUTES_MAX = 8_192;
 
-/** The last inputs of the sharding core, so that only changes are passed on. */
+/** The latest inputs to the sharding core, which are kept so that only changes are passed on. */
 interface LastInputs {
   leader: NodeId | undefined;
-  /** Undefined: none yet. */
+  /** Undefined until a term has been passed. */
   term: Term | undefined;
-  /** Undefined, as `isSettled`: none yet in this leadership. */
+  /** Like `isSettled`, this is undefined until a value has been passed since the last leadership change. */
   lease: MonotonicMs | undefined;
   isSettled: boolean | undefined;
   isReady: boolean;
@@ -45,7 +49,7 @@ interface LastInputs {
 
 export class ShardingDriver {
   readonly sharding: Sharding;
-  /** Of this start of the process, or of its last `renewOwnership`. */
+  /** The boot of this process, which is chosen at startup and again by each `renewOwnership`. */
   readonly boot: Boot;
   readonly stateTransfer: ShardStateTransfer;
   readonly #context: ClusterContext;
@@ -53,12 +57,12 @@ export class ShardingDriver {
   #last: LastInputs = { leader: undefined, term: undefined, lease: undefined, isSettled: undefined, isReady: false };
   #election: Extract<RaftEvent, { kind: 'becameLeader' }> | undefined;
   #predecessor: NodeId | undefined;
-  /** Of the cluster, once it is adopted. */
+  /** The cluster's timing settings, once they have been adopted. */
   #timing: Timing | undefined;
-  /** For the first map; node ids with a space in between. */
+  /** The space-separated IDs of the nodes that the first map is waiting for. */
   #awaited = '';
   #traits: ReadonlyMap<NodeId, NodeTraits> | undefined;
-  /** This node was asked to give its shards away, and no shard map names it any more. */
+  /** Whether this node was asked to drain and no longer appears in any shard map. */
   isDrained = false;
 
   constructor(context: ClusterContext, boot: Boot, sharding: Sharding) {
@@ -79,17 +83,23 @@ export class ShardingDriver {
     if (input.kind === 'applied' || input.kind === 'imageInstalled') this.#onMapsChanged();
   }
 
-  /** Takes over from an earlier boot of this process: the agreed state and the leader stay, leases are neither held nor granted yet. */
+  /**
+   * Takes over from an earlier boot of this process. The replicated state and the leader carry over, but no leases are
+   * held or granted yet.
+   */
   continueFrom(before: ShardingDriver, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { appliedIndex } = this.#context.ownMember.replica.state;
     this.step({ kind: 'imageInstalled', index: appliedIndex, image: before.sharding.image() }, now, effects);
     if (before.#election === undefined) return;
-    // Like a new leader it does not know which leases were granted: all that others may hold count from now (O-14).
+    // Like a new leader, this boot does not know which leases were granted, so every lease wait starts now (O-14).
     this.onRaftEvent({ ...before.#election, electedAt: now, restedOnLease: undefined }, now, effects);
     this.onApplied(appliedIndex, now, effects);
   }
 
-  /** The application has released shards, whose state is sent before the leader is told; or it is ready to serve shards. */
+  /**
+   * Handles the application's report that it is ready to serve shards, or that it has released shards. The state of
+   * released shards is sent before the leader is notified.
+   */
   onApplication(
     input: Extract<ClusterInput, { kind: 'released' | 'acquired' }>,
     now: MonotonicMs,
@@ -139,7 +149,7 @@ export class ShardingDriver {
     if (event.kind === 'becameLeader') {
       this.#election = event;
       this.#routes.clear();
-      // There was no event for a configuration that came from a snapshot on disk (O-13 needs it).
+      // O-13 needs the voters, and no event is emitted for a configuration that was loaded from a snapshot on disk.
       this.#tellVoters(this.#context.ownMember.replica.configuration, now, effects);
       this.#tellLeadership(false, now, effects);
     } else if (event.kind === 'steppedDown') {
@@ -159,11 +169,11 @@ export class ShardingDriver {
   onShardCommand(entry: Entry, bytes: Uint8Array, now: MonotonicMs, effects: ClusterEffect[]): void {
     const command = decodeShardCommand(bytes, this.sharding.activeMap());
     if (command instanceof DecodeError) {
-      // Others have applied it: a node that skipped it would have another shard map than they.
+      // Other nodes have applied the entry, so skipping it would make this node's shard map diverge.
       effects.push({ kind: 'stop', reason: unreadableEntry(entry.index, command), exitCode: 70 });
       return;
     }
-    // Proposed by the leader of another term (raft.md 6.5).
+    // Ignore a command that the leader of a different term proposed (raft.md 6.5).
     if (command.term !== entry.term) return;
     this.step({ kind: 'applied', index: entry.index, term: entry.term, command }, now, effects);
   }
@@ -177,7 +187,7 @@ export class ShardingDriver {
     }
   }
 
-  /** Tells the sharding core what has changed since the last turn. Cheap when nothing has. */
+  /** Notifies the sharding core of the changes since the last turn. This is cheap if nothing has changed. */
   refresh(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#adoptTiming(now, effects);
     this.#refreshReplica(now, effects);
@@ -191,13 +201,16 @@ export class ShardingDriver {
     this.step({ kind: 'awaitedForFirstMap', nodes }, now, effects);
   }
 
-  /** All nodes must use the same lease time, or a shard could have two owners: the times of the cluster replace the options of this node. */
+  /**
+   * Overrides this node's timing options with the cluster's. All nodes must use the same lease duration, or a shard
+   * could have two owners.
+   */
   #adoptTiming(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, ownMember } = this.#context;
     const { replica } = ownMember;
     const { creation } = replica.state;
     const timing = creation?.timing ?? replica.timing;
-    // Two clusters of different names with the same prefix in etcd would take the shards from each other.
+    // Two differently named clusters with the same etcd prefix would take shards from each other.
     if (!replica.hasVoters && creation !== undefined && creation.clusterName !== config.clusterName) {
       const reason =
         `the log under --etcd-prefix belongs to cluster "${creation.clusterName}", but this node belongs ` +
@@ -218,7 +231,7 @@ export class ShardingDriver {
     );
   }
 
-  /** Members change often, their weights and zones hardly ever. */
+  /** Passes on the traits only if they have changed. Members change often, but their weights and zones rarely do. */
   #refreshTraits(traits: ReadonlyMap<NodeId, NodeTraits>, now: MonotonicMs, effects: ClusterEffect[]): void {
     const before = this.#traits;
     if (traits === before) return;
@@ -250,13 +263,13 @@ export class ShardingDriver {
     }
   }
 
-  /** A Raft message of `from` was taken in this step. */
+  /** Called when a Raft message from `from` has been processed in this step. */
   onRaftFrame(from: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#election === undefined && this.#context.ownMember.replica.raft?.leader === from)
       this.step({ kind: 'leaderHeard' }, now, effects);
   }
 
-  /** A lease message for this node, or to be passed on. */
+  /** Handles a lease message that is either addressed to this node or must be relayed. */
   onLeaseFrame(
     from: MemberId,
     message: { bytes: Uint8Array; relayFor: NodeId | undefined },
@@ -289,13 +302,19 @@ export class ShardingDriver {
     this.step({ kind: 'received', message: lease }, now, effects);
   }
 
-  /** A node sends lease messages for itself; only members of the Raft group may relay those of others (O-16). */
+  /**
+   * A node sends lease messages only on its own behalf, except that members of the Raft group may relay them for others
+   * (O-16).
+   */
   #maySpeakFor(holder: NodeId, from: MemberId, relayFor: NodeId | undefined): boolean {
     if (relayFor === undefined) return nodeIdOf(from) === holder;
     return relayFor === holder && this.#context.ownMember.replica.isInGroup(from);
   }
 
-  /** A node that an operator removed, or that cannot read the log, gets no lease: its shards move like those of a dead node. */
+  /**
+   * A node that an operator has removed, or that cannot read the log, gets no lease, so its shards move as if it were
+   * dead.
+   */
   #isExcluded(node: NodeId): boolean {
     const { peers, ownMember } = this.#context;
     const peer = peers.peer(node);
@@ -326,7 +345,8 @@ export class ShardingDriver {
         return;
       }
       case 'append':
-        // Refused when this node does not lead any more. The sharding core tries again at its next deadline.
+        // The proposal is rejected if this node is no longer the leader. The sharding core retries at its next
+        // deadline.
         ownMember.replica.propose([this.#encode(effect.command)], now, effects);
         return;
       case 'release':
@@ -411,7 +431,8 @@ export class ShardingDriver {
 
   #tellLeadership(isReady: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
     const election = this.#election;
-    // A new leader's own shards change from its owner lease to its leader lease in one step (O-3): the end of that must be known before.
+    // A new leader's shards switch from its shard lease to its leader lease in one step (O-3), so the leader lease's
+    // expiry must be known first.
     const until = isReady ? this.#context.ownMember.replica.raft?.leaderLeaseUntil : undefined;
     if (until !== undefined) this.step({ kind: 'leaderLease', until }, now, effects);
     this.#last = { ...this.#last, lease: undefined, isSettled: undefined, isReady };

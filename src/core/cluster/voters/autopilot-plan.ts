@@ -1,6 +1,7 @@
 /**
- * The next membership change of the Raft group, as a pure function of what its leader knows (raft.md 9.4). The
- * number of voters is kept odd; a node is a learner before it becomes a voter. Voters that are stopping are handled in stop-plan.ts.
+ * Computes the Raft group's next membership change as a pure function of what the leader knows (raft.md 9.4). The
+ * number of voters is kept odd, and a node becomes a learner before it becomes a voter. Stopping voters are handled in
+ * stop-plan.ts.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, NodeId } from '../../../model/ids.ts';
@@ -8,25 +9,36 @@ import { nodeIdOf } from '../../../model/ids.ts';
 import type { Configuration } from '../../../model/log.ts';
 import type { MembershipChange } from '../../raft/messages.ts';
 
-/** A voter that has failed for so long is replaced, if another node can take its place. One that left gossip is replaced without this delay. */
+/**
+ * A voter that has been down for this long is replaced, if another node can take its place. A voter that has left
+ * gossip is replaced without this delay.
+ */
 const REPLACE_AFTER_MS = 120_000;
-/** A learner that has failed for so long is removed. It is added again when it is back. */
+/** A learner that has been down for this long is removed. It is added again when it returns. */
 const LEARNER_FORGOTTEN_MS = 30_000;
-/** After the first minute of a cluster a learner must have been alive for so long before it gets a vote. */
+/**
+ * How long a learner must have been alive before it is promoted. This does not apply during a cluster's first minute.
+ */
 const PROVEN_MS = 10_000;
-/** After the first minute of a cluster. */
+/** The minimum interval between changes. This does not apply during a cluster's first minute. */
 const BETWEEN_CHANGES_MS = 30_000;
-/** After so long one voter of an even number is demoted, if no node can join to make the number odd. */
+/** If the number of voters has been even for this long and no node can join to make it odd, one voter is demoted. */
 const EVEN_PATIENCE_MS = 2_000;
 const LEARNERS_MAX = 4;
 
 export interface VoterCandidate {
   readonly member: MemberId;
-  /** Since when gossip knows it alive. */
+  /** The time since which gossip has considered the member alive. */
   readonly aliveSince: MonotonicMs;
 }
 
-/** `running`: it answers the leader and is not stopping. `stopped`: it is leaving, has left or has failed. `unknown`: Raft and gossip do not agree yet. */
+/**
+ * The state of a member as the leader sees it:
+ *
+ * - `running`: it responds to the leader and is not stopping.
+ * - `stopped`: it is leaving, has left or has failed.
+ * - `unknown`: Raft and gossip do not agree yet.
+ */
 export type Presence = 'running' | 'stopped' | 'unknown';
 
 export interface AutopilotInput {
@@ -34,34 +46,37 @@ export interface AutopilotInput {
   readonly now: MonotonicMs;
   readonly configuration: Configuration;
   readonly votersWanted: number;
-  /** Only an operator may reduce the voters below this number; 0 if no size was declared. */
+  /** The declared minimum number of voters, or 0 if none was declared. Only an operator may go below it. */
   readonly votersMin: number;
   readonly isAutoJoin: boolean;
-  /** An operator has paused voluntary moves. */
+  /** Whether an operator has paused voluntary moves. */
   readonly isPaused: boolean;
-  /** Living nodes of this cluster or of none that may vote and are not excluded, this one included. The longest alive first. */
+  /**
+   * The live nodes, including this one, that may vote, are not excluded, and belong to this cluster or to none. They
+   * are sorted by uptime, longest first.
+   */
   readonly candidates: readonly VoterCandidate[];
   readonly isCaughtUp: (member: MemberId) => boolean;
-  /** How long gossip has known it as failed or not at all; 0 when it is alive. */
+  /** Returns how long the member has been failed or unknown in gossip, or 0 if it is alive. */
   readonly absentForMs: (member: MemberId) => number;
-  /** It has left gossip gracefully, and does not answer the leader. */
+  /** Returns true if the member has left gossip gracefully and does not respond to the leader. */
   readonly hasLeft: (member: MemberId) => boolean;
   readonly presence: (member: MemberId) => Presence;
   /** Members that are stopping or were removed by an operator. */
   readonly retiring: ReadonlySet<MemberId>;
   /** Members that were removed by an operator. */
   readonly excluded: ReadonlySet<MemberId>;
-  /** Nodes that an operator adds. */
+  /** The nodes that an operator has asked to add. */
   readonly wanted: ReadonlySet<NodeId>;
-  /** The cluster was created less than a minute ago. */
+  /** Whether the cluster was created less than a minute ago. */
   readonly isNewCluster: boolean;
   readonly lastChangeAt: MonotonicMs;
-  /** Since when the number of voters is even; undefined while it is odd. */
+  /** The time since which the number of voters has been even, or undefined if it is odd. */
   readonly evenSince: MonotonicMs | undefined;
 }
 
 export function nextChange(input: AutopilotInput): MembershipChange | undefined {
-  // Raft ends a joint configuration by itself.
+  // Raft leaves a joint configuration automatically.
   if (input.configuration.votersOutgoing.length > 0) return undefined;
   return (
     retire(input) ??
@@ -77,14 +92,14 @@ export function nextChange(input: AutopilotInput): MembershipChange | undefined 
   );
 }
 
-/** A majority of `voters` is alive and not stopping. */
+/** Returns true if a majority of `voters` is alive and not stopping. */
 export function isViable(input: AutopilotInput, voters: readonly MemberId[]): boolean {
   if (voters.length === 0) return false;
   const healthy = voters.filter((voter) => isHealthy(input, voter)).length;
   return healthy > voters.length / 2;
 }
 
-/** A learner that can become a voter now, for the only voter of a cluster that stops. */
+/** Returns a learner that is ready to take over when the cluster's only voter stops. */
 export function successor(input: AutopilotInput): MemberId | undefined {
   return readyLearners(input).find((member) => member !== input.self);
 }
@@ -117,7 +132,7 @@ function admitWanted(input: AutopilotInput): MembershipChange | undefined {
   return undefined;
 }
 
-/** A node that is alive under a new data id has lost its old data: the old member can never come back (raft.md 2). */
+/** A node that is alive under a new data ID has lost its old data, so the old member can never return (raft.md 2). */
 function dropStale(input: AutopilotInput): MembershipChange | undefined {
   const { voters, learners } = input.configuration;
   for (const { member } of input.candidates) {
@@ -135,7 +150,7 @@ function dropStale(input: AutopilotInput): MembershipChange | undefined {
   return undefined;
 }
 
-/** The odd number of voters to reach, given the nodes that are alive. */
+/** Returns the target number of voters, which is odd and depends on the nodes that are alive. */
 function target(input: AutopilotInput): number {
   const { voters } = input.configuration;
   const fresh = input.candidates.filter(({ member }) => !voters.includes(member) && !input.retiring.has(member));
@@ -147,7 +162,7 @@ function mayShrink(input: AutopilotInput): boolean {
   return input.configuration.voters.length > input.votersMin;
 }
 
-/** A node outside the group that can become a learner now. */
+/** Returns a node outside the group that can be added as a learner now. */
 export function spareToAdd(input: AutopilotInput): MemberId | undefined {
   const { voters, learners } = input.configuration;
   if (learners.length >= LEARNERS_MAX) return undefined;
@@ -156,7 +171,7 @@ export function spareToAdd(input: AutopilotInput): MemberId | undefined {
   )?.member;
 }
 
-/** Learners that can become voters now. */
+/** Returns the learners that are ready to be promoted. */
 export function readyLearners(input: AutopilotInput): MemberId[] {
   const { learners } = input.configuration;
   return input.candidates
@@ -172,16 +187,17 @@ function grow(input: AutopilotInput): MembershipChange | undefined {
   const promotable = readyLearners(input).filter((member) => isHurried || aliveFor(input, member) >= PROVEN_MS);
   const missing = wantedCount - voters.length;
   if (missing > 0 && mayChange) {
-    // From odd to odd in one step: an even number in between would tolerate no more failures and need a larger quorum.
+    // Go from one odd number to the next in a single step. An even number in between would need a larger quorum without
+    // tolerating more failures.
     const able = Math.min(missing, promotable.length);
     const count = (voters.length + able) % 2 === 1 ? able : able - 1;
     if (count > 0) return { kind: 'exchange', promote: promotable.slice(0, count), remove: [] };
   }
-  // One learner is kept ready while there may be more voters, or while the only voter needs a successor.
+  // Keep one learner ready while there is room for more voters, or while the only voter needs a successor.
   const needsSuccessor = voters.length === 1 && input.retiring.has(input.self);
   const mayGrow = voters.length < input.votersWanted || needsSuccessor;
   const learnersWanted = Math.min(LEARNERS_MAX, mayGrow ? Math.max(1, missing) : 0);
-  // A learner that has failed must not keep a living node out until it is forgotten.
+  // A failed learner must not block a live node while it awaits removal.
   const failed = learners.filter((learner) => input.absentForMs(learner) > 0);
   if (learners.length - failed.length >= learnersWanted) return undefined;
   const [member] = failed;
@@ -200,13 +216,13 @@ function makeOdd(input: AutopilotInput): MembershipChange | undefined {
   if (voters.length % 2 === 1 || input.evenSince === undefined || !mayShrink(input)) return undefined;
   if (input.now - input.evenSince < EVEN_PATIENCE_MS || target(input) > voters.length) return undefined;
   if (!voters.every((voter) => isHealthy(input, voter))) return undefined;
-  // The one that has been alive for the shortest time; a leader never demotes itself.
+  // Demote the voter with the shortest uptime. A leader never demotes itself.
   const order = input.candidates.map(({ member }) => member).filter((member) => member !== input.self);
   const youngest = order.reverse().find((member) => voters.includes(member));
   return youngest === undefined ? undefined : { kind: 'demote', member: youngest };
 }
 
-/** A voter that stopped gracefully has kept its vote. A spare node that appears later takes it over, except during a pause. */
+/** Transfers the vote of a gracefully stopped voter to a spare node that has appeared since, except during a pause. */
 function replaceLeft(input: AutopilotInput): MembershipChange | undefined {
   const { voters, learners } = input.configuration;
   const left = voters.find(input.hasLeft);
@@ -220,7 +236,7 @@ function replaceDead(input: AutopilotInput): MembershipChange | undefined {
   const { voters } = input.configuration;
   const dead = voters.find((voter) => input.absentForMs(voter) >= REPLACE_AFTER_MS);
   if (dead === undefined || input.now - input.lastChangeAt < BETWEEN_CHANGES_MS) return undefined;
-  // An even number: the substitute is a voter already.
+  // If the number of voters is even, the replacement is already a voter.
   if (voters.length % 2 === 0 && mayShrink(input)) {
     const rest = voters.filter((voter) => voter !== dead);
     return isViable(input, rest) ? { kind: 'remove', member: dead } : undefined;

@@ -1,6 +1,7 @@
 /**
- * Changes the members of the Raft group while this node leads: what {@link nextChange} decides, what operators request, and what
- * {@link planStops} decides for voters that stop. One change at a time (raft.md 9.2 rule 2).
+ * Changes the Raft group's membership while this node is the leader. It carries out the decisions of
+ * {@link nextChange}, operators' requests, and the decisions of {@link planStops} for stopping voters. It makes one
+ * change at a time (raft.md 9.2 rule 2).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId, NodeId, RequestId } from '../../../model/ids.ts';
@@ -16,14 +17,14 @@ import { planStops, type StoppingVoter } from './stop-plan.ts';
 import { type RespondToStop, StopRequests } from './stop-requests.ts';
 
 const EVALUATE_MS = 250;
-/** For so long after its creation a cluster grows without the usual waits. */
+/** For this long after its creation, a cluster grows without the usual delays. */
 const NEW_CLUSTER_MS = 60_000;
-/** Operators get a reply after this at the latest. */
+/** The timeout for an operator's request. */
 const REQUEST_MS = 10_000;
 const REQUESTS_MAX = 256;
-/** A voter that lacks more entries could not form a quorum at once. */
+/** A voter that is more entries behind than this could not immediately help form a quorum. */
 const LAG_MAX = 1_000;
-/** A leader that stops first waits for the requests of other nodes that stop as well: each repeats its own every 250 ms. */
+/** How long a stopping leader waits for stop requests from other nodes, each of which retries every 250 ms. */
 const HEAR_OTHERS_MS = 350;
 
 type Wait =
@@ -41,13 +42,13 @@ export class Autopilot {
   readonly #stops: StopRequests = new StopRequests();
   #waits: Wait[] = [];
   #changing: RequestId | undefined;
-  /** Outcomes that hold if this node still leads: each waits for a read index. */
+  /** Outcomes that are valid only if this node is still the leader. Each is waiting for a read index. */
   readonly #confirming: Map<RequestId, { readonly outcome: ClusterOutcome; readonly done: Done }> = new Map();
   #lastChangeAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #evenSince: MonotonicMs | undefined;
   #stoppingSince: MonotonicMs | undefined;
   #nextAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** The leader was not ready yet: `tick` looks again in the step that makes it ready. */
+  /** Set if the leader was not ready yet, so that `tick` reevaluates in the step in which it becomes ready. */
   #awaitsReadiness = false;
 
   constructor(context: ClusterContext) {
@@ -58,7 +59,7 @@ export class Autopilot {
     return this.#nextAt;
   }
 
-  /** Members, configuration or a learner have changed: look again in this turn. */
+  /** Schedules an evaluation in this turn, because the members, the configuration or a learner have changed. */
   hasten(now: MonotonicMs): void {
     if (this.#context.ownMember.replica.isLeader) this.#nextAt = Math.min(this.#nextAt, now);
   }
@@ -75,7 +76,7 @@ export class Autopilot {
   ): void {
     this.hasten(now);
     const { voters, votersOutgoing, learners } = configuration;
-    // A joint configuration is reported when it has ended.
+    // A joint configuration is reported only after it has been left.
     if (!committed || votersOutgoing.length > 0) return;
     notify({ kind: 'configurationChanged', voters: voters.map(nodeIdOf), learners: learners.map(nodeIdOf) }, effects);
   }
@@ -102,7 +103,7 @@ export class Autopilot {
       return;
     }
     const isVoter = replica.configuration.voters.some((voter) => nodeIdOf(voter) === node && peer?.member === voter);
-    // A voter whose removal was requested and is not done yet is kept by this request.
+    // If the voter's removal is still pending, this request cancels it.
     if (isVoter && !(peer !== undefined && replica.state.isExcluded(peer.member))) {
       this.#confirm(refusal('ALREADY_MEMBER', `node ${node} is already a voter`), done, now, effects);
       return;
@@ -144,7 +145,7 @@ export class Autopilot {
     this.#wait({ kind: 'remove', member, deadline: now + REQUEST_MS, done }, now, effects);
   }
 
-  /** A member of the group is stopping, and waits to hear what becomes of its vote. */
+  /** Records that a member of the group is stopping and is waiting for a decision about its vote. */
   onStopRequest(
     member: MemberId,
     request: { readonly hasSuccessor: boolean; readonly respond: RespondToStop },
@@ -155,8 +156,9 @@ export class Autopilot {
   }
 
   /**
-   * This node leads and stops: it hands leadership to another voter. Called again until it does not lead any more. It first hears which other nodes
-   * stop as well, so that leadership does not go from one of them to the next.
+   * Transfers leadership to another voter because this node is stopping. It is called repeatedly until the node is no
+   * longer the leader. It first waits to learn which other nodes are also stopping, so that leadership does not pass
+   * from one stopping node to the next.
    */
   handOverToStop(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#stoppingSince ??= now;
@@ -185,24 +187,24 @@ export class Autopilot {
     if (next !== undefined) this.#change({ kind: 'promote', member: next }, now, effects);
   }
 
-  /** From when {@link handOverToStop} hands over; undefined before its first call. */
+  /** The time at which {@link handOverToStop} starts the transfer, or undefined if it has not been called yet. */
   get handOverAt(): MonotonicMs | undefined {
     return this.#stoppingSince === undefined ? undefined : this.#stoppingSince + HEAR_OTHERS_MS;
   }
 
-  /** There is no other node that could lead. */
+  /** Returns true if no other node could become the leader. */
   isLast(now: MonotonicMs): boolean {
     const { replica, self } = this.#context.ownMember;
     const { voters } = replica.configuration;
     const { candidates, presence, isAutoJoin } = this.#input(now);
     const others = voters.filter((voter) => voter !== self);
     if (others.some((voter) => !this.#stops.isWaiting(voter) && presence(voter) !== 'stopped')) return false;
-    // A spare node can take the vote of the only voter, or of one that is still waiting to stop.
+    // A spare node can take over the vote of the only voter, or of a voter that is still waiting to stop.
     if (!isAutoJoin || (others.length > 0 && this.#stoppingVoters(now).length === 0)) return true;
     return !candidates.some(({ member }) => !voters.includes(member) && !this.#stops.isWaiting(member));
   }
 
-  /** Why the Raft group is not at rest; undefined when every voter is alive and no change is due. */
+  /** Returns the reason why the Raft group is not stable, or undefined if every voter is alive and no change is due. */
   unsettled(now: MonotonicMs): string | undefined {
     const { peers, ownMember } = this.#context;
     const { replica, self } = ownMember;
@@ -221,7 +223,7 @@ export class Autopilot {
     return undefined;
   }
 
-  /** True when the reply was to a request of this part. */
+  /** Returns true if the reply belongs to a request from this component. */
   onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs, effects: ClusterEffect[]): boolean {
     const confirming = this.#confirming.get(requestId);
     if (confirming !== undefined) {
@@ -253,7 +255,7 @@ export class Autopilot {
     this.#observe(now);
     this.#answerDone(now, effects);
     this.#awaitsReadiness = !isReady;
-    // The last disk space is for what cannot wait: shards whose owner is dead.
+    // The remaining disk space is reserved for urgent work, namely moving the shards of dead owners.
     if (!isReady || this.#changing !== undefined || replica.isShortOfDiskSpace) return;
     if (!replica.hasVoters) return;
     const change = this.#decideStops(now, effects) ?? this.#nextChange(now);
@@ -268,7 +270,7 @@ export class Autopilot {
     features.updateRecord(now, effects);
   }
 
-  /** Lets stopping voters go with their votes, or returns the change that must come first. */
+  /** Either lets the stopping voters stop and keep their votes, or returns the change that must be made first. */
   #decideStops(now: MonotonicMs, effects: ClusterEffect[]): MembershipChange | undefined {
     const stopping = this.#stoppingVoters(now);
     if (stopping.length === 0) return undefined;
@@ -303,7 +305,7 @@ export class Autopilot {
     this.#nextAt = now;
   }
 
-  /** Answers the requests that are done, or whose time is up. */
+  /** Responds to the requests that have completed or timed out. */
   #answerDone(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const { voters } = replica.configuration;
@@ -332,8 +334,8 @@ export class Autopilot {
   }
 
   /**
-   * Gives the outcome once a quorum has confirmed that this node still leads (raft.md 7.1): after a network split another leader may have changed
-   * the configuration.
+   * Reports the outcome once a quorum has confirmed that this node is still the leader (raft.md 7.1). After a network
+   * partition, another leader may have changed the configuration.
    */
   #confirm(outcome: ClusterOutcome, done: Done, now: MonotonicMs, effects: ClusterEffect[]): void {
     const requestId = this.#context.nextRequestId();
@@ -341,7 +343,10 @@ export class Autopilot {
     this.#context.ownMember.replica.step({ kind: 'readIndex', requestId }, now, effects);
   }
 
-  /** No other node can lead now, as long as clocks differ in rate by no more than the configured drift. */
+  /**
+   * Returns true if no other node can be the leader now, assuming that clock rates differ by no more than the
+   * configured drift.
+   */
   #hasLeaderLease(now: MonotonicMs): boolean {
     const { raft } = this.#context.ownMember.replica;
     return raft?.isReady === true && now < raft.leaderLeaseUntil;
@@ -372,7 +377,8 @@ export class Autopilot {
     const { peers, ownMember, config } = this.#context;
     const { self, replica, features } = ownMember;
     const { clusterId } = replica;
-    // A leader that stops, and has heard which others stop as well, may hand over to a node that has just been restarted.
+    // Once a stopping leader knows which other nodes are stopping, it may transfer leadership to a node that has just
+    // restarted.
     const hasHeardOthers = this.#stoppingSince !== undefined && now >= this.#stoppingSince + HEAR_OTHERS_MS;
     const { voters } = replica.configuration;
     const stopping = this.#stops

@@ -1,6 +1,6 @@
 /**
- * The declared minimum number of voters, and the number that the cluster had before graceful stops shrank it. The leader records both in the log, and every
- * node reports a shrink (raft.md 9.6).
+ * Tracks the declared minimum number of voters, and the number that the cluster had before graceful stops shrank it.
+ * The leader records both in the log, and every node reports a shrink (raft.md 9.6).
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { ClusterContext } from '../context.ts';
@@ -17,23 +17,26 @@ export class ClusterSize {
     this.#context = context;
   }
 
-  /** Only an operator may reduce the voters below this number; 0 if no size was declared. A declaration applies before it is committed. */
+  /**
+   * The declared minimum number of voters, or 0 if none was declared. Only an operator may go below it. A declaration
+   * takes effect even before it is committed.
+   */
   get votersMin(): number {
     return Math.max(this.#records.read('min-voters'), this.#highestDeclared());
   }
 
-  /** What the log says; 0 if no size was declared. */
+  /** The minimum that is recorded in the log, or 0 if none was declared. */
   get agreedVotersMin(): number {
     return this.#records.read('min-voters');
   }
 
-  /** The number of voters before the cluster shrank; 0 if it did not, or has grown back. */
+  /** The number of voters before the cluster shrank, or 0 if it has not shrunk or has grown back. */
   get shrunkFrom(): number {
     const before = this.#records.read('shrunk-from');
     return before > this.#context.ownMember.replica.configuration.voters.length ? before : 0;
   }
 
-  /** On the leader: brings the records up to date. */
+  /** Updates the records. Only the leader calls this. */
   updateRecords(now: MonotonicMs, effects: ClusterEffect[]): void {
     const declared = this.#highestDeclared();
     const agreed = this.agreedVotersMin;
@@ -43,14 +46,17 @@ export class ClusterSize {
       this.#records.write('shrunk-from', 0, now, effects);
   }
 
-  /** On the leader, before it removes a voter to keep the quorum. */
+  /** Records the current size. The leader calls this before it removes a voter to preserve the quorum. */
   recordShrink(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { voters } = this.#context.ownMember.replica.state.configuration;
     if (voters.length > this.#records.read('shrunk-from'))
       this.#records.write('shrunk-from', voters.length, now, effects);
   }
 
-  /** On the leader, before it excludes a member: the list of exclusions is bounded, and drops its oldest entry. */
+  /**
+   * Rewrites the minimum so that it is not evicted. The leader calls this before it excludes a member, because the list
+   * of exclusions is bounded and drops its oldest entry.
+   */
   refreshRecords(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.agreedVotersMin > 0) this.#records.write('min-voters', this.agreedVotersMin, now, effects);
   }
@@ -81,7 +87,10 @@ export class ClusterSize {
     return highest;
   }
 
-  /** Lowering the minimum takes the consent of every voter: a node without the option, or one that is down, has not given it. */
+  /**
+   * Lowering the minimum requires the consent of every voter. A voter that is down or does not set the option has not
+   * consented.
+   */
   #haveAllVotersDeclared(): boolean {
     const { peers, ownMember } = this.#context;
     return ownMember.replica.configuration.voters.every((voter) => {

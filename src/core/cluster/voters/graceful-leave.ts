@@ -1,4 +1,4 @@
-/** A node that drains or stops: carries out {@link LeaveSteps}, and answers requests for a drain. */
+/** Drains or stops the node. It executes {@link LeaveSteps} and responds to drain requests. */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import { type MemberId, nodeIdOf, type RequestId } from '../../../model/ids.ts';
 import type { ClusterContext } from '../context.ts';
@@ -6,11 +6,14 @@ import { refusal, reply, warn } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { type LeavePhase, type LeaveStep, LeaveSteps } from './leave-steps.ts';
 
-/** For so long the leader goes on sending entries to a member that it removed (raft.md 9.2), and some more for a slow disk. */
+/**
+ * The time for which the leader keeps sending entries to a member that it has removed (raft.md 9.2), plus a margin for
+ * a slow disk.
+ */
 const OWN_LOG_MS = 1_500;
 /** A stopping node waits this many election timeouts for a leader. */
 const LEADERLESS_ELECTIONS = 3;
-/** A new leader knows which nodes want shards after two of their lease renewals. */
+/** A new leader knows which nodes want shards after two lease renewal intervals. */
 const RENEWALS_MS = 250;
 const NO_DECISION =
   'the leader did not respond in time, so this node is stopping but remains a voter: ' +
@@ -21,35 +24,37 @@ export class GracefulLeave {
   readonly #drains: Set<RequestId> = new Set();
   #steps: LeaveSteps | undefined;
   #isDraining = false;
-  /** When the leader said that this member is removed from the group. */
+  /** The time at which the leader reported that this member had been removed from the group. */
   #removedAt: MonotonicMs | undefined;
   #isRetired = false;
-  /** The leader has let this node stop with its vote. */
+  /** Whether the leader has allowed this node to stop and keep its vote. */
   #keepsVote = false;
-  /** This node was the only voter while it was stopping: a second voter is its successor. */
+  /**
+   * Whether this node was the only voter at some point while stopping, in which case a second voter is its successor.
+   */
   #wasOnlyVoter = false;
-  /** The leader that was last told of the stop. */
+  /** The leader that was most recently notified of the stop. */
   #asked: MemberId | undefined;
   #leaderlessSince: MonotonicMs | undefined;
   #leadsSince: MonotonicMs | undefined;
-  /** A stopping leader, possibly this node, has found that no node can take shards. */
+  /** Whether a stopping leader, possibly this node, has determined that no node can take shards. */
   #isDrainFutile = false;
 
   constructor(context: ClusterContext) {
     this.#context = context;
   }
 
-  /** The lease is released: nothing is served any more, whatever shard maps say. */
+  /** Whether the lease has been released, in which case the node serves nothing, regardless of the shard map. */
   get hasReleased(): boolean {
     return this.phase === 'leaving' || this.phase === 'gone';
   }
 
-  /** Undefined while the node is not stopping. */
+  /** Undefined unless the node is stopping. */
   get phase(): LeavePhase | undefined {
     return this.#steps?.phase;
   }
 
-  /** The node gives its shards away, on request or because it stops. */
+  /** Whether the node is handing off its shards, either on request or because it is stopping. */
   get isDraining(): boolean {
     return this.#isDraining;
   }
@@ -59,7 +64,7 @@ export class GracefulLeave {
   }
 
   leave(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    // Moving shards away takes as long as the application may need to release them (O-20).
+    // Moving shards can take as long as the application is allowed for releasing them (O-20).
     const { ackTimeoutMs } = this.#context.config.sharding;
     if (this.#steps === undefined) this.#steps = new LeaveSteps(requestId, now, ackTimeoutMs);
     else reply(requestId, refusal('REFUSED', 'the node is already stopping'), effects);
@@ -76,7 +81,7 @@ export class GracefulLeave {
     this.#context.ownMember.shardingDriver.step({ kind: 'drain' }, now, effects);
   }
 
-  /** Ends a drain: this node gets shards again. Succeeds, too, when there was none. */
+  /** Cancels a drain, so that this node gets shards again. It also succeeds if the node was not draining. */
   undrain(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#steps !== undefined) {
       reply(requestId, refusal('REFUSED', 'the node is stopping'), effects);
@@ -90,26 +95,27 @@ export class GracefulLeave {
     reply(requestId, { kind: 'done', count: 1 }, effects);
   }
 
-  /** The leader has removed this member from the group. */
+  /** Called when the leader has removed this member from the group. */
   onRetired(from: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#steps === undefined || from !== this.#asked) return;
     this.#removedAt ??= now;
     this.#settleRetirement(now, effects);
   }
 
-  /** The leader has decided that this node keeps its vote. */
+  /** Called when the leader has decided that this node keeps its vote. */
   onVoteKept(from: MemberId): void {
     if (this.#steps !== undefined && from === this.#asked) this.#keepsVote = true;
   }
 
-  /** The leader is stopping, and no node can take this node's shards. */
+  /** Called when the leader is stopping and no node can take this node's shards. */
   onEndDrain(): void {
     if (this.#steps !== undefined) this.#isDrainFutile = true;
   }
 
   /**
-   * The leader commits the removal without this node, which waits until its own log has the entry as well. Without it the node, started alone
-   * later, would wait for a quorum of former voters, or take itself for the only one.
+   * Waits until the removal, which the leader commits without this node, has also reached this node's log. Otherwise,
+   * if the node were later started alone, it would wait for a quorum of former voters or consider itself the only
+   * voter.
    */
   #settleRetirement(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#removedAt === undefined || this.#isRetired) return;
@@ -119,7 +125,7 @@ export class GracefulLeave {
     replica.fallSilent('this node is no longer a voter', now, effects);
   }
 
-  /** A drain goes on after the node has changed its cluster. */
+  /** Continues a drain after the node has switched to another cluster. */
   onNewOwnMember(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#isDraining) this.#context.ownMember.shardingDriver.step({ kind: 'drain' }, now, effects);
   }
@@ -150,14 +156,17 @@ export class GracefulLeave {
     }
   }
 
-  /** The last step, which answers the request to stop. */
+  /** Performs the last step, which is to respond to the stop request. */
   onLeftGossip(effects: ClusterEffect[]): void {
     if (this.#steps === undefined || this.#steps.phase === 'gone') return;
     this.#steps.onLeftGossip();
     reply(this.#steps.requestId, { kind: 'done', count: 1 }, effects);
   }
 
-  /** When all nodes stop at once, the others would wait for their drains, and leadership would pass from each of them to the next. */
+  /**
+   * Cancels drains that cannot complete. Otherwise, when all nodes stop at once, the others would wait for their
+   * drains, and leadership would pass from one to the next.
+   */
   #endFutileDrains({ requestId }: LeaveSteps, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { ownMember, peers, router } = this.#context;
     const { sharding } = ownMember.shardingDriver;
@@ -194,11 +203,14 @@ export class GracefulLeave {
     else this.onLeftGossip(effects);
   }
 
-  /** This node still has to hand over leadership, or to hear from the leader what becomes of its place in the group. */
+  /**
+   * Returns true if this node still has to transfer leadership, or is waiting for the leader to decide about its
+   * membership.
+   */
   #mustRetire(now: MonotonicMs): boolean {
     const { peers, config, ownMember } = this.#context;
     const { replica, self, autopilot } = ownMember;
-    // Without voters there is only leadership to give up, so that the others need not wait until it expires.
+    // Without voters, the node only has to give up leadership, so that the others do not have to wait for it to expire.
     if (!replica.hasVoters) return replica.isLeader;
     if (this.#isRetired) return false;
     if (this.#removedAt !== undefined) return !this.#keepsVote;
@@ -210,7 +222,10 @@ export class GracefulLeave {
     return alive.length > voters.length / 2 || replica.knownLeader(self, now).leader !== undefined;
   }
 
-  /** The leader has nothing to decide: the cluster may not shrink, and no other node could take the vote. */
+  /**
+   * Returns true if the leader has nothing to decide, because the cluster may not shrink and no other node could take
+   * over the vote.
+   */
   #mustKeepVote(): boolean {
     const { replica, self, size } = this.#context.ownMember;
     const { voters, votersOutgoing } = replica.configuration;
@@ -221,7 +236,10 @@ export class GracefulLeave {
     return voters.length <= size.votersMin && !hasSpare;
   }
 
-  /** A leader hands over as soon as it has heard the others, and a new leader is asked immediately. */
+  /**
+   * Returns the time of an early retry. A leader transfers leadership as soon as it has collected the other nodes' stop
+   * requests, and a new leader is contacted immediately.
+   */
   #askAgainAt(now: MonotonicMs): MonotonicMs | undefined {
     const { replica, autopilot } = this.#context.ownMember;
     if (replica.isLeader) return autopilot.handOverAt;
@@ -231,7 +249,10 @@ export class GracefulLeave {
     return this.#doubtsRemoval() ? this.#removedAt : undefined;
   }
 
-  /** `retire` gets the response `done` also when the vote is kept, which only the response to `stopping` reveals. */
+  /**
+   * The response to `retire` is `done` even if the vote is kept. Only the response to `stopping` reveals the
+   * difference.
+   */
   #doubtsRemoval(): boolean {
     const { replica, self } = this.#context.ownMember;
     return this.#removedAt !== undefined && replica.configuration.voters.includes(self);
@@ -241,19 +262,19 @@ export class GracefulLeave {
     const { config, peers, ownMember } = this.#context;
     const { replica, self } = ownMember;
     const { leader } = replica.knownLeader(self, now);
-    // Gossip reports stops sooner than a silent leader is noticed.
+    // Gossip reports a stop sooner than Raft detects a silent leader.
     const { voters } = replica.configuration;
     const left = voters.filter((voter) => peers.isLeaving(nodeIdOf(voter)) || peers.hasLeft(voter)).map(nodeIdOf);
     const hasLeader =
       leader !== undefined && !left.includes(leader) && left.length <= Math.max(0, voters.length - 1) / 2;
-    // A removed member hears no more from its leader, and has its own limit.
+    // A removed member receives no more messages from its leader, and has a separate timeout.
     const isLed = this.#removedAt !== undefined || hasLeader;
     this.#leaderlessSince = isLed ? undefined : (this.#leaderlessSince ?? now);
     const { electionMs } = replica.state.creation?.timing ?? config.raft;
     return this.#leaderlessSince === undefined ? undefined : this.#leaderlessSince + LEADERLESS_ELECTIONS * electionMs;
   }
 
-  /** Every node that may vote runs on this machine, where it can stand in for this one (raft.md 9.7). */
+  /** Returns true if every node that may vote runs on this machine, and so can stand in for this one (raft.md 9.7). */
   #hasLocalVotersOnly(): boolean {
     const { config, peers, ownMember } = this.#context;
     if (config.hasStandIns !== true || ownMember.size.votersMin > 1) return false;
@@ -261,7 +282,7 @@ export class GracefulLeave {
     return peers.alive().every(({ kind, raft }) => kind !== 'voter' || raft.host === host);
   }
 
-  /** Other nodes of this cluster are alive that can own shards. */
+  /** Returns true if this cluster has other live nodes that can own shards. */
   #hasOthers(): boolean {
     const { replica, self } = this.#context.ownMember;
     return this.#context.peers

@@ -1,42 +1,53 @@
 /**
- * The steps of a graceful stop: shards move away, leadership and the vote are settled, the lease is released, gossip is left. Each has its own time limit and is
- * skipped when that has passed, so a stop always ends.
+ * The steps of a graceful stop: move the shards away, settle leadership and the vote, release the lease, and leave
+ * gossip. Each step has its own timeout, after which it is skipped, so a stop always completes.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { RequestId } from '../../../model/ids.ts';
 
-/** Shards move away in one change of the map, or in two when another change came between; each may wait for one acknowledgement. */
+/**
+ * Moving the shards takes one map change, or two if another change intervenes. Each may wait for one acknowledgement
+ * timeout.
+ */
 const DRAIN_MS = 500;
 const DRAIN_ACK_TIMEOUTS = 2;
 const RETIRE_MS = 4_000;
 /**
- * The limits of a hurried stop, from its start and on top of one acknowledgement timeout (500 ms by default). Leaving gossip and closing take another
- * 0.3 s, and pm2 kills a worker after 1.6 s.
+ * The deadlines of a hurried stop, measured from its start plus one acknowledgement timeout (500 ms by default).
+ * Leaving gossip and closing take another 0.3 s, and pm2 kills a worker after 1.6 s.
  */
 const HURRIED_DRAIN_MS = 150;
 const HURRIED_RETIRE_MS = 550;
 const ASK_EVERY_MS = 250;
-/** Serf's own leave is bounded by 5 s of broadcast and 1 s of propagation. */
+/** Serf's leave takes at most 5 s for the broadcast and 1 s for propagation. */
 const LEAVE_MS = 7_000;
 
 export type LeavePhase = 'draining' | 'retiring' | 'leaving' | 'gone';
 
 export interface LeaveInput {
-  /** Other nodes could take this node's shards. */
+  /** Whether other nodes could take this node's shards. */
   readonly hasOthers: boolean;
-  /** This node serves shards, and others are to serve them before it stops. */
+  /** Whether this node serves shards that must move to other nodes before it stops. */
   readonly mustDrain: boolean;
-  /** Its shards are kept for its return, so the leader must hear that it stops serving while this node still has a leader. */
+  /**
+   * Whether this node's shards are reserved for its return. If so, it must report that it has stopped serving while it
+   * still has a leader.
+   */
   readonly mustReleaseFirst: boolean;
-  /** No shard map names this node any more. */
+  /** Whether this node no longer appears in any shard map. */
   readonly isDrained: boolean;
-  /** This node still leads, or waits for the leader to decide what becomes of its vote. */
+  /** Whether this node is still the leader, or is waiting for the leader to decide about its vote. */
   readonly mustRetire: boolean;
-  /** Stand-ins would restore a quorum that this stop costs, so the stop need not wait long for the leader. */
+  /**
+   * Whether the stop should wait only briefly for the leader, because stand-ins would restore the quorum if the stop
+   * broke it.
+   */
   readonly isHurried?: boolean;
-  /** Set while there is no leader: shards and votes cannot move without one, so both steps end at this time. */
+  /**
+   * The deadline for draining and retiring while there is no leader, because shards and votes cannot move without one.
+   */
   readonly leaderlessUntil?: MonotonicMs | undefined;
-  /** Asking again is worthwhile from this time on, even before the regular retry. */
+  /** The time from which a retry is worthwhile, even if the regular retry is not due yet. */
   readonly askAgainAt?: MonotonicMs | undefined;
 }
 
@@ -46,12 +57,15 @@ export class LeaveSteps {
   readonly requestId: RequestId;
   #phase: LeavePhase = 'draining';
   #until: MonotonicMs;
-  /** An earlier end of the current step, by the last input. */
+  /** An earlier deadline for the current step, derived from the latest input. */
   #cutAt: MonotonicMs = Number.POSITIVE_INFINITY;
   readonly #ackedBy: MonotonicMs;
   #askAt: MonotonicMs = 0;
   #askedAt: MonotonicMs = Number.NEGATIVE_INFINITY;
-  /** Decided once, by the first input: a node that has just released its last shard still waits until others serve it. */
+  /**
+   * Determined once, from the first input, so that a node that has just released its last shard still waits until
+   * another node serves it.
+   */
   #mustDrain: boolean | undefined;
   #hasStoppedServing = false;
 
@@ -70,7 +84,7 @@ export class LeaveSteps {
     return this.#phase === 'retiring' ? Math.min(this.#askAt, until) : until;
   }
 
-  /** What to do now, in order. */
+  /** Returns the steps to perform now, in order. */
   evaluate(input: LeaveInput, now: MonotonicMs): readonly LeaveStep[] {
     const steps: LeaveStep[] = [];
     if (this.#phase === 'draining') {

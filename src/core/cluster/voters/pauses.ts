@@ -1,6 +1,7 @@
 /**
- * Pauses of voluntary moves, such as during a deployment or a repair. While one lasts, the leader takes no shard and no vote from a node that has it and
- * works. Shards of nodes that died, stop or were drained go to others all the same, and leadership of a leader that is ill.
+ * Pauses voluntary moves, for example during a deployment or a repair. While a pause is active, the leader takes no
+ * shards or votes away from working nodes. Shards still move off nodes that have died, are stopping or are drained, and
+ * an unhealthy leader still transfers leadership.
  */
 import { startsWithByteOrderMark, utf8 } from '../../../base/bytes.ts';
 import type { MonotonicMs } from '../../../base/machine.ts';
@@ -24,7 +25,7 @@ const VOTERS_MIN = 3;
 
 export class Pauses {
   readonly #context: ClusterContext;
-  /** Requests under way, with their log index once that is committed. */
+  /** The requests in progress, each with its log index once it is committed. */
   readonly #waits: Map<RequestId, { readonly index: LogIndex | undefined; readonly done: Done }> = new Map();
   #isActive = false;
   #endAt: MonotonicMs = Number.POSITIVE_INFINITY;
@@ -33,7 +34,7 @@ export class Pauses {
     this.#context = context;
   }
 
-  /** When the next pause ends. */
+  /** Returns the time at which the next pause expires. */
   nextDeadline(): MonotonicMs {
     return this.#endAt;
   }
@@ -45,13 +46,16 @@ export class Pauses {
     return pauses.filter(({ endsAt }) => endsAt > wallMs);
   }
 
-  /** How many voters the cluster may have; undefined without a pause. With three it survives the loss of one, so it always may have these. */
+  /**
+   * Returns the maximum number of voters during the active pauses, or undefined if there are none. Three voters are
+   * always allowed, so that the cluster can survive the loss of one.
+   */
   votersKept(now: MonotonicMs): number | undefined {
     const kept = this.active(now).map(({ voters }) => voters);
     return kept.length === 0 ? undefined : Math.max(VOTERS_MIN, ...kept);
   }
 
-  /** On the leader. `done` is called when the change is applied here. */
+  /** Handles a request on the leader. `done` is called once this node has applied the change. */
   request(
     request: Extract<ClusterRequest, { kind: 'pause' | 'resume' }>,
     done: Done,
@@ -82,7 +86,7 @@ export class Pauses {
     replica.step({ kind: 'propose', requestId, items: [encodeCommand(command)] }, now, effects);
   }
 
-  /** True when the reply was to a request of this part. */
+  /** Returns true if the reply belongs to a request from this component. */
   onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs, effects: ClusterEffect[]): boolean {
     const wait = this.#waits.get(requestId);
     if (wait === undefined) return false;
@@ -94,7 +98,10 @@ export class Pauses {
     return true;
   }
 
-  /** After every input: answers what is applied, and tells the shards when a pause begins or the last one ends. */
+  /**
+   * Runs after every input. Responds to applied requests, and notifies the sharding core when the first pause starts or
+   * the last one ends.
+   */
   evaluate(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica, shardingDriver } = this.#context.ownMember;
     for (const [requestId, { index, done }] of this.#waits) {

@@ -1,8 +1,10 @@
 /**
- * The restart permit: one node at a time may be restarted, and only while all voters and shards are well. The log says who holds it; the leader
- * grants it, and ends it when its time is up or the restarted node is back.
+ * Manages the restart permit, which allows one node at a time to restart, and only while all voters and shards are
+ * healthy. The log records who holds the permit. The leader grants it, and releases it when it expires or the restarted
+ * node is back.
  *
- * It keeps tools that restart nodes from stopping two at once. The safety of shards and votes does not depend on it.
+ * The permit prevents tools that restart nodes from stopping two at once. The safety of shards and votes does not
+ * depend on it.
  */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { LogIndex, NodeId } from '../../../model/ids.ts';
@@ -20,15 +22,15 @@ import type { ClusterEffect } from '../messages.ts';
 import type { Done } from './autopilot.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
-/** How often a leader looks whether the node is back. */
+/** The interval at which the leader checks whether the node is back. */
 const LOOK_MS = 250;
-/** A request that is not committed after so long has an unknown outcome. */
+/** A request that has not been committed within this time has an unknown outcome. */
 const REQUEST_MS = 5_000;
 const WAITS_MAX = 64;
 
 interface Wait {
   readonly deadline: MonotonicMs;
-  /** By the permit as it is now; undefined while the request is not decided. */
+  /** Derives the outcome from the current permit. Returns undefined while the request is undecided. */
   readonly outcome: (permit: RestartPermit | undefined) => 'done' | 'lost' | undefined;
   readonly done: Done;
 }
@@ -36,7 +38,7 @@ interface Wait {
 export class RestartPermits {
   readonly #context: ClusterContext;
   #waits: Wait[] = [];
-  /** The permit that this leader watches, and when it ends by itself. */
+  /** The permit that this leader is monitoring, and the time at which it expires. */
   #watched: { readonly index: LogIndex; readonly until: MonotonicMs } | undefined;
   #isEnding = false;
   #nextAt: MonotonicMs = Number.POSITIVE_INFINITY;
@@ -84,7 +86,7 @@ export class RestartPermits {
     this.#wait({ deadline: now + REQUEST_MS, outcome, done }, now, effects);
   }
 
-  /** Succeeds, too, when nobody holds the permit. */
+  /** Releases the permit. This also succeeds if the permit is not held. */
   release(holder: string, done: Done, now: MonotonicMs, effects: ClusterEffect[]): void {
     const held = this.#context.ownMember.replica.state.permit;
     if (held === undefined) {
@@ -101,7 +103,7 @@ export class RestartPermits {
     this.#wait({ deadline: now + REQUEST_MS, outcome, done }, now, effects);
   }
 
-  /** The log has changed the permit. */
+  /** Called when a log entry has changed the permit. */
   onApplied(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { permit } = this.#context.ownMember.replica.state;
     notify({ kind: 'restartPermitChanged', permit }, effects);
@@ -119,7 +121,7 @@ export class RestartPermits {
     if (!replica.isLeader || replica.raft?.isReady !== true) return;
     if (permit === undefined) {
       this.#watched = undefined;
-      // Nothing to watch: the next change of the permit sets an earlier deadline.
+      // There is nothing to monitor. The next change to the permit brings the deadline forward.
       if (this.#waits.length === 0) this.#nextAt = now + REQUEST_MS;
       return;
     }
@@ -128,7 +130,7 @@ export class RestartPermits {
     if (now >= this.#watched.until || this.#isBack(permit, now)) this.#end(permit, now, effects);
   }
 
-  /** The node runs again, as another process, and all voters and shards are well. */
+  /** Returns true if the node is running again as a new process, and all voters and shards are healthy. */
   #isBack({ node, boot }: RestartPermit, now: MonotonicMs): boolean {
     const present = this.#context.ownMember.shardingDriver.sharding.holderBoot(node);
     return boot !== 0 && present !== undefined && present !== boot && this.#unsettled(now) === undefined;
@@ -141,11 +143,11 @@ export class RestartPermits {
       return `${permit.holder} holds the permit, for node ${permit.node}, for at most ${formatExactDuration(Math.ceil(leftMs / 1_000) * 1_000)} more`;
     }
     if (this.#waits.length >= WAITS_MAX) return 'too many concurrent requests';
-    // A holder may always extend its permit: its node may be down right now.
+    // A holder may always extend its permit, because its node may currently be down.
     return permit === undefined ? this.#unsettled(now) : undefined;
   }
 
-  /** Why no node may be restarted now; undefined when one may. */
+  /** Returns the reason why no node may restart now, or undefined if one may. */
   #unsettled(now: MonotonicMs): string | undefined {
     const { autopilot, shardingDriver } = this.#context.ownMember;
     return autopilot.unsettled(now) ?? shardingDriver.sharding.unsettled(now);

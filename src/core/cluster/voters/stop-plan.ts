@@ -1,6 +1,7 @@
 /**
- * What a leader does about voters that are stopping gracefully, as a pure function of what it knows (raft.md 9.6). A stopping voter keeps its vote. There
- * are two exceptions: a spare node takes the vote over, or the stop would cost the quorum and the cluster is allowed to shrink.
+ * Decides how the leader handles voters that are stopping gracefully, as a pure function of what it knows (raft.md
+ * 9.6). A stopping voter keeps its vote, unless a spare node takes it over, or the stop would break the quorum and the
+ * cluster is allowed to shrink.
  */
 import type { MemberId } from '../../../model/ids.ts';
 import type { MembershipChange } from '../../raft/messages.ts';
@@ -9,18 +10,18 @@ import { type AutopilotInput, readyLearners, spareToAdd } from './autopilot-plan
 /** How long a stopping voter waits for a spare node to catch up. */
 const TAKEOVER_MS = 2_000;
 
-/** A voter that waits for the leader's decision before it stops. */
+/** A voter that is waiting for the leader's decision before it stops. */
 export interface StoppingVoter {
   readonly member: MemberId;
   readonly waitingForMs: number;
-  /** It was the only voter, and promoted another node in order to hand its vote over. */
+  /** Whether it was the only voter and promoted another node in order to hand over its vote. */
   readonly hasSuccessor: boolean;
 }
 
 export type StopPlan =
-  /** `shrinks`: the change leaves the cluster with fewer voters than it had before the stop. */
+  /** `shrinks` is true if the change leaves the cluster with fewer voters than it had before the stop. */
   | { readonly kind: 'change'; readonly change: MembershipChange; readonly shrinks: boolean }
-  /** The stopping voters may go, and keep their votes. */
+  /** The stopping voters may stop, and keep their votes. */
   | { readonly kind: 'keepVotes' }
   | { readonly kind: 'wait' };
 
@@ -42,15 +43,16 @@ export function planStops(input: AutopilotInput, stopping: readonly StoppingVote
   if (keepsQuorum || voters.length <= input.votersMin) return KEEP_VOTES;
   const stopped = others.filter((voter) => input.presence(voter) === 'stopped');
   const remaining = others.length - stopped.length;
-  // The most voters of which the remaining ones are a majority.
+  // This is the largest group in which the remaining voters would be a majority.
   if (2 * remaining - 1 < Math.max(1, input.votersMin)) return KEEP_VOTES;
-  // A voter that is only slow must not cause a shrink. A leader that stops as well leaves the decision to its successor.
+  // A voter that is merely slow must not cause a shrink. A leader that is also stopping leaves the decision to its
+  // successor.
   if (remaining > voters.length / 2 || input.presence(input.self) !== 'running') return WAIT;
   const [member] = [...stopped, ...waiting];
   return member === undefined ? KEEP_VOTES : { kind: 'change', change: { kind: 'remove', member }, shrinks: true };
 }
 
-/** Undefined when no spare node can take a vote over in time. */
+/** Returns undefined if no spare node can take over a vote in time. */
 function planTakeover(input: AutopilotInput, stopping: readonly StoppingVoter[]): StopPlan | undefined {
   const voter = stopping.find(({ waitingForMs }) => waitingForMs < TAKEOVER_MS);
   if (voter === undefined || !input.isAutoJoin) return undefined;

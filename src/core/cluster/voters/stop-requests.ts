@@ -1,14 +1,18 @@
-/** On the leader: members of the Raft group that have announced a graceful stop. Each repeats its request until it gets a response. */
+/**
+ * The leader's list of Raft members that have announced a graceful stop. Each member retries its request until it gets
+ * a response.
+ */
 import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { StoppingVoter } from './stop-plan.ts';
 
-/** A request that was not repeated for this long is dropped: its node has given up, or was killed. */
+/** A request that has not been retried for this long is dropped, because its node has given up or was killed. */
 const REPEATED_WITHIN_MS = 1_000;
 /**
- * A member counts as stopping for this long after its last request: by then gossip reports that it is leaving. Not longer, because a node that was restarted
- * meanwhile may be the only one that can lead.
+ * A member counts as stopping for this long after its last request, by which time gossip reports that it is leaving.
+ * The period must not be longer, because a node that has restarted in the meantime may be the only one that can become
+ * the leader.
  */
 const REMEMBERED_MS = 2_500;
 
@@ -19,7 +23,7 @@ interface StopRequest {
   readonly since: MonotonicMs;
   readonly repeatedAt: MonotonicMs;
   readonly hasSuccessor: boolean;
-  /** Undefined once the member has its response. */
+  /** Undefined once the response has been sent. */
   respond: RespondToStop | undefined;
 }
 
@@ -31,7 +35,7 @@ export class StopRequests {
     this.#requests.set(member, { ...request, since: before?.respond ? before.since : now, repeatedAt: now });
   }
 
-  /** Members that wait for a response, or did a moment ago. */
+  /** Returns the members that are waiting for a response, or recently were. */
   members(): MemberId[] {
     return [...this.#requests.keys()];
   }
@@ -53,7 +57,7 @@ export class StopRequests {
     request.respond = undefined;
   }
 
-  /** Leadership is lost: the members repeat their requests to the next leader. */
+  /** Called when leadership is lost. The members retry their requests with the next leader. */
   dropResponses(): void {
     for (const request of this.#requests.values()) request.respond = undefined;
   }

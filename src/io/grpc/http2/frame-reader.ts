@@ -1,8 +1,8 @@
-/** Cuts the bytes of a connection into frames, wherever the network has cut them. */
+/** Splits a connection's byte stream into frames, regardless of how the network has segmented it. */
 import { ERROR, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Http2Fault } from './protocol.ts';
 
 export interface FrameSink {
-  /** The payload is `bytes` between `from` and `to`. */
+  /** Receives a frame whose payload is the range of `bytes` from `from` to `to`. */
   onFrame(type: number, flags: number, id: number, bytes: Buffer, from: number, to: number): void;
 }
 
@@ -10,7 +10,9 @@ const NOTHING: Buffer = Buffer.alloc(0);
 
 export class FrameReader {
   readonly #sink: FrameSink;
-  /** A frame that has begun, in memory of its own: first room for its header, then for all of it. */
+  /**
+   * A copy of a partially received frame. The buffer is sized for the header at first, and then for the whole frame.
+   */
   #partial: Buffer = NOTHING;
   #filled = 0;
 
@@ -18,7 +20,7 @@ export class FrameReader {
     this.#sink = sink;
   }
 
-  /** Throws {@link Http2Fault} for a frame that is too large, before it has come. */
+  /** Consumes received bytes. Throws {@link Http2Fault} for an oversized frame, without waiting for its payload. */
   read(bytes: Buffer): void {
     let at = this.#filled === 0 ? 0 : this.#complete(bytes);
     while (bytes.length - at >= FRAME_HEADER_BYTES) {
@@ -36,7 +38,7 @@ export class FrameReader {
     this.#filled = bytes.copy(this.#partial, 0, at);
   }
 
-  /** Adds to the frame that has begun; answers where the next one begins. */
+  /** Appends to the partial frame, and returns the offset at which the next frame starts. */
   #complete(bytes: Buffer): number {
     let at = 0;
     while (at < bytes.length || this.#filled === this.#partial.length) {

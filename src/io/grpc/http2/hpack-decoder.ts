@@ -1,19 +1,22 @@
-/** Decoder of header blocks, RFC 7541, with the table that both sides keep for a connection. */
+/** Decodes header blocks (RFC 7541), and maintains the dynamic table that both sides keep for a connection. */
 import { decodeHuffman } from './huffman.ts';
 import { ERROR, Http2Fault } from './protocol.ts';
 
 export interface HeaderField {
   readonly name: string;
-  /** One character for each byte. */
+  /** The value, with one character per byte. */
   readonly value: string;
-  /** RFC 9113 8.2.1. Checked when the field comes, not each time that it is named by its index. */
+  /**
+   * Whether the field is valid according to RFC 9113 8.2.1. This is checked when the field is received, not each time
+   * it is referenced by index.
+   */
   readonly isValid: boolean;
 }
 
 const NAME = /^:?[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 const FORBIDDEN_IN_VALUE = /[\0\r\n]/;
 
-/** Appendix A, `name` or `name value`. */
+/** The static table from appendix A. Each entry is written as `name` or `name value`. */
 const STATIC_TABLE: readonly HeaderField[] = [
   ...[':authority', ':method GET', ':method POST', ':path /', ':path /index.html', ':scheme http', ':scheme https'],
   ...[':status 200', ':status 204', ':status 206', ':status 304', ':status 400', ':status 404', ':status 500'],
@@ -29,20 +32,23 @@ const STATIC_TABLE: readonly HeaderField[] = [
   return { name, value: value.join(' '), isValid: true };
 });
 
-/** Added to name and value for the size of a field, 4.1. */
+/** The overhead that is added to the lengths of the name and value to get a field's size (section 4.1). */
 const FIELD_OVERHEAD = 32;
-/** What is allowed without a setting; this side never allows another size. */
+/** The default table size. This server never allows a different one. */
 const TABLE_BYTES_MAX = 4_096;
-/** Of an integer, after its first byte: 28 bits are more than any length or index here. */
+/** The maximum number of bytes in an integer after the first. 28 bits are enough for any length or index here. */
 const INTEGER_BYTES_MAX = 4;
 
 const NOTHING: Buffer = Buffer.alloc(0);
 
 export class HpackDecoder {
-  /** Changes with the table: a block that changed nothing means the same again while this number is the same. */
+  /**
+   * A counter that increases whenever the table changes. A block that did not change the table decodes to the same
+   * fields as long as this value is unchanged.
+   */
   version = 0;
   readonly #listBytesMax: number;
-  /** The oldest first. */
+  /** The dynamic table, oldest entry first. */
   readonly #table: HeaderField[] = [];
   #tableBytes = 0;
   #tableBytesMax = TABLE_BYTES_MAX;
@@ -54,7 +60,10 @@ export class HpackDecoder {
     this.#listBytesMax = listBytesMax;
   }
 
-  /** Throws {@link Http2Fault} for a block that breaks the code or the limit: the tables of both sides would differ afterwards. */
+  /**
+   * Decodes a block. Throws {@link Http2Fault} if it is malformed or exceeds the limit, because the two sides' tables
+   * would be out of sync afterward.
+   */
   decode(bytes: Buffer, from: number, to: number): HeaderField[] {
     this.#bytes = bytes;
     this.#at = from;

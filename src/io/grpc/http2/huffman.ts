@@ -1,7 +1,9 @@
-/** Decoder of the Huffman code for header texts, RFC 7541 5.2 and appendix B. It reads four bits at a time. */
+/** Decodes Huffman-coded header strings (RFC 7541 5.2 and appendix B), four bits at a time. */
 import { once } from '../../../base/once.ts';
 
-/** Symbols in hexadecimal by the length of their code in bits. The code is canonical: these lengths determine it. */
+/**
+ * The symbols in hexadecimal, grouped by code length in bits. The code is canonical, so the lengths fully determine it.
+ */
 const SYMBOLS: readonly (readonly [bits: number, symbols: string])[] = [
   [5, '30 31 32 61 63 65 69 6f 73 74'],
   [6, '20 25 2d 2e 2f 33 34 35 36 37 38 39 3d 41 5f 62 64 66 67 68 6c 6d 6e 70 72 75'],
@@ -25,26 +27,31 @@ const SYMBOLS: readonly (readonly [bits: number, symbols: string])[] = [
   [28, '02 03 04 05 06 07 08 0b 0c 0e 0f 10 11 12 13 14 15 17 18 19 1a 1b 1c 1d 1e 1f 7f dc f9'],
   [30, '0a 0d 16 100'],
 ];
-/** Ends no text: padding is its first bits, and the whole code is an error. */
+/**
+ * The EOS symbol, which never appears in a string. Padding is a prefix of its code, and the complete code is an error.
+ */
 const END_OF_STRING = 0x100;
 const SHORTEST_CODE_BITS = 5;
 const PADDING_BITS_MAX = 7;
 
-/** An entry of the table of steps: the next node, whether a symbol ended, and which. */
+/**
+ * The layout of an entry in the transition table, which holds the next node, whether a symbol was completed, and that
+ * symbol.
+ */
 const EMITS = 0x100;
 const FAILS = 0x200;
 const SYMBOL_SHIFT = 16;
 
 interface Codes {
-  /** By node of the code's tree times 16 plus the next four bits. */
+  /** The transition table, indexed by the tree node times 16 plus the next four bits. */
   readonly steps: Uint32Array;
-  /** 1 for nodes at which a text may end. */
+  /** Holds 1 for each node at which a string may end. */
   readonly ends: Uint8Array;
 }
 
 const loadCodes: () => Codes = once(buildCodes);
 
-/** One character for each byte; undefined when the bits are no text in this code. */
+/** Decodes a string with one character per byte. Returns undefined if the bits are not a valid Huffman encoding. */
 export function decodeHuffman(bytes: Buffer, from: number, to: number): string | undefined {
   const { steps, ends } = loadCodes();
   const text = Buffer.allocUnsafe(Math.ceil(((to - from) * 8) / SHORTEST_CODE_BITS));
@@ -75,7 +82,10 @@ function buildCodes(): Codes {
   return { steps, ends };
 }
 
-/** The two children of each inner node: another inner node, or the complement of a symbol. */
+/**
+ * Returns the two children of each inner node. A child is either another inner node or the bitwise complement of a
+ * symbol.
+ */
 function buildTree(): Int32Array {
   const children = new Int32Array(END_OF_STRING * 2);
   let nodes = 1;
@@ -98,7 +108,7 @@ function buildTree(): Int32Array {
   return children;
 }
 
-/** Four bits end one symbol at most: none has a shorter code than five. */
+/** Four bits complete at most one symbol, because the shortest code has five bits. */
 function stepFrom(children: Int32Array, from: number, bits: number): number {
   let node = from;
   let result = 0;

@@ -1,22 +1,25 @@
-/** Bytes that wait to be written to a connection: small frames lie side by side in one buffer, large payloads are not copied. */
+/**
+ * Buffers the data to be written to a connection. Small frames are packed into one buffer, and large payloads are not
+ * copied.
+ */
 
-/** A buffer is made for some turns of the event loop of the size of the last one. */
+/** A new buffer is sized to hold several event loop turns' worth of output, based on the last turn. */
 const BUFFER_BYTES = { min: 1_024, max: 65_536 } as const;
 const TURNS_IN_BUFFER = 8;
 const NOTHING: Buffer = Buffer.alloc(0);
 
 export class OutputBuffer {
-  /** Where {@link reserve} gives room. */
+  /** The buffer in which {@link reserve} allocates space. */
   bytes: Buffer = NOTHING;
   readonly #onFilled: () => void;
-  /** Of `bytes`, what has been written and not been taken. */
+  /** The range of `bytes` that has been written but not taken yet. */
   #from = 0;
   #to = 0;
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
   #lastTaken = 0;
 
-  /** `onFilled` is called when the first bytes come after {@link take}. */
+  /** `onFilled` is called when the first bytes are added after {@link take}. */
   constructor(onFilled: () => void) {
     this.#onFilled = onFilled;
   }
@@ -25,7 +28,7 @@ export class OutputBuffer {
     return this.#piecesBytes + this.#to - this.#from;
   }
 
-  /** The index in `bytes` from which on the caller writes `count` bytes at once. */
+  /** Reserves `count` bytes and returns their offset in `bytes`. The caller must fill them immediately. */
   reserve(count: number): number {
     if (this.size === 0) this.#onFilled();
     if (this.#to + count > this.bytes.length) this.#renew(count);
@@ -34,7 +37,7 @@ export class OutputBuffer {
     return at;
   }
 
-  /** Appends memory that nobody changes any more. */
+  /** Appends bytes without copying them. They must not be modified afterward. */
   share(bytes: Uint8Array): void {
     if (this.size === 0) this.#onFilled();
     this.#closePiece();
@@ -42,7 +45,7 @@ export class OutputBuffer {
     this.#piecesBytes += bytes.length;
   }
 
-  /** All that waits, in order. */
+  /** Removes and returns all buffered data, in order. */
   take(): Uint8Array[] {
     this.#closePiece();
     const pieces = this.#pieces;
@@ -52,7 +55,7 @@ export class OutputBuffer {
     return pieces;
   }
 
-  /** Gives back memory that a silent connection does not need. */
+  /** Releases memory that an idle connection does not need. */
   release(): void {
     if (this.size > 0) return;
     this.bytes = NOTHING;
@@ -67,7 +70,10 @@ export class OutputBuffer {
     this.#from = this.#to;
   }
 
-  /** What waits in the full buffer moves along, so that one turn is one piece, unless it is much. */
+  /**
+   * Allocates a new buffer. Unless the pending data is large, it is copied over so that one turn's output stays in one
+   * piece.
+   */
   #renew(count: number): void {
     const waiting = this.#to - this.#from;
     const isMoved = waiting <= BUFFER_BYTES.max / 4;

@@ -1,4 +1,4 @@
-/** Numbers of HTTP/2 (RFC 9113), and the fault that ends a connection. */
+/** HTTP/2 constants (RFC 9113), and the error that terminates a connection. */
 
 export const FRAME = {
   data: 0,
@@ -36,7 +36,7 @@ export const ERROR = {
   enhanceYourCalm: 11,
 } as const;
 
-/** What a client sends first. */
+/** The connection preface, which a client sends first. */
 export const PREFACE: Buffer = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
 /** Returns whether `bytes` agree with the preface from `offset` on. They may end before or after the preface does. */
@@ -46,14 +46,17 @@ export function matchesPreface(bytes: Buffer, offset = 0): boolean {
 }
 
 export const FRAME_HEADER_BYTES = 9;
-/** Payload of one frame, in both directions: the size that every peer must accept. */
+/** The maximum frame payload in both directions. It is the size that every peer must accept. */
 export const FRAME_BYTES_MAX = 16_384;
-/** Of a stream and of a connection, until somebody changes it. */
+/** The initial flow-control window of streams and connections. */
 export const DEFAULT_WINDOW = 65_535;
 export const WINDOW_MAX = 0x7fff_ffff;
 export const STREAM_ID_MAX = 0x7fff_ffff;
 
-/** The peer broke the protocol or a limit, and the connection must end. Thrown while its bytes are read, caught by `Connection.receive`. */
+/**
+ * A protocol or limit violation that terminates the connection. It is thrown while the peer's data is being read, and
+ * caught by `Connection.receive`.
+ */
 export class Http2Fault extends Error {
   readonly errorCode: number;
 

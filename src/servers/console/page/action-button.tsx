@@ -1,4 +1,4 @@
-/** A button that first shows what would happen, and does it after a second click. */
+/** A button that first previews an action, and performs it after confirmation. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ManagementRight } from '../../../model/access.ts';
@@ -8,7 +8,7 @@ import { useAsked } from './asked.ts';
 import { ask } from './calls.ts';
 import { useKnown, useParts } from './hooks.ts';
 
-/** Whether the reader may change such things, and looks at the present. */
+/** Returns true if the user has the permission and is viewing the current state. */
 export function useMay(right: ManagementRight): boolean {
   const { caller, lookingAt } = useKnown();
   return caller?.rights.includes(right) === true && lookingAt === undefined;
@@ -16,7 +16,7 @@ export function useMay(right: ManagementRight): boolean {
 
 interface ActionButtonProps {
   readonly action: Action;
-  /** Something is still missing. */
+  /** Whether the button is disabled because some input is still missing. */
   readonly isDisabled?: boolean;
 }
 
@@ -36,7 +36,7 @@ export function ActionButton({ action, isDisabled = false }: ActionButtonProps):
   );
 }
 
-/** In a column that is there only for those who may do it. */
+/** A table cell with an action button. The column exists only for users who may perform the action. */
 export function ActionCell({ action }: { readonly action: Action | undefined }): JSX.Element | null {
   const may = useMay(action?.right ?? 'operate');
   return may ? <td class="acts">{action !== undefined && <ActionButton action={action} />}</td> : null;
@@ -44,7 +44,10 @@ export function ActionCell({ action }: { readonly action: Action | undefined }):
 
 type Progress = { readonly kind: 'asked' | 'working' | 'done' } | { readonly kind: 'failed'; readonly problem: string };
 
-/** Part of the page and not of a view: what is done may take the button away. */
+/**
+ * The confirmation dialog. It belongs to the page rather than to a view, because the action may remove the button that
+ * opened it.
+ */
 export function ProposedAction(): JSX.Element | null {
   const { store } = useParts();
   const { action } = useKnown();
@@ -59,7 +62,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
   const [progress, setProgress] = useState<Progress>({ kind: 'asked' });
   useEffect(() => dialog.current?.showModal(), []);
   const perform = (): void => {
-    // The button that was pressed goes away.
+    // Move the focus, because the pressed button is about to disappear.
     closer.current?.focus();
     setProgress({ kind: 'working' });
     const asked = ask<{ readonly succeeded?: boolean }>(action.method, action.request);
@@ -125,9 +128,9 @@ interface PlanAnswer {
   readonly notes: readonly string[];
 }
 
-/** The cluster may change while the reader thinks. */
+/** The plan is refreshed at this interval, because the cluster may change while the user decides. */
 const PLAN_MS = 4_000;
-/** Rows of the difference. */
+/** The maximum number of rows in the table of changes. */
 const NODES_MAX = 12;
 
 function Plan({ question }: { readonly question: object }): JSX.Element {

@@ -1,4 +1,4 @@
-/** Answers of the node that a view needs, asked again while somebody looks. */
+/** A hook that fetches data for a view from the node, and polls while the page is visible. */
 import { useEffect, useState } from 'preact/hooks';
 
 export interface Asked<Answer> {
@@ -8,9 +8,9 @@ export interface Asked<Answer> {
 }
 
 interface AskedOptions {
-  /** Asks anew when one of them changes. */
+  /** The request is repeated whenever one of these values changes. */
   readonly inputs: readonly unknown[];
-  /** 0: asks once. */
+  /** The polling interval. 0 disables polling. */
   readonly everyMs: number;
 }
 

@@ -46,7 +46,9 @@ export function OutageBanner({ outage }: { readonly outage: Finding }): JSX.Elem
   );
 }
 
-/** Says how old the picture is once there is no news, or that the past is shown. */
+/**
+ * Shows a banner with the age of the data if updates have stopped, or a banner that says that a past state is shown.
+ */
 export function LinkState(): JSX.Element | null {
   const { store } = useParts();
   const { picture, broken, heardAt, lookingAt } = useKnown();

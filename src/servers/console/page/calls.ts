@@ -1,16 +1,19 @@
-/** Asks the node for what its stream does not tell. */
+/** Requests data that the node's change stream does not include. */
 import type { ManagementRight } from '../../../model/access.ts';
 
-/** Who looks at the page, as the node sees it. */
+/** The user of the page, as the node sees them. */
 export interface PageCaller {
   readonly isEnforced: boolean;
   readonly user: string;
   readonly rights: readonly ManagementRight[];
-  /** Why there are no actions; empty otherwise. */
+  /** The reason why no actions are available, or an empty string if they are. */
   readonly why: string;
 }
 
-/** `method`: `funk.v1.Node/Drain`. `node`: who is to answer; that of the page unless given. Rejects with an error whose message is for people. */
+/**
+ * Calls a gRPC method, such as `funk.v1.Node/Drain`, on `node`, which defaults to the node that serves the page.
+ * Rejects with an error that has a human-readable message.
+ */
 export async function ask<Response>(method: string, request: object, node?: string): Promise<Response> {
   const answer = await fetch('console/ask', {
     method: 'POST',
@@ -20,14 +23,14 @@ export async function ask<Response>(method: string, request: object, node?: stri
   if (answer === undefined)
     throw new Error('the node did not respond, so the request may or may not have taken effect');
   const text = await answer.text();
-  // A refusal by the server itself is plain text.
+  // Errors from the HTTP server itself are plain text.
   if (!text.startsWith('{')) throw new Error(text.trim());
   const told = JSON.parse(text) as { readonly response?: Response; readonly problem?: string };
   if (told.response === undefined) throw new Error(told.problem ?? 'the node returned an empty response');
   return told.response;
 }
 
-/** Rejects with an error whose message is for people. */
+/** Fetches a JSON response. Rejects with an error that has a human-readable message. */
 export async function readTold<Response extends object>(path: string, signal?: AbortSignal): Promise<Response> {
   const answer = await fetch(path, { cache: 'no-store', signal: signal ?? null }).catch(() => undefined);
   if (answer === undefined) throw new Error('the node is not responding');
@@ -43,7 +46,7 @@ export async function readJson<Response>(path: string): Promise<Response | undef
   return answer?.ok === true ? ((await answer.json()) as Response) : undefined;
 }
 
-/** Undefined for bytes that are no text. */
+/** Decodes base64 to text. Returns undefined for binary data. */
 export function textOf(base64: string): string | undefined {
   const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
   try {

@@ -1,4 +1,4 @@
-/** One figure in a row of them, with its name above and a note below. */
+/** One statistic in a row, with its name above it and a note below it. */
 import type { ComponentChildren, JSX } from 'preact';
 
 interface FactProps {

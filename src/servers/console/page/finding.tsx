@@ -11,7 +11,7 @@ export function Advice({
 }): JSX.Element {
   const { heardAt } = useKnown();
   const age = useSinceHeard(heardAt);
-  // A name in the command may contain the separator, too.
+  // A name in the command may also contain the separator.
   const [text, command] = advice.split(/: (funkctl .*)/s);
   return (
     <span class="advice">

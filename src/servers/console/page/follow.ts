@@ -1,15 +1,15 @@
-/** Reads the stream of changes of a node. It begins anew after a break, and says meanwhile why there is no news. */
+/** Reads a node's change stream. After a disconnect, it reports the cause and reconnects. */
 import type { PictureMessage } from '../view/messages.ts';
 
-/** The node sends something every two seconds. */
+/** The stream counts as broken after this much silence. The node sends a message every two seconds. */
 const SILENCE_MS_MAX = 6_000;
-/** At once, then every second. */
+/** The first reconnect is almost immediate, and later attempts are one second apart. */
 const AGAIN_MS = 1_000;
 const AT_ONCE_MS = 100;
 
 export interface Follower {
   onMessage(message: PictureMessage): void;
-  /** `isRefused`: the node has answered, and will not show the cluster. */
+  /** Called when the stream ends. `isRefused` is true if the node responded but denied access to the cluster. */
   onBreak(reason: string, how: { readonly isRefused: boolean; readonly needsLogin: boolean }): void;
 }
 
@@ -54,14 +54,17 @@ async function readOnce(follower: Follower): Promise<Break> {
         if (part.startsWith('data: ')) follower.onMessage(JSON.parse(part.slice(6)) as PictureMessage);
     }
   } catch {
-    // Browsers do not say what was wrong.
+    // Browsers do not reveal the cause of a network error.
     return { text: 'the node is not responding', isRefused: false, hadNews };
   } finally {
     clearTimeout(watchdog);
   }
 }
 
-/** The first of these that answers; undefined for none. Whether it is a node shows when the page is opened there. */
+/**
+ * Returns the first origin that responds, or undefined if none does. Whether it is really a node becomes clear only
+ * when the page is opened there.
+ */
 export async function firstAnswering(origins: readonly string[]): Promise<string | undefined> {
   const signal = AbortSignal.timeout(2_000);
   const tries = origins.map(async (origin) => {

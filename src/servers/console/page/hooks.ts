@@ -1,4 +1,4 @@
-/** What several views need of the page's state. */
+/** Hooks that give the views access to the page's state. */
 import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
 import type { Colours } from '../view/colours.ts';
@@ -27,7 +27,10 @@ export function useKnown(): Known {
   return known;
 }
 
-/** By how many milliseconds the picture is older than what the reader has before them: ages go on while nothing changes. */
+/**
+ * Returns the milliseconds since `heardAt`, and re-renders periodically so that displayed ages keep advancing while
+ * nothing changes.
+ */
 export function useSinceHeard(heardAt: number, everyMs: number = 1_000): number {
   const [now, setNow] = useState(performance.now());
   useEffect(() => {
@@ -38,9 +41,9 @@ export function useSinceHeard(heardAt: number, everyMs: number = 1_000): number 
 }
 
 export interface Place {
-  /** `members` of `#/members?find=web`. */
+  /** The view, such as `members` in `#/members?find=web`. */
   readonly view: string;
-  /** `n1` of `#/member/n1`. */
+  /** The name, such as `n1` in `#/member/n1`. */
   readonly name: string;
   readonly query: URLSearchParams;
 }
@@ -55,7 +58,7 @@ function decoded(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    return text; // typed by hand
+    return text; // The URL is malformed, probably because it was typed by hand.
   }
 }
 

@@ -1,9 +1,13 @@
 /**
- * Who uses the keyboard keeps their place. A browser drops the focus when its element is removed, moved or disabled: by an action, by a link to
- * another view, or by news of the cluster. It then goes to what is left around that element, and not to the next button, which a second Enter would press.
+ * Preserves the position of keyboard users. A browser drops the focus when the focused element is removed, moved or
+ * disabled, which an action, a navigation or a cluster update can cause. The focus then moves to the nearest remaining
+ * ancestor, and not to the next button, which a second Enter would press.
  */
 export function keepFocus(page: HTMLElement): void {
-  /** What has the focus, and all around it, from the inside. Not of a dialog: after it, the reader is where they were before. */
+  /**
+   * The focused element and its ancestors, innermost first. Dialogs are ignored, so that the user returns to the
+   * previous position when one closes.
+   */
   let trail: readonly HTMLElement[] = [];
   let isTaken = false;
   page.addEventListener('focusin', ({ target }) => {
@@ -11,7 +15,7 @@ export function keepFocus(page: HTMLElement): void {
     trail = trailOf(target, page);
     isTaken = false;
   });
-  // With a pointer, people put the focus away on purpose.
+  // A pointer user moves the focus away deliberately.
   page.addEventListener('pointerdown', () => {
     trail = [];
     isTaken = false;

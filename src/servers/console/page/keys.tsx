@@ -1,4 +1,4 @@
-/** The keys of the store by prefix. Values are shown when they are asked for. */
+/** Lists the store's keys by prefix. Values are loaded on demand. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type KeyPair, levelOf } from '../view/keys.ts';
@@ -11,9 +11,9 @@ import { PresentAlone } from './present-alone.tsx';
 import { keysUnder, valueOf } from './store-keys.ts';
 
 const KEYS_MAX = 1_000;
-/** The node says when a key has changed; where it cannot, this is how often it is asked. */
+/** The polling interval, which is a fallback for when the node cannot report key changes. */
 const ASK_MS = 30_000;
-/** Of what changes all the time, so many pictures are enough. */
+/** The minimum interval between refreshes, for keys that change constantly. */
 const REST_MS = 1_000;
 
 export function KeysView(): JSX.Element {
@@ -88,7 +88,7 @@ function useChanges(prefix: string, revision: number | undefined, onChange: () =
         if (changed && !over.signal.aborted) return onChange();
       }
     };
-    follow().catch(() => undefined); // the view above says what is wrong
+    follow().catch(() => undefined); // The view itself reports the error.
     return () => over.abort();
   }, [prefix, revision]);
 }
@@ -123,12 +123,12 @@ function KeyRow({ pair: { key, modRevision, version, lease } }: { readonly pair:
   );
 }
 
-/** Read again whenever the key is written. */
+/** Shows a key's value, and reloads it whenever the key is written. */
 function Value({ name, revision }: { readonly name: string; readonly revision: KeyPair['modRevision'] }): JSX.Element {
   const { answer, problem } = useAsked(async () => (await valueOf(name)) ?? 'The key has been deleted.', {
     inputs: [revision],
     everyMs: 0,
   });
-  // A long one is scrolled, also by the keyboard.
+  // Make the element focusable, so that a long value can be scrolled with the keyboard.
   return <pre tabIndex={0}>{problem ?? answer ?? '…'}</pre>;
 }

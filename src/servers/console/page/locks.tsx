@@ -1,4 +1,4 @@
-/** Locks, elections and jobs: who has them and for how long, and who waits. */
+/** Shows locks, elections and jobs, with their holders, remaining time and waiters. */
 import type { JSX } from 'preact';
 import type { RoomsMessage, ToldPlace, ToldRoom } from '../view/places.ts';
 import { releaseAction } from '../view/placement-actions.ts';
@@ -69,11 +69,11 @@ export function LocksView(): JSX.Element {
 
 interface RoomProps {
   readonly room: ToldRoom;
-  /** Milliseconds since the node was asked. */
+  /** The milliseconds since the data was fetched. */
   readonly age: number;
 }
 
-/** One line for each that has it. */
+/** Renders one row for each holder. */
 function RoomRows({ room, age }: RoomProps): JSX.Element {
   const { kind, namespace, name, places, more, lastRun } = room;
   const [title, word] = KINDS[kind] ?? [kind, kind];
@@ -120,7 +120,7 @@ function leftOf({ leftSeconds, ttlSeconds }: ToldPlace, age: number): string {
   return `${Math.max(0, Math.round(leftSeconds - age / 1_000))}s of ${ttlSeconds}s`;
 }
 
-/** `2026-01-31T05:00:00.000Z done` */
+/** Formats a last run, which is stored in a form such as `2026-01-31T05:00:00.000Z done`. */
 function lastRunText(text: string, isRunning: boolean): string {
   const [at = '', state] = text.split(' ');
   const time = Date.parse(at);

@@ -1,4 +1,4 @@
-/** The console: what every node shows to a browser at its HTTP port. */
+/** The entry point of the web console, which every node serves on its HTTP port. */
 import { type JSX, render } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { Colours } from '../view/colours.ts';

@@ -1,4 +1,4 @@
-/** One member: what it publishes of itself, and what the answering node knows of it. */
+/** Shows one member: what it publishes about itself, and what the responding node knows about it. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { actionsFor, weightAction } from '../view/actions.ts';

@@ -1,4 +1,4 @@
-/** All members. The filter is in the address, so it can be sent to others. */
+/** Lists all members. The filter is stored in the URL, so that it can be shared. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { factsOfTags } from '../../../model/verdict.ts';
@@ -118,11 +118,11 @@ export function MembersView(): JSX.Element | null {
 
 interface VitalsProps {
   readonly row: MemberRow;
-  /** Null: it tells none. Undefined: it has not been asked yet. */
+  /** The member's vitals. Null if it reports none, and undefined if they have not been requested yet. */
   readonly vitals: Vitals | null | undefined;
 }
 
-/** Marked is what the member itself takes for trouble. */
+/** Renders the vitals, and highlights those that the member itself reports as a problem. */
 function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
   const { room, ailment } = factsOfTags((tag) => (row.status === 'alive' ? row.tags[tag] : undefined));
   const unknown = vitals === undefined ? '…' : DASH;
@@ -147,7 +147,7 @@ function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
   );
 }
 
-/** While the table is scrolled, rows that stay are not drawn anew. */
+/** Memoizes a row's cells, so that rows that remain visible are not re-rendered during scrolling. */
 function KeptCells({ row, vitals, now }: VitalsProps & { readonly now: number }): JSX.Element {
   return useMemo(
     () => <Cells row={row} vitals={vitals} now={now} />,
@@ -187,7 +187,7 @@ function Cells({ row, vitals, now }: VitalsProps & { readonly now: number }): JS
   );
 }
 
-/** Typing does not fill the history of the browser. */
+/** Replaces the current history entry, so that typing does not fill the browser history. */
 function goTo({ find, by }: { readonly find: string; readonly by: string }): void {
   const query = new URLSearchParams({ ...(find !== '' && { find }), ...(by !== 'name' && { by }) }).toString();
   history.replaceState(null, '', `#/members${query === '' ? '' : `?${query}`}`);

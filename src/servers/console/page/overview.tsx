@@ -1,4 +1,4 @@
-/** The first view: is all well, and if not, what is to be done? */
+/** The default view, which shows whether the cluster is healthy and, if not, what to do. */
 import type { JSX } from 'preact';
 import { TAG_FEATURES, TAG_ROLE } from '../../../model/tags.ts';
 import { type ClusterFacts, findingsOf, type Finding, spareVoters } from '../../../model/verdict.ts';
@@ -73,7 +73,10 @@ function UnknownHealth({ node }: { readonly node: string }): JSX.Element {
   );
 }
 
-/** A new leader or map is there before gossip is sure who has died: the reader learns of it at once. */
+/**
+ * Shows recent events. A new leader or shard map appears before gossip has confirmed a failure, so the user learns of
+ * it immediately.
+ */
 function Recent(): JSX.Element | null {
   const { past, heardAt, picture, lookingAt } = useKnown();
   const now = (picture?.wall ?? 0) + useSinceHeard(heardAt);
@@ -143,7 +146,10 @@ function formatTolerance(spare: number): string {
 
 const VITALS_MS = 60_000;
 
-/** Versions and certificates are not in gossip. Of a large cluster, the voters and some others are asked. */
+/**
+ * Shows versions and certificates, which gossip does not carry. In a large cluster, only the voters and some other
+ * nodes are queried.
+ */
 function AskedFacts({ picture: { node, members, wall } }: { readonly picture: Picture }): JSX.Element {
   const nodes = members.filter(({ status, tags }) => status !== 'left' && TAG_ROLE in tags);
   const older = nodes.filter(({ status, tags }) => status === 'alive' && !(TAG_FEATURES in tags)).length;

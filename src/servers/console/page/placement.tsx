@@ -1,4 +1,4 @@
-/** Where shards go: pauses of moves, shards that are kept on a node, weights, and the number of shards. */
+/** The shard placement view, which covers pauses, pinned shards, weights and the number of shards. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { SettingsPart } from '../view/messages.ts';
@@ -22,7 +22,7 @@ import { useKnown, useSinceHeard } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 
 const SHARDS_MAX = 65_535;
-/** As `funkctl` takes them. */
+/** The selectable durations, keyed by the form that `funkctl` accepts. */
 const TIMES: Readonly<Record<string, number>> = {
   '15m': 900_000,
   '1h': 3_600_000,
@@ -240,7 +240,7 @@ function Weights({ settings: { weights, excluded } }: SettingsProps): JSX.Elemen
   );
 }
 
-/** The last column has the actions. */
+/** A table with an extra last column for actions. */
 function List({
   heads,
   children,
@@ -252,7 +252,7 @@ function List({
   return <PlainTable heads={shown}>{children}</PlainTable>;
 }
 
-/** For those who may change something. */
+/** A form that is shown only to users who may make changes. */
 function Form({ children }: { readonly children: ComponentChildren }): JSX.Element | null {
   return useMay('operate') ? <div class="form">{children}</div> : null;
 }

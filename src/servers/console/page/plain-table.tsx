@@ -1,9 +1,9 @@
-/** A table with a row of headings. On a narrow page each row is a card, with the headings above its values. */
+/** A table with a header row. On a narrow screen, each row becomes a card with the headings above its values. */
 import type { ComponentChildren, JSX } from 'preact';
 
 interface PlainTableProps {
   readonly heads: readonly string[];
-  /** The rows. */
+  /** The table rows. */
   readonly children: ComponentChildren;
 }
 
@@ -15,7 +15,7 @@ export function PlainTable({ heads, children }: PlainTableProps): JSX.Element {
   );
 }
 
-/** The rows come in groups, each a `tbody`. */
+/** A table whose rows are grouped into `tbody` elements. */
 export function GroupedTable({ heads, children }: PlainTableProps): JSX.Element {
   const labels = Object.fromEntries(heads.map((head, at) => [`--head-${at + 1}`, JSON.stringify(head)]));
   return (

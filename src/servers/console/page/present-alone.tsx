@@ -1,4 +1,7 @@
-/** For views of what the node is asked for: the page keeps no former answers. */
+/**
+ * A notice for views that fetch their data from the node. They always show the current state, because the page keeps no
+ * earlier responses.
+ */
 import type { JSX } from 'preact';
 import { useKnown } from './hooks.ts';
 

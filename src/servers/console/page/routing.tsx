@@ -1,4 +1,7 @@
-/** Requests that routers of the application have sent to owners of shards, as they report them to their node. */
+/**
+ * Shows the requests that the application's routers have sent to shard owners, as the routers report them to their
+ * node.
+ */
 import type { JSX } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
 import type { RoutingStats } from '../../../model/node-stats.ts';
@@ -14,7 +17,10 @@ import { PlainTable } from './plain-table.tsx';
 import { PresentAlone } from './present-alone.tsx';
 
 const ASK_MS = 2_000;
-/** Rates are of so many answers: routers report once a second, so those of two would jump. */
+/**
+ * The number of samples over which rates are computed. Routers report once a second, so rates from only two samples
+ * would fluctuate.
+ */
 const SAMPLES_MAX = 6;
 const HEADS = ['Destination', 'Service', 'Requests/s', 'Requests', 'Waits', 'Mean wait', 'Retries', 'Errors'];
 

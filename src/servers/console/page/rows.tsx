@@ -1,11 +1,11 @@
-/** A table of any length: only the rows in sight are part of the page. */
+/** A virtualized table of any length, which renders only the visible rows. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
 export const ROW_HEIGHT = 36;
-/** Drawn above and below what is seen, so that fast scrolling shows no gap. */
+/** The number of extra rows rendered above and below the viewport, so that fast scrolling shows no gap. */
 const SPARE = 12;
-/** Rows that fly by are not in sight. */
+/** Rows count as visible only after this delay, which excludes rows that are merely scrolled past. */
 const REST_MS = 200;
 
 interface RowsProps<Row> {
@@ -13,12 +13,15 @@ interface RowsProps<Row> {
   readonly header: JSX.Element;
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string;
-  /** Is told the keys of the rows in sight, once they rest. */
+  /** Called with the keys of the visible rows once scrolling has stopped. */
   readonly onSight: (keys: readonly string[]) => void;
   readonly children: (row: Row) => ComponentChildren;
 }
 
-/** At once: the browser would glide through thousands of rows, and on a page that has just been drawn it may drop the move. */
+/**
+ * Jumps instantly on Home and End. The browser would scroll smoothly through thousands of rows, and may drop the scroll
+ * on a page that has just been rendered.
+ */
 function jump(event: KeyboardEvent): void {
   if (event.key !== 'Home' && event.key !== 'End') return;
   event.preventDefault();
@@ -32,7 +35,7 @@ export function Rows<Row>({ label, header, rows, keyOf, onSight, children }: Row
   const look = (): void => {
     const element = box.current;
     if (element === null) return;
-    // By whole rows: between them nothing is drawn anew.
+    // Round to whole rows, so that scrolling within a row does not trigger a render.
     const top = Math.floor(element.scrollTop / ROW_HEIGHT);
     const height = element.clientHeight;
     setSeen((old) => (old.top === top && old.height === height ? old : { top, height }));

@@ -1,4 +1,7 @@
-/** What a member says of itself, beside what others say of it. Each is asked by the node of the page. */
+/**
+ * Shows a member's own status next to what other nodes report about it. The node that serves the page queries each of
+ * them.
+ */
 import type { JSX } from 'preact';
 import { errorMessage } from '../../../model/text/error-text.ts';
 import type { Picture } from '../view/picture.ts';
@@ -7,11 +10,11 @@ import { countText, formatExpiry } from '../view/times.ts';
 import { type Asked, useAsked } from './asked.ts';
 import { ask } from './calls.ts';
 
-/** Each question needs a connection between two nodes. */
+/** The interval is long because each request needs a connection between two nodes. */
 const ASK_MS = 10_000;
 const WITNESSES_MAX = 5;
 
-/** Of `funk.v1.Status`. */
+/** The fields of `funk.v1.Status` that this view uses. */
 interface Status {
   readonly state: string;
   readonly stateForMs: number;
@@ -77,9 +80,9 @@ function linesOf(status: Status): readonly (readonly [title: string, text: strin
 
 interface Witness {
   readonly name: string;
-  /** Undefined: it knows no such member. */
+  /** The member's state, or undefined if the witness does not know the member. */
   readonly state: string | undefined;
-  /** -1 for never. */
+  /** The time since the witness last heard from the member, or -1 if it never has. */
   readonly heardMsAgo: number;
   readonly seconds: number | undefined;
   readonly problem?: string;
@@ -105,12 +108,12 @@ async function askWitness(name: string, about: string): Promise<Witness> {
   }
 }
 
-/** For a pattern. */
+/** Escapes text for use in a regular expression. */
 function quoted(text: string): string {
   return text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
 }
 
-/** The node of the page, then voters, then others. */
+/** Chooses the nodes to query, preferring the node that serves the page, then voters, and then other nodes. */
 function witnessesOf({ node, members }: Picture, about: string): readonly string[] {
   const rank = (name: string): number => (name === node.id ? 0 : node.voters.includes(name) ? 1 : 2);
   return members

@@ -1,4 +1,4 @@
-/** For admins: who may do what, and when the certificates of the voters end. */
+/** The lists that only admins see: users with their permissions, and the expiry of the voters' certificates. */
 import type { ComponentChildren, JSX } from 'preact';
 import { MANAGEMENT_ROLES, type ManagementRight } from '../../../model/access.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
@@ -8,7 +8,7 @@ import { type Asked, useAsked } from './asked.ts';
 import { ask } from './calls.ts';
 import { PlainTable } from './plain-table.tsx';
 
-/** Each question of an admin stands in the audit log: they are asked once, and again when the reader wants it. */
+/** Every admin request is recorded in the audit log, so these lists are fetched once and then only on demand. */
 export const ONCE = { inputs: [], everyMs: 0 } as const;
 
 const RIGHTS: readonly ManagementRight[] = ['admin', 'operate', 'read'];
@@ -18,7 +18,7 @@ interface ToldListProps {
   readonly title: string;
   readonly asked: Asked<readonly unknown[]>;
   readonly heads: readonly string[];
-  /** The rows. */
+  /** The table rows. */
   readonly children: ComponentChildren;
 }
 
@@ -109,7 +109,7 @@ async function certificateOf(name: string): Promise<Certificate> {
   }
 }
 
-/** The next one to end comes first. */
+/** Lists the voters' certificates, with the one that expires soonest first. */
 export function CertificateList({ picture }: { readonly picture: Picture }): JSX.Element {
   const asked = useAsked(async () => {
     const found = await Promise.all(picture.node.voters.map(certificateOf));

@@ -1,4 +1,4 @@
-/** Who may do what: the reader, the tokens that can be used, and who has asked for what. */
+/** The security view, which shows the user's permissions, the valid tokens and the audit log. */
 import type { JSX } from 'preact';
 import type { Action } from '../view/actions.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';

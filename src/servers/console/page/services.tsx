@@ -1,4 +1,4 @@
-/** The services of the cluster, and where their endpoints are. */
+/** Shows the cluster's services and their endpoints. */
 import type { JSX } from 'preact';
 import { rowsOf } from '../view/member-rows.ts';
 import { type Service, servicesOf } from '../view/services.ts';

@@ -1,4 +1,4 @@
-/** One cell for each shard. */
+/** Draws the shard map on a canvas, with one cell per shard. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Colours, unservedColor } from '../view/colours.ts';
@@ -8,14 +8,14 @@ import { gridFor, type ShardGrid, shardUnder } from '../view/shard-grid.ts';
 
 interface CanvasProps {
   readonly map: ShardPicture;
-  /** Per owner: what its shards are coloured by. */
+  /** The group of each owner, which determines the color of its shards. */
   readonly groups: readonly string[];
   /** For each owner, whether its shards are drawn in gray because they are not known to be served. */
   readonly grayed: readonly boolean[];
-  /** The others are drawn pale. */
+  /** The highlighted group. All other groups are dimmed. */
   readonly lit: string | undefined;
   readonly marked: number | undefined;
-  /** A moment ago; they are drawn low. */
+  /** The shards that moved recently, which are drawn at half height. */
   readonly moved: readonly number[];
   readonly colours: Colours;
 }
@@ -54,7 +54,7 @@ export function ShardCanvas(props: CanvasProps): JSX.Element {
   );
 }
 
-/** In pixels of the page; 0 before it is laid out. */
+/** Returns the available width in CSS pixels, or 0 before layout. */
 function useWidth(canvas: { readonly current: HTMLCanvasElement | null }): number {
   const [width, setWidth] = useState(0);
   useEffect(() => {
@@ -98,7 +98,7 @@ function draw(
   if (marked !== undefined && marked < map.shardCount) mark(context, grid, marked, getComputedStyle(canvas).color);
 }
 
-/** Colours of CSS as pixels. */
+/** Converts CSS colors to pixel values. */
 function inksOf(styles: readonly string[]): Uint32Array {
   const width = Math.max(1, styles.length);
   const context = new OffscreenCanvas(width, 1).getContext('2d', { willReadFrequently: true });
@@ -110,7 +110,10 @@ function inksOf(styles: readonly string[]): Uint32Array {
   return new Uint32Array(context.getImageData(0, 0, width, 1).data.buffer);
 }
 
-/** Two pixels for each shard, one above the other: a rectangle for each takes longer than a frame. */
+/**
+ * Renders a small image with two vertically stacked pixels per shard, because drawing a rectangle for each shard takes
+ * longer than a frame.
+ */
 function smallPicture(
   { columns, rows }: ShardGrid,
   { ownerOf, shardCount }: ShardPicture,

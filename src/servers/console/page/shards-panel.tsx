@@ -1,4 +1,4 @@
-/** Who owns which shard: the picture, the owners, and the way from a key to its owner. */
+/** Shows shard ownership as a grid, with a list of owners and a lookup from a key to its owner. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { shardOfString } from '../../../model/shard-functions.ts';
@@ -11,13 +11,13 @@ import { countText } from '../view/times.ts';
 import { useKnown, useParts } from './hooks.ts';
 import { ShardCanvas } from './shard-canvas.tsx';
 
-/** In the list beside the picture; all are among the members. */
+/** The maximum number of owners listed next to the grid. The members view lists all of them. */
 const OWNERS_MAX = 60;
 
 const GROUPINGS = ['owner', 'zone', 'load'] as const;
 type Grouping = (typeof GROUPINGS)[number];
 
-/** For so long a shard is shown as moved. */
+/** How long a shard is shown as recently moved. */
 const MOVED_MS = 10_000;
 
 export function ShardsPanel({ picture }: { readonly picture: Picture }): JSX.Element {
@@ -112,7 +112,7 @@ function loadText(load: number): string {
   return percent === 100 ? 'average' : `${percent}% of average`;
 }
 
-/** `#17` is the number of a shard; everything else a key. */
+/** Returns the shard for the search text, which is either a shard number such as `#17` or a key. */
 function shardFor(text: string, { shardCount }: ShardPicture): number | undefined {
   if (text === '') return undefined;
   const number = /^#(\d+)$/.exec(text)?.[1];

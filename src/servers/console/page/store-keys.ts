@@ -1,4 +1,4 @@
-/** Reads keys of the store through the node. */
+/** Reads keys from the store through the node. */
 import type { KeysMessage } from '../view/keys.ts';
 import { ask, readTold, textOf } from './calls.ts';
 
@@ -10,7 +10,10 @@ interface RangeAnswer {
   readonly kvs: readonly { readonly value: string }[];
 }
 
-/** What the asked node has, at once: it may be a moment old. Undefined: the key is gone. */
+/**
+ * Reads a value from the node's local state, which is fast but may be slightly stale. Returns undefined if the key does
+ * not exist.
+ */
 export async function valueOf(key: string): Promise<string | undefined> {
   const bytes = btoa(String.fromCharCode(...new TextEncoder().encode(key)));
   const { kvs } = await ask<RangeAnswer>('funk.v1.Kv/Range', { key: bytes, limit: 1, stale: true });

@@ -1,4 +1,4 @@
-/** What the page knows: the present picture, and those before it. */
+/** The page's state, which holds the current state of the cluster and its history. */
 import { TAG_FEATURES } from '../../../model/tags.ts';
 import type { Action } from '../view/actions.ts';
 import { type Happening, happenedBetween } from '../view/happenings.ts';
@@ -7,7 +7,7 @@ import { type Picture, withMessage } from '../view/picture.ts';
 import { type PageCaller, readJson } from './calls.ts';
 import { firstAnswering, followNode } from './follow.ts';
 
-/** Pictures to look back at. They share what has not changed. */
+/** The maximum number of past states to keep. They share their unchanged parts. */
 const PAST_MAX = 1_000;
 const HAPPENINGS_MAX = 500;
 
@@ -17,21 +17,24 @@ export interface Past {
 }
 
 export interface Known {
-  /** The one that is shown. */
+  /** The cluster state that is being shown. */
   readonly picture: Picture | undefined;
-  /** Milliseconds since the picture was true, by the clock of the page, are counted from here. */
+  /** The time of the last message on the page's clock. The age of the state is measured from this time. */
   readonly heardAt: number;
-  /** Why there is no news; undefined while there is. */
+  /** The reason why updates have stopped, or undefined while they are arriving. */
   readonly broken: { readonly reason: string; readonly isRefused: boolean; readonly needsLogin: boolean } | undefined;
-  /** The newest last. */
+  /** The past states, oldest first. */
   readonly past: readonly Past[];
-  /** Undefined: the present is shown. */
+  /** The past time that is being viewed, or undefined if the current state is shown. */
   readonly lookingAt: number | undefined;
-  /** Undefined until the node has said who looks. */
+  /** The user, or undefined until the node has identified them. */
   readonly caller: PageCaller | undefined;
-  /** Waits for the reader to confirm it. */
+  /** The action that is awaiting the user's confirmation. */
   readonly action: Action | undefined;
-  /** Counts the actions that were sent: what a view has asked for may be otherwise after each. */
+  /**
+   * The number of actions that have been sent. Views refetch their data when it changes, because an action may have
+   * altered the data.
+   */
   readonly performed: number;
 }
 
@@ -67,7 +70,7 @@ export class Store {
       onBreak: (reason, { isRefused, needsLogin }) => {
         this.#breaks += 1;
         this.#change({ broken: { reason, isRefused, needsLogin } });
-        // A node that restarts is back at once; else the page goes on elsewhere.
+        // A restarting node is back almost immediately. If it is not, switch to another node.
         if (!isRefused && this.#breaks > 1) void this.#goOnElsewhere();
       },
     });
@@ -88,14 +91,18 @@ export class Store {
     const past = isPulse ? this.#known.past : this.#withPast({ picture, happenings: happenedBetween(before, picture) });
     const shown = this.#known.lookingAt === undefined ? { picture } : {};
     this.#change({ ...shown, past, heardAt, broken: undefined });
-    // A node without a leader does not know yet who may do what.
+    // Fetch the caller again when the leader changes, because a node without a leader does not know the permissions
+    // yet.
     if (message.isWhole === true || picture.node.leader !== before?.node.leader)
       void readJson<PageCaller>('console/caller').then((caller) =>
         this.#change(caller === undefined ? {} : { caller }),
       );
   }
 
-  /** Shows the cluster as it was then, in milliseconds since 1970; undefined: as it is. */
+  /**
+   * Shows the cluster as it was at `at`, in milliseconds since the Unix epoch, or its current state if `at` is
+   * undefined.
+   */
   lookAt(at: number | undefined): void {
     const { past } = this.#known;
     const then =
@@ -121,9 +128,10 @@ export class Store {
   }
 
   async #goOnElsewhere(): Promise<void> {
-    // There the browser may ask for a password or a certificate, which should not come unasked.
+    // Over HTTPS, the browser may prompt for a password or certificate on the other node, which should not happen
+    // unexpectedly.
     if (location.protocol !== 'http:') return;
-    // The answer to what the reader has asked for would be lost.
+    // Navigating away would lose the result of the user's pending action.
     if (this.#known.action !== undefined) return;
     const origin = await firstAnswering(othersOf(this.#newest).map(({ url }) => url));
     if (origin !== undefined && this.#known.broken !== undefined) location.replace(`${origin}/${location.hash}`);
@@ -137,7 +145,7 @@ export interface OtherNode {
 
 const OTHERS_MAX = 12;
 
-/** Where else the console is served: voters first, as in the policy of the page. */
+/** Returns the other nodes that serve the console, with voters first, as in the page's content security policy. */
 export function othersOf(picture: Picture | undefined): readonly OtherNode[] {
   if (picture === undefined) return [];
   const voters = new Set(picture.node.voters);
@@ -149,7 +157,10 @@ export function othersOf(picture: Picture | undefined): readonly OtherNode[] {
     .map(({ name, tags }) => ({ name, url: `${location.protocol}//${tags['ep.http']}` }));
 }
 
-/** Tags are what others say: a link must not lead to anything else. */
+/**
+ * Returns true for a plain `host:port`. Tags come from other members and are untrusted, so a link must not be built
+ * from anything else.
+ */
 function isAddress(text: string | undefined): boolean {
   return text !== undefined && /^(?:[\w.-]+|\[[\da-f:.]+\]):\d{1,5}$/i.test(text);
 }

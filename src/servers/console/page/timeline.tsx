@@ -1,4 +1,7 @@
-/** What has happened, by the history of the node. A moment since the page was opened can be chosen: every view then shows the cluster as it was. */
+/**
+ * Shows the node's event history. The user can select any moment since the page was opened, and every view then shows
+ * the cluster as it was at that time.
+ */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { isBad, type ToldEvent, withEvents } from '../view/events.ts';
@@ -7,11 +10,11 @@ import { readTold } from './calls.ts';
 import { useKnown, useParts } from './hooks.ts';
 import { newestHappenings, type Past } from './store.ts';
 
-/** Commands and refusals do not change the picture. */
+/** The history is also polled, because commands and denied requests do not change the cluster state. */
 const ASK_MS = 15_000;
-/** The node writes down what the page has seen a moment ago. */
+/** The delay before fetching after a change, which gives the node time to record the event. */
 const SOON_MS = 300;
-/** Answers overlap by this. */
+/** The overlap between consecutive requests. */
 const OVERLAP_MS = 20_000;
 const STEPS: Readonly<Record<string, number>> = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 };
 
@@ -24,7 +27,7 @@ export function Timeline(): JSX.Element {
     () => (told.length === 0 ? seenIn(past) : [...told].reverse()),
     [told, told.length === 0 && past],
   );
-  // Hundreds of lines, and the page is drawn anew with every message.
+  // Memoize the lines, because there are hundreds and the page re-renders on every message.
   const lines = useMemo(
     () =>
       events.map((event, place) => (
@@ -51,7 +54,7 @@ export function Timeline(): JSX.Element {
             value={lookingAt ?? last}
             aria-valuetext={lookingAt === undefined ? 'now' : clockText(lookingAt)}
             onKeyDown={(event) => {
-              // From change to change: the browser's step is a millisecond.
+              // Step from one change to the next, because the browser's own step is one millisecond.
               const step = STEPS[event.key];
               if (step === undefined) return;
               event.preventDefault();
@@ -75,7 +78,7 @@ export function Timeline(): JSX.Element {
   );
 }
 
-/** What the page has seen itself, for a node that keeps no history. */
+/** Returns the events that the page has observed itself, as a fallback for a node that keeps no history. */
 function seenIn(past: readonly Past[]): readonly ToldEvent[] {
   return newestHappenings(past).map(({ at, kind, text, isBad: isWorse }) => ({
     atMs: at,
@@ -90,7 +93,7 @@ interface LineProps {
   readonly event: ToldEvent;
   readonly isNewDay: boolean;
   readonly isPressed: boolean;
-  /** Undefined: the page was not open then. */
+  /** Selects the time of the event. Undefined if the page was not open at that time. */
   readonly onChoose: (() => void) | undefined;
 }
 
@@ -116,7 +119,10 @@ function EventLine({ event, isNewDay, isPressed, onChoose }: LineProps): JSX.Ele
   );
 }
 
-/** `changes`: asks again when it changes. The oldest first; empty while the node has told nothing. */
+/**
+ * Returns the node's events, oldest first, and refetches them whenever `changes` changes. The list is empty until the
+ * node has reported any.
+ */
 function useHistory(changes: number): readonly ToldEvent[] {
   const [events, setEvents] = useState<readonly ToldEvent[]>([]);
   const toldAt = useRef<number | undefined>(undefined);
@@ -129,7 +135,8 @@ function useHistory(changes: number): readonly ToldEvent[] {
       toldAt.current = now;
       setEvents((known) => withEvents(known, answer.events));
     };
-    const readQuietly = (): void => void read().catch(() => undefined); // the strip above tells that the node is gone
+    // The banner at the top already reports that the node is unreachable.
+    const readQuietly = (): void => void read().catch(() => undefined);
     const soon = setTimeout(readQuietly, toldAt.current === undefined ? 0 : SOON_MS);
     const timer = setInterval(readQuietly, ASK_MS);
     return () => {

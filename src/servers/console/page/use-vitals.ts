@@ -1,16 +1,18 @@
-/** The vitals of some members, asked for again while they are shown. */
+/** A hook that polls the vitals of some members while they are displayed. */
 import { useRef } from 'preact/hooks';
 import { type KnownVitals, type ToldVitals, VITALS_NAMES_MAX } from '../view/vitals.ts';
 import { useAsked } from './asked.ts';
 import { readTold } from './calls.ts';
 
-/** A node takes 8 KiB of headers. */
+/** The query string must stay short, because a node accepts only 8 KiB of headers. */
 const QUERY_LENGTH_MAX = 4_000;
-/** Of members that are out of sight. */
+/** How long the vitals of members that are not visible are kept. */
 const KEPT_MS = 120_000;
 const NONE: KnownVitals = new Map();
 
-/** `names`: the most wanted first. The answer also has those of a moment ago. */
+/**
+ * Returns the vitals of `names`, which must be in order of priority. The result also includes recently fetched members.
+ */
 export function useVitals(names: readonly string[], everyMs: number): KnownVitals {
   const query = queryOf(names);
   const answers = useRef<readonly (ToldVitals & { readonly at: number })[]>([]);
@@ -26,7 +28,7 @@ export function useVitals(names: readonly string[], everyMs: number): KnownVital
   return answer ?? NONE;
 }
 
-/** The same for any order of the same names. */
+/** Builds a query string that does not depend on the order of the names. */
 function queryOf(names: readonly string[]): string {
   const parts = names.slice(0, VITALS_NAMES_MAX).map((name) => new URLSearchParams({ name }).toString());
   while (parts.join('&').length > QUERY_LENGTH_MAX) parts.pop();

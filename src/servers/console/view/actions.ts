@@ -1,4 +1,7 @@
-/** What an operator can do from the page: each with its plan, its words, and the command that does the same. */
+/**
+ * The actions that an operator can perform from the console, each with its plan, its description and the equivalent
+ * command.
+ */
 import type { ManagementRight } from '../../../model/access.ts';
 import { displayedStatus, type MemberRow } from './member-rows.ts';
 import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
@@ -6,23 +9,23 @@ import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
 export interface Action {
   readonly name: string;
   readonly right: ManagementRight;
-  /** What follows, in a sentence or two. */
+  /** A description of the effect, in one or two sentences. */
   readonly text: string;
   readonly command: string;
   readonly method: string;
   readonly request: object;
-  /** For `PlanShards`: shows which shards would move. */
+  /** The `PlanShards` request that previews which shards would move. */
   readonly plan?: object;
-  /** To be typed before it is done: it cannot be taken back. */
+  /** The text that the user must type to confirm an irreversible action. */
   readonly typed?: string;
-  /** Said where the answer has `succeeded: false`: nothing was done. */
+  /** The message to show if the response has `succeeded: false`, which means that nothing was changed. */
   readonly unlessSucceeded?: string;
 }
 
-/** How long a permit to restart lasts at most, as `funkctl` asks for it. */
+/** The maximum duration of a restart permit, which is the same as `funkctl` requests. */
 const PERMIT_MS = 300_000;
 
-/** `permit`: who has the permit to restart it. */
+/** Returns the actions for a member. `permit` is the holder of the permit to restart it, if there is one. */
 export function actionsFor(row: MemberRow, permit: string | undefined): readonly Action[] {
   const { name, role, shards, status } = row;
   // Older nodes do not announce a drain, so any node without shards may be drained.
@@ -106,7 +109,7 @@ export function actionsFor(row: MemberRow, permit: string | undefined): readonly
   ];
 }
 
-/** `weight`: share of the shards relative to other nodes. */
+/** Returns the action that sets `weight`, the node's share of the shards relative to other nodes. */
 export function weightAction(name: string, weight: number): Action {
   const change = { nodeWeights: [{ nodeId: name, weight }] };
   return {

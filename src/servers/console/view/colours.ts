@@ -1,4 +1,4 @@
-/** Colours by which owners are told apart. An owner keeps its own while the page is open. */
+/** Assigns a distinct color to each shard owner. An owner keeps its color for as long as the page is open. */
 
 /** The hues range from green to purple. Red and amber are left out, because they indicate problems. */
 const HUE_MIN = 125;
@@ -17,7 +17,7 @@ export function unservedColor(owner: number, opacity: number = 1): string {
 export class Colours {
   readonly #places: Map<string, number> = new Map();
 
-  /** For CSS and canvas. `opacity`: 0 to 1. */
+  /** Returns the owner's color for use in CSS or on a canvas. `opacity` ranges from 0 to 1. */
   of(name: string, opacity: number = 1): string {
     const place = this.#places.get(name) ?? this.#places.size;
     this.#places.set(name, place);

@@ -1,12 +1,12 @@
-/** The history of the node, as `funk.v1.Operations/ReadEvents` tells it. */
+/** The node's event history, as returned by `funk.v1.Operations/ReadEvents`. */
 
 export interface ToldEvent {
-  /** Milliseconds since 1970. */
+  /** The time of the event, in milliseconds since the Unix epoch. */
   readonly atMs: number;
   readonly kind: string;
   readonly what: string;
   readonly text: string;
-  /** Who gave the command; empty for readers who may not know. */
+  /** The user who issued the command, or an empty string if the reader is not allowed to see it. */
   readonly by: string;
 }
 
@@ -17,7 +17,7 @@ export function isBad({ kind, what }: ToldEvent): boolean {
   return kind === 'refusal' || kind === 'warning' || BAD.includes(what);
 }
 
-/** Adds what is new. The newest come last; answers overlap. */
+/** Appends the new events, newest last. Consecutive responses overlap, so duplicates are skipped. */
 export function withEvents(known: readonly ToldEvent[], told: readonly ToldEvent[]): readonly ToldEvent[] {
   const keys = new Set(known.map(keyOf));
   // A shard move is recorded once its cause is known, so it can be older than events that are already listed.

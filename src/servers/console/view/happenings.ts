@@ -1,21 +1,21 @@
-/** What has happened between two pictures of a cluster, in words for the timeline. */
+/** Describes the changes between two states of a cluster as events for the timeline. */
 import { TAG_DRAINED } from '../../../model/tags.ts';
 import type { MemberPart } from './messages.ts';
 import { bareOwners, type Picture, type ShardPicture } from './picture.ts';
 import { countText } from './times.ts';
 
 export interface Happening {
-  /** Milliseconds since 1970. */
+  /** The time of the event, in milliseconds since the Unix epoch. */
   readonly at: number;
   readonly kind: 'member' | 'leader' | 'map' | 'voters' | 'node' | 'permit';
   readonly isBad: boolean;
   readonly text: string;
 }
 
-/** More at once are told in one line. */
+/** If more members than this change at the same time, they are summarized in one line. */
 const MEMBERS_MAX = 5;
 
-/** `before` undefined: the page has just been opened. */
+/** Returns the events between two states. `before` is undefined if the page has just been opened. */
 export function happenedBetween(before: Picture | undefined, after: Picture): readonly Happening[] {
   if (before === undefined || before === after) return [];
   const at = after.wall;
@@ -110,7 +110,7 @@ function mapLines(old: ShardPicture | undefined, { map, members }: Picture): str
   return [`${countText(moved)} ${moved === 1 ? 'shard has' : 'shards have'} a new owner${why}`];
 }
 
-/** The shards whose owner is another node. */
+/** Returns the shards whose owner has changed. */
 export function movedBetween(old: ShardPicture, map: ShardPicture): readonly number[] {
   const moved: number[] = [];
   const length = Math.min(old.ownerOf.length, map.ownerOf.length);

@@ -1,34 +1,34 @@
-/** Keys of the store as folders. */
+/** Groups the store's keys into folders. */
 
 export interface KeyPair {
   readonly key: string;
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
-  /** In decimal digits; `0` for none. */
+  /** The lease ID in decimal, or `0` if the key has no lease. */
   readonly lease: string;
 }
 
-/** What the node tells the page of the keys with a prefix. */
+/** The message in which the node sends the keys with a given prefix to the page. */
 export interface KeysMessage {
   readonly pairs: readonly KeyPair[];
-  /** Of all with the prefix. */
+  /** The total number of keys with the prefix. */
   readonly count: number;
   readonly revision: number;
 }
 
 export interface KeyLevel {
-  /** What begins with the same word up to a slash. */
+  /** The groups of keys that share the next path segment, up to a slash. */
   readonly folders: readonly { readonly prefix: string; readonly count: number }[];
   readonly keys: readonly KeyPair[];
 }
 
-/** `prefix`: that all pairs have. */
+/** Splits the pairs into folders and keys. All pairs must start with `prefix`. */
 export function levelOf(pairs: readonly KeyPair[], prefix: string): KeyLevel {
   const counts = new Map<string, number>();
   const keys: KeyPair[] = [];
   for (const pair of pairs) {
-    // A slash at once is part of the name: etcd's users begin their keys with one.
+    // A slash directly after the prefix is part of the name, because etcd users often start their keys with one.
     const slash = pair.key.indexOf('/', prefix.length + 1);
     if (slash === -1 || slash === pair.key.length - 1) keys.push(pair);
     else counts.set(pair.key.slice(0, slash + 1), (counts.get(pair.key.slice(0, slash + 1)) ?? 0) + 1);

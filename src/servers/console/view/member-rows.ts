@@ -1,4 +1,4 @@
-/** The members as rows of a table, filtered and sorted. */
+/** Converts the members to table rows, and filters and sorts them. */
 import { TAG_DRAINED, TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/tags.ts';
 import type { MemberPart } from './messages.ts';
 import type { Picture } from './picture.ts';
@@ -12,7 +12,7 @@ export interface MemberRow {
   readonly service: string;
   readonly address: string;
   readonly shards: number;
-  /** The node's clock, in milliseconds. */
+  /** A time on the node's clock, in milliseconds. */
   readonly since: number;
   readonly tags: Readonly<Record<string, string>>;
 }
@@ -21,7 +21,7 @@ type RowColumn = 'name' | 'status' | 'role' | 'zone' | 'service' | 'address' | '
 type VitalsColumn = 'version' | 'lease' | 'delay' | 'room';
 export type Column = RowColumn | VitalsColumn;
 
-/** What a column of vitals is sorted by. */
+/** The sort key of each vitals column. */
 const ORDER_OF: Readonly<Record<VitalsColumn, (vitals: Vitals) => string | number | undefined>> = {
   version: ({ version }) => version.replace(/\d+/g, (digits) => digits.padStart(8, '0')),
   lease: ({ holdsLease, leaseAgeMs }) => (holdsLease === false ? Number.POSITIVE_INFINITY : leaseAgeMs),
@@ -75,7 +75,8 @@ function roleOf({ name, tags }: MemberPart, { leader, voters, learners }: RaftRo
 }
 
 /**
- * Words that must all fit: `web` in any column, `zone:a` in one, `rack=7` for a tag. `-` before a word: rows that it does not fit.
+ * Filters the rows by search terms, all of which must match. `web` matches any column, `zone:a` matches one column, and
+ * `rack=7` matches a tag. A leading `-` negates a term.
  */
 export function filtered(rows: readonly MemberRow[], text: string): readonly MemberRow[] {
   const tests = text.toLowerCase().split(/\s+/).filter(Boolean).map(testOf);
@@ -99,7 +100,7 @@ function testOf(word: string): (row: MemberRow) => boolean {
   return (row) => COLUMNS.some((one) => String(cellValue(row, one)).toLowerCase().includes(word));
 }
 
-/** Rows without a value come last, in both directions. */
+/** Sorts the rows. Rows without a value come last in both directions. */
 export function sorted(
   rows: readonly MemberRow[],
   { column, isDown }: { readonly column: Column; readonly isDown: boolean },

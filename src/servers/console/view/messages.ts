@@ -1,23 +1,26 @@
-/** What a node tells the console in a browser: the whole picture first, then what has changed. JSON, so the types are plain. */
+/**
+ * The messages that a node sends to the console in a browser: the full state first, and then the changes. They are sent
+ * as JSON, so they use only plain types.
+ */
 import type { MemberStatus } from '../../../model/member.ts';
 
-/** Each part is whole: it replaces the one before. */
+/** A state update. Each part is complete and replaces the previous one. */
 export interface PictureMessage {
-  /** The node's clock, in milliseconds; all instants in the parts are of it. */
+  /** The node's clock in milliseconds. All times in the parts refer to this clock. */
   readonly now: number;
-  /** The same instant in milliseconds since 1970. */
+  /** The same instant, in milliseconds since the Unix epoch. */
   readonly wall: number;
-  /** Forget what was there before. */
+  /** If set, the message contains the full state, and the previous state must be discarded. */
   readonly isWhole?: true;
   readonly node?: NodePart;
-  /** Those that are new or have changed. */
+  /** The members that are new or have changed. */
   readonly members?: readonly MemberPart[];
   readonly gone?: readonly string[];
-  /** Null: there is none. */
+  /** The shard map, or null if there is none. */
   readonly map?: MapPart | null;
 }
 
-/** The answering node, and what it knows of its cluster. */
+/** The responding node and its view of the cluster. */
 export interface NodePart {
   readonly id: string;
   readonly version: string;
@@ -28,11 +31,11 @@ export interface NodePart {
   readonly stateSince: number;
   readonly role: string;
   readonly term: number;
-  /** Empty for none. */
+  /** The leader's ID, or an empty string if there is none. */
   readonly leader: string;
   readonly voters: readonly string[];
   readonly learners: readonly string[];
-  /** Members that do not answer this node, while gossip still takes them for alive. */
+  /** The members that do not respond to this node, although gossip still considers them alive. */
   readonly silent: readonly string[];
   readonly holdsLease: boolean;
   readonly isMoving: boolean;
@@ -43,19 +46,19 @@ export interface NodePart {
     readonly advice: string;
   } | null;
   readonly permit: { readonly holder: string; readonly node: string } | null;
-  /** Of voluntary moves. `endsAt`: by the node's clock. */
+  /** The active pauses of voluntary moves. `endsAt` refers to the node's clock. */
   readonly pauses: readonly { readonly holder: string; readonly reason: string; readonly endsAt: number }[];
-  /** What operators have set about who gets which shards; null on a node without a replica. */
+  /** The shard placement settings, or null on a node without a replica. */
   readonly settings: SettingsPart | null;
-  /** `endsAt`: milliseconds since 1970. */
+  /** The node's certificate. `endsAt` is in milliseconds since the Unix epoch. */
   readonly certificate: { readonly endsAt: number; readonly isOverdue: boolean } | null;
 }
 
 export interface SettingsPart {
-  /** Both ends included. */
+  /** The pinned shard ranges, with inclusive bounds. */
   readonly pins: readonly { readonly from: number; readonly to: number; readonly node: string }[];
   readonly weights: readonly { readonly node: string; readonly weight: number }[];
-  /** Of shards whose cost is not 1. */
+  /** The costs of shards whose cost is not 1. */
   readonly costs: readonly { readonly from: number; readonly to: number; readonly cost: number }[];
   readonly excluded: readonly string[];
 }
@@ -66,7 +69,7 @@ export interface MemberPart {
   readonly address: string;
   readonly since: number;
   readonly tags: Readonly<Record<string, string>>;
-  /** There are more tags. */
+  /** Set if the member has more tags than are listed. */
   readonly tagsIncomplete?: true;
 }
 
@@ -75,11 +78,11 @@ export interface MapPart {
   readonly shardCount: number;
   readonly nextShardCount: number;
   readonly owners: readonly { readonly node: string; readonly worker: number }[];
-  /** Per shard an index into `owners`: 16 bits each, the lower byte first, in base64. */
+  /** An index into `owners` for each shard, encoded as little-endian 16-bit integers in base64. */
   readonly ownerOf: string;
-  /** The distinct fencing tokens, and per shard an index into them, as `ownerOf`. */
+  /** The distinct fencing tokens. `epochOf` holds an index into them for each shard, encoded like `ownerOf`. */
   readonly epochs: readonly number[];
   readonly epochOf: string;
-  /** By rank, as `ownerOf`; 65,535 for none. */
+  /** The standbys by rank, each encoded like `ownerOf`. 65,535 means no standby. */
   readonly standbys: readonly string[];
 }

@@ -1,4 +1,7 @@
-/** The cluster as the page knows it at one instant. Immutable: the page keeps older ones to look back. */
+/**
+ * The state of the cluster as the page knows it at one instant. It is immutable, because the page keeps earlier states
+ * for its history.
+ */
 import { type ClusterFacts, DOUBT_MS, factsOfTags } from '../../../model/verdict.ts';
 import { NO_STANDBY } from '../../../model/shard-map.ts';
 import type { MapPart, MemberPart, NodePart, PictureMessage, SettingsPart } from './messages.ts';
@@ -8,12 +11,12 @@ export interface Picture {
   readonly now: number;
   readonly wall: number;
   readonly node: NodePart;
-  /** Sorted by name. */
+  /** The members, sorted by name. */
   readonly members: readonly MemberPart[];
   readonly map: ShardPicture | undefined;
-  /** Who has lost all shards, and when by the node's clock. */
+  /** The nodes that have lost all their shards, with the time on the node's clock at which they lost them. */
   readonly bare: ReadonlyMap<string, number>;
-  /** Who has led before the present leader, while the page was open; empty for nobody. */
+  /** The previous leader since the page was opened, or an empty string if there was none. */
   readonly formerLeader: string;
 }
 
@@ -21,7 +24,7 @@ export interface ShardPicture extends Omit<MapPart, 'ownerOf' | 'epochOf' | 'sta
   readonly ownerOf: Uint16Array;
   readonly epochOf: Uint16Array;
   readonly standbys: readonly Uint16Array[];
-  /** Per owner. */
+  /** The number of shards of each owner. */
   readonly counts: readonly number[];
 }
 
@@ -32,7 +35,7 @@ export interface FoundShard {
   readonly standbys: readonly string[];
 }
 
-/** Undefined while the first message has not come. */
+/** Applies a message to the state. Returns undefined until the first full message has arrived. */
 export function withMessage(before: Picture | undefined, message: PictureMessage): Picture | undefined {
   const old = message.isWhole === true ? undefined : before;
   const node = message.node ?? old?.node;
@@ -60,7 +63,10 @@ function bareSince({ map: old, bare }: Picture, map: ShardPicture, now: number):
   return new Map([...still, ...added]);
 }
 
-/** Who had shards and has none: the first sign that a node is dead, seconds before gossip is sure. */
+/**
+ * Returns the nodes that had shards and have none left. This is the first sign that a node is dead, seconds before
+ * gossip confirms it.
+ */
 export function bareOwners(old: ShardPicture, map: ShardPicture): readonly string[] {
   const owning = new Set(owningNodes(map));
   return owningNodes(old).filter((node) => !owning.has(node));
@@ -92,7 +98,7 @@ function columnOf(text: string): Uint16Array {
   return column;
 }
 
-/** Undefined when there is no such shard. */
+/** Returns undefined if the shard does not exist. */
 export function shardAt(map: ShardPicture, shard: number): FoundShard | undefined {
   const owner = map.owners[map.ownerOf[shard] ?? NO_STANDBY]?.node;
   if (owner === undefined) return undefined;
@@ -100,7 +106,7 @@ export function shardAt(map: ShardPicture, shard: number): FoundShard | undefine
   return { shard, owner, epoch: map.epochs[map.epochOf[shard] ?? 0] ?? 0, standbys };
 }
 
-/** Per owner: the cost of its shards, relative to the mean of all that have some. */
+/** Returns each owner's total shard cost, relative to the mean of all owners that have shards. */
 export function loadsOf(map: ShardPicture, costs: SettingsPart['costs']): readonly number[] {
   const loads = [...map.counts];
   for (const { from, to, cost } of costs)
@@ -146,7 +152,7 @@ export function factsOf(picture: Picture): ClusterFacts {
     waiting: waiting === null ? undefined : { ...waiting, forMs: now - waiting.since },
     certificate:
       certificate === null ? undefined : { leftMs: certificate.endsAt - wall, isOverdue: certificate.isOverdue },
-    // The page may look back to a time after which one has ended.
+    // Omit the pauses that have expired by the time that is being shown.
     pauses: node.pauses.filter(({ endsAt }) => endsAt > now),
   };
 }

@@ -1,4 +1,4 @@
-/** What an operator can do about the shards of the whole cluster, and about who holds a lock. */
+/** The operator actions for cluster-wide shard placement and for releasing locks. */
 import type { Action } from './actions.ts';
 import type { SettingsPart } from './messages.ts';
 import type { ToldPlace } from './places.ts';
@@ -10,7 +10,10 @@ export interface ShardSpan {
   readonly to: number;
 }
 
-/** `7` or `0-99`; undefined for what names no shards of this cluster. */
+/**
+ * Parses a shard such as `7` or a range such as `0-99`. Returns undefined if the text does not denote shards of this
+ * cluster.
+ */
 export function spanIn(text: string, shardCount: number): ShardSpan | undefined {
   const [, first, last = first] = /^\s*(\d{1,5})\s*(?:-\s*(\d{1,5})\s*)?$/.exec(text) ?? [];
   if (first === undefined) return undefined;
@@ -102,7 +105,7 @@ export function endResizeAction(how: 'done' | 'abort', next: number): Action {
 export interface WantedPause {
   readonly holder: string;
   readonly reason: string;
-  /** Such as `2h`. */
+  /** The duration as text, such as `2h`. */
   readonly time: string;
   readonly forMs: number;
 }
@@ -129,7 +132,7 @@ export function resumeAction(holder: string): Action {
   };
 }
 
-/** `what`: `lock invoice-17`. */
+/** Returns the action that releases a resource. `what` describes it, as in `lock invoice-17`. */
 export function releaseAction(what: string, { key, token, by }: ToldPlace): Action {
   const bytes = btoa(String.fromCharCode(...new TextEncoder().encode(key)));
   return {
@@ -139,7 +142,7 @@ export function releaseAction(what: string, { key, token, by }: ToldPlace): Acti
     command: `funkctl kv del ${shellOperand(key)}`,
     method: 'funk.v1.Kv/Txn',
     request: {
-      // The same process may have taken it again, under the same key.
+      // Compare the token, because the same process may have reacquired the resource under the same key.
       compares: [{ key: bytes, target: 'createRevision', relation: 'equal', number: token }],
       success: [{ delete: { key: bytes } }],
       failure: [],

@@ -1,13 +1,19 @@
-/** Who has a lock, an election or a job, and who waits, by the keys that the recipes (`src/recipes`) and clients of etcd keep in the store. */
+/**
+ * Derives the holders and waiters of locks, elections and jobs from the keys that the recipes (`src/recipes`) and etcd
+ * clients keep in the store.
+ */
 
 export interface LeasedKey {
   readonly key: string;
   readonly createRevision: number;
-  /** In decimal digits; `0` for none. */
+  /** The lease ID in decimal, or `0` if the key has no lease. */
   readonly lease: string;
 }
 
-/** `perhaps`: of a semaphore only its users know how many may have it. */
+/**
+ * Whether a process holds a resource or waits for it. `perhaps` applies to semaphores, whose number of permits is known
+ * only to their users.
+ */
 export type Standing = 'has' | 'waits' | 'perhaps';
 
 export interface Place extends LeasedKey {
@@ -16,12 +22,12 @@ export interface Place extends LeasedKey {
 
 export interface Room {
   readonly kind: string;
-  /** Empty where the name says it all. */
+  /** The namespace, or an empty string if the name alone identifies the resource. */
   readonly namespace: string;
   readonly name: string;
-  /** All keys of the room begin with this. */
+  /** The prefix of all keys that belong to the resource. */
   readonly prefix: string;
-  /** The oldest first: that is the order in which they have their turn. */
+  /** The holders and waiters, oldest first, which is the order in which they acquire the resource. */
   readonly places: readonly Place[];
 }
 
@@ -39,7 +45,7 @@ export function roomsIn(keys: readonly LeasedKey[]): readonly Room[] {
     const { rest, ...named } = found;
     const { places } = rooms.get(named.prefix) ?? { places: [] };
     const isPlace = key.lease !== '0';
-    // What has no lease tells of former runs.
+    // Keys without a lease are records of earlier runs.
     if (!isPlace && named.kind !== 'schedule') continue;
     const place: Place = { ...key, standing: standingOf(named.kind, rest, places) };
     rooms.set(named.prefix, { ...named, places: isPlace ? [...places, place] : places });
@@ -50,7 +56,7 @@ export function roomsIn(keys: readonly LeasedKey[]): readonly Room[] {
 function roomOf({ key, lease }: LeasedKey): Found | undefined {
   const [, prefix = '', namespace = '', kind, name = '', rest = ''] = ROOM.exec(key) ?? [];
   if (kind !== undefined) return { kind, namespace, name: decodedName(name), prefix, rest };
-  // `etcdctl lock` and `elect`, and the libraries of etcd, put the lease behind the name.
+  // `etcdctl lock`, `etcdctl elect` and etcd's client libraries append the lease ID to the name.
   const end = `/${BigInt.asUintN(64, BigInt(lease)).toString(16)}`;
   if (lease === '0' || !key.endsWith(end) || key.length === end.length) return undefined;
   const place = key.slice(0, -end.length);
@@ -60,14 +66,14 @@ function roomOf({ key, lease }: LeasedKey): Found | undefined {
 function standingOf(kind: string, rest: string, before: readonly Place[]): Standing {
   if (before.length === 0) return 'has';
   if (kind === 'semaphore') return 'perhaps';
-  // Readers share the lock; a reader waits for the writers before it.
+  // Readers share the lock, but a reader waits for the writers ahead of it.
   const isReader = kind === 'read-write-lock' && rest.startsWith('read/');
   return isReader && before.every(({ key, standing }) => standing === 'has' && !/\/write\/[^/]+$/.test(key))
     ? 'has'
     : 'waits';
 }
 
-/** Recipes write slashes in names as `%2F`. */
+/** Decodes a name. Recipes encode slashes in names as `%2F`. */
 function decodedName(name: string): string {
   try {
     return decodeURIComponent(name);
@@ -76,18 +82,18 @@ function decodedName(name: string): string {
   }
 }
 
-/** What the node tells the page of them. */
+/** The message in which the node sends the resources to the page. */
 export interface RoomsMessage {
   readonly rooms: readonly ToldRoom[];
-  /** Of all keys, only so many were looked through; 0: all. */
+  /** The number of keys that were scanned if the scan was truncated, or 0 if all keys were scanned. */
   readonly firstKeys: number;
 }
 
 export interface ToldRoom extends Omit<Room, 'places' | 'prefix'> {
   readonly places: readonly ToldPlace[];
-  /** Places that are not listed. */
+  /** The number of further waiters that are not listed. */
   readonly more: number;
-  /** Of a planned job: when the last run was planned, and whether it is `done`; empty for none. */
+  /** For a scheduled job, the scheduled time of the last run and whether it is `done`. Empty if there was no run. */
   readonly lastRun: string;
 }
 
@@ -96,9 +102,12 @@ export interface ToldPlace {
   /** The fencing token. */
   readonly token: number;
   readonly standing: Standing;
-  /** As the process calls itself. */
+  /** The name that the process gives itself. */
   readonly by: string;
-  /** Seconds until the store gives the place away if the process does not renew its lease; undefined while nobody leads. */
+  /**
+   * The seconds until the store deletes the key if the process does not renew its lease. Undefined while there is no
+   * leader.
+   */
   readonly leftSeconds: number | undefined;
   readonly ttlSeconds: number | undefined;
 }

@@ -1,31 +1,34 @@
-/** How many requests go where, and how they fare, by the counters of two moments. */
+/** Computes the request and error rates for each destination from two samples of the routing counters. */
 import type { DestinationTrouble } from '../../../model/destination-troubles.ts';
 import type { RoutingStats } from '../../../model/node-stats.ts';
 
 export interface RoutingSample {
-  /** Milliseconds of any clock. */
+  /** The time of the sample in milliseconds, on any clock. */
   readonly at: number;
   readonly stats: RoutingStats;
 }
 
-/** Since the node started. */
+/** The totals since the node started. */
 interface Totals extends DestinationTrouble {
   readonly count: number;
 }
 
 export interface Flow extends Totals {
-  /** Undefined until there are two moments. */
+  /** The request rate, or undefined until there are two samples. */
   readonly perSecond: number | undefined;
   readonly errorsPerSecond: number | undefined;
 }
 
 const NOTHING = { count: 0, waits: 0, waitedMs: 0, retries: 0, errors: 0, lastError: '' } as const;
 
-/** Those that fail now first, then by name, so that rows keep their place. Methods are counted together. */
+/**
+ * Returns the flows, summed over all methods. Flows that are currently failing come first. Otherwise they are sorted by
+ * name, so that rows keep their position.
+ */
 export function flowsBetween(before: RoutingSample | undefined, after: RoutingSample): readonly Flow[] {
   const old = before === undefined ? undefined : totalsOf(before.stats);
   const seconds = before === undefined ? 0 : (after.at - before.at) / 1_000;
-  // Counters begin anew with their node.
+  // Counters reset when their node restarts.
   const rateOf = (added: number): number | undefined => (seconds <= 0 || added < 0 ? undefined : added / seconds);
   return [...totalsOf(after.stats)]
     .sort(([a], [b]) => (a < b ? -1 : 1))

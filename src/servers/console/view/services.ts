@@ -1,13 +1,13 @@
-/** The members by the service that they belong to. */
+/** Groups the members by service. */
 import type { MemberRow } from './member-rows.ts';
 
 export interface Service {
   readonly name: string;
   readonly alive: number;
   readonly known: number;
-  /** Live members by zone; an empty name for those without one. */
+  /** The number of live members in each zone. Members without a zone are counted under an empty name. */
   readonly zones: readonly (readonly [zone: string, count: number])[];
-  /** The names under which live members publish endpoints, without `ep.`. */
+  /** The names under which live members publish endpoints, without the `ep.` prefix. */
   readonly endpoints: readonly string[];
 }
 

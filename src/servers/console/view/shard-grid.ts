@@ -1,14 +1,17 @@
-/** How many shards stand beside each other in the picture, and where each of them is. */
+/** Computes the layout of the shard grid and the position of each shard in it. */
 
 export interface ShardGrid {
   readonly columns: number;
   readonly rows: number;
-  /** Edge of a cell, the gap included, in pixels. */
+  /** The side length of a cell in pixels, including the gap. */
   readonly cell: number;
   readonly gap: number;
 }
 
-/** A cell is whole pixels wide. The grid is as wide as it may be, and as high as it needs. */
+/**
+ * Returns a layout whose cells are a whole number of pixels wide. The grid uses the available width, and is as tall as
+ * necessary.
+ */
 export function gridFor(
   count: number,
   { width, height }: { readonly width: number; readonly height: number },
@@ -19,7 +22,7 @@ export function gridFor(
   return { columns, rows: Math.ceil(count / columns), cell, gap: cell >= 5 ? 1 : 0 };
 }
 
-/** Undefined beside the cells. */
+/** Returns the shard at a position, or undefined if the position is outside the cells. */
 export function shardUnder(
   { columns, cell }: ShardGrid,
   { x, y }: { readonly x: number; readonly y: number },

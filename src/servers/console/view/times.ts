@@ -1,4 +1,4 @@
-/** Times and numbers as people read them. */
+/** Formats times and numbers for display. */
 import { formatDuration } from '../../../model/text/durations.ts';
 
 /** Formats the time until something expires: `in 89d 23h`, or `expired`. */
@@ -6,9 +6,9 @@ export function formatExpiry(leftMs: number): string {
   return leftMs > 0 ? `in ${formatDuration(leftMs)}` : 'expired';
 }
 
-/** `10,000`, whatever the language of the browser: the page is in English. */
+/** Formats a number as in `10,000` regardless of the browser's language, because the page is in English. */
 export function countText(count: number): string {
-  // `Intl` would load its tables before the first paint.
+  // Avoid `Intl`, which would load its tables before the first paint.
   return String(count).replace(/(?<!\..*)\B(?=(?:\d{3})+(?:\.|$))/g, ',');
 }
 
@@ -16,13 +16,13 @@ export function msText(ms: number): string {
   return `${ms < 10 ? ms.toFixed(1) : countText(Math.round(ms))} ms`;
 }
 
-/** `14:05:09`, in the time of the reader. */
+/** Formats a time as in `14:05:09`, in the user's time zone. */
 export function clockText(at: number): string {
   const date = new Date(at);
   return [date.getHours(), date.getMinutes(), date.getSeconds()].map((part) => String(part).padStart(2, '0')).join(':');
 }
 
-/** In the time of the reader. */
+/** Returns true if both times fall on the same day in the user's time zone. */
 export function isSameDay(a: number, b: number): boolean {
   return new Date(a).setHours(0, 0, 0, 0) === new Date(b).setHours(0, 0, 0, 0);
 }

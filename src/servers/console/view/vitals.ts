@@ -1,31 +1,36 @@
-/** What only a member itself knows of its health. It is asked for this while a page shows it. */
+/** Health data that only a member itself knows. It is requested from the member while a page displays it. */
 import { countText } from './times.ts';
 
-/** Absent: the member has no such thing, or does not tell it. */
+/**
+ * A member's health data. An optional field is absent if it does not apply to the member or the member does not report
+ * it.
+ */
 export interface Vitals {
   readonly version: string;
   readonly loopDelayMs: number;
   readonly holdsLease?: boolean;
-  /** Since its lease was last renewed. */
+  /** The time since the member's lease was last renewed. */
   readonly leaseAgeMs?: number;
-  /** On the disk of its data directory. */
+  /** The free space on the disk that holds the member's data directory. */
   readonly freeBytes?: number;
   readonly certificateLeftMs?: number;
 }
 
 export interface ToldVitals {
-  /** Null: it tells none. Members that have not been asked yet are left out. */
+  /**
+   * The vitals by member, or null for a member that reports none. Members that have not been queried yet are omitted.
+   */
   readonly members: readonly (readonly [name: string, vitals: Vitals | null])[];
 }
 
 export type KnownVitals = ReadonlyMap<string, Vitals | null>;
 
-/** In one question. */
+/** The maximum number of members in one request. */
 export const VITALS_NAMES_MAX = 64;
 export const DASH = '–';
 const VERSION_LENGTH_MAX = 64;
 
-/** Of what another member has sent; null if that is something else. */
+/** Validates the vitals that another member sent. Returns null if they are malformed. */
 export function vitalsIn(told: unknown): Vitals | null {
   const fields = (told ?? {}) as Record<keyof Vitals, unknown>;
   const { version, loopDelayMs, holdsLease, leaseAgeMs, freeBytes, certificateLeftMs } = fields;
@@ -53,7 +58,7 @@ export function bytesText(bytes: number): string {
   return `${amount.toFixed(power > 0 && amount < 10 ? 1 : 0)} ${units[power]}`;
 }
 
-/** The certificate that ends first; undefined if none is known. */
+/** Returns the certificate that expires first, or undefined if none is known. */
 export function nextCertificate(known: KnownVitals): { readonly name: string; readonly leftMs: number } | undefined {
   return [...known]
     .flatMap(([name, vitals]) =>

@@ -1,11 +1,11 @@
-/** Encodes results of the store as replies of etcd's service KV. */
+/** Encodes store results as replies of etcd's KV service. */
 import { assert, unreachable } from '../../../base/assert.ts';
 import type { KeyValue, KvResult, Revision } from '../../../model/kv.ts';
 import { NO_LEASE } from '../../../model/kv.ts';
 import type { ReplyHeader } from '../reply-header.ts';
 import type { MessageWriter } from '../../../wire/etcd/message-writer.ts';
 
-/** The reply to Put, Range, DeleteRange or Txn. */
+/** Encodes the reply to Put, Range, DeleteRange or Txn. */
 export function writeKvReply(
   out: MessageWriter,
   header: ReplyHeader,
@@ -19,7 +19,7 @@ export function writeKvReply(
   return out.finish();
 }
 
-/** As field `field` of the message that holds it. */
+/** Writes a KeyValue as field number `field` of the enclosing message. */
 export function writeKeyValue(out: MessageWriter, field: number, kv: KeyValue): void {
   const before = out.size;
   const { lease = NO_LEASE, value, version, modRevision, createRevision } = kv;
@@ -34,7 +34,7 @@ export function writeKeyValue(out: MessageWriter, field: number, kv: KeyValue): 
 
 type Transaction = Extract<KvResult, { kind: 'txn' }>;
 
-/** All fields but the header. */
+/** Writes all fields except the header. */
 function writeResult(out: MessageWriter, result: Exclude<KvResult, Transaction>): void {
   switch (result.kind) {
     case 'put':
@@ -56,7 +56,10 @@ function writeResult(out: MessageWriter, result: Exclude<KvResult, Transaction>)
   }
 }
 
-/** The fields of a transaction but its header. `revisions`: of the headers inside, the last one at the end. */
+/**
+ * Writes all fields of a transaction except its header. `revisions` holds the revisions of the nested headers in order,
+ * and is consumed from the end.
+ */
 function writeOutcome(out: MessageWriter, { results, succeeded }: Transaction, revisions: Revision[]): void {
   for (let i = results.length - 1; i >= 0; i--) {
     const result = results[i] as KvResult;
@@ -73,14 +76,17 @@ function writeOutcome(out: MessageWriter, { results, succeeded }: Transaction, r
   if (succeeded) out.number(2, 1);
 }
 
-/** Fields of ResponseOp. */
+/** Returns the ResponseOp field number for a result. */
 function fieldOf({ kind }: KvResult): number {
   if (kind === 'range') return 1;
   if (kind === 'put') return 2;
   return kind === 'delete' ? 3 : 4;
 }
 
-/** Of each result the revision that etcd tells there: that of the store at this point of the transaction, and none for a transaction inside. */
+/**
+ * Returns the revision that etcd reports for each result, which is the store's revision at that point in the
+ * transaction, or 0 for a nested transaction.
+ */
 function revisionsInside(transaction: Transaction, after: Revision): Revision[] {
   const revisions: Revision[] = [];
   const written: boolean[] = [];
@@ -94,7 +100,8 @@ function revisionsInside(transaction: Transaction, after: Revision): Revision[] 
     }
   };
   visit(transaction.results);
-  // All that a transaction writes has one revision, one above that of the reads before.
+  // All writes of a transaction share one revision, which is one higher than the revision of the reads that precede
+  // them.
   return hasWritten
     ? revisions.map((revision, at) => (revision > 0 && !written[at] ? revision - 1 : revision))
     : revisions;

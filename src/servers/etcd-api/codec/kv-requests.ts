@@ -1,4 +1,7 @@
-/** Decodes the requests of etcd's service KV straight into operations of the store. Keys and values are views of the request. Throws DecodeError and EtcdError. */
+/**
+ * Decodes requests of etcd's KV service directly into store operations. Keys and values are views into the request. The
+ * functions throw `DecodeError` or `EtcdError`.
+ */
 import { EMPTY_BYTES } from '../../../base/bytes.ts';
 import { DecodeError } from '../../../base/errors.ts';
 import {
@@ -27,7 +30,7 @@ interface StoreRead<Operation extends StoreOperation> {
   readonly consistency: KvConsistency;
 }
 
-/** By the numbers of etcd's enums. */
+/** These tables are indexed by the values of etcd's enums. */
 const ORDERS: readonly StoreQuery['order'][] = [undefined, 'ascend', 'descend'];
 const TARGETS: readonly Exclude<StoreQuery['target'], undefined>[] = [
   'key',
@@ -71,7 +74,10 @@ export function readDelete(bytes: Uint8Array): Delete {
   return { kind: 'delete', key, rangeEnd, prevKv };
 }
 
-/** The operation is made in one piece: with spreads it took most of the time of a read. */
+/**
+ * Decodes a Range request. The operation is built as a single object literal, because object spreads would dominate the
+ * cost of a read.
+ */
 export function readRange(bytes: Uint8Array): StoreRead<Range> {
   let key = EMPTY_BYTES;
   let rangeEnd = EMPTY_BYTES;
@@ -129,8 +135,9 @@ interface Reads {
 }
 
 /**
- * May be answered with old data if it only reads, and each of its reads may be. One that only compares may not: software transactions end with it to
- * learn whether what they read still holds.
+ * Decodes a transaction. It may be served from stale data if it only reads and all of its reads are serializable. A
+ * transaction that only compares may not, because software transactions finish with one to check that their reads are
+ * still valid.
  */
 export function readTransaction(bytes: Uint8Array): StoreRead<StoreTransaction> {
   const reads: Reads = { hasFresh: false, hasStale: false };
@@ -139,7 +146,8 @@ export function readTransaction(bytes: Uint8Array): StoreRead<StoreTransaction> 
 }
 
 function readParts(bytes: Uint8Array, reads: Reads, depth: number): StoreTransaction {
-  // Each transaction leaves less room to those inside it: what is deeper has too many parts.
+  // Each level of nesting reduces the number of operations allowed inside it, so anything deeper has too many
+  // operations.
   if (depth > KV_TXN_PARTS_MAX) throw new EtcdError('invalidArgument', STORE_ERRORS.tooManyOperations);
   const compares: StoreCompare[] = [];
   const success: StoreOperation[] = [];
@@ -168,14 +176,14 @@ function readOperation(bytes: Uint8Array, reads: Reads, depth: number): StoreOpe
     else if (reader.field === 4) operation = readParts(reader.bytes(), reads, depth + 1);
     else reader.skip();
   }
-  // etcd's answer to an operation that is none.
+  // etcd returns this error for an empty operation.
   if (operation === undefined) throw new EtcdError('invalidArgument', STORE_ERRORS.keyNotFound);
   return operation;
 }
 
 function readCompare(bytes: Uint8Array): StoreCompare {
   let [relation, target, key, rangeEnd] = [0, 0, EMPTY_BYTES, EMPTY_BYTES];
-  /** The last one that came, by its field: etcd compares with 0 if it is not that of the target. */
+  /** The last operand received, and its field number. etcd compares with 0 if that field does not match the target. */
   let [field, number, value, lease] = [0, 0, EMPTY_BYTES, NO_LEASE];
   const reader = new FieldReader(bytes);
   while (reader.next()) {
@@ -200,7 +208,7 @@ function readCompare(bytes: Uint8Array): StoreCompare {
   return { ...subject, target: compared, operand: isMeant ? number : 0 };
 }
 
-/** Below zero means none, as 0 does. */
+/** Reads a non-negative integer. Like 0, a negative value means that the field is not set. */
 function natural(reader: FieldReader): number {
   return Math.max(0, reader.int64());
 }

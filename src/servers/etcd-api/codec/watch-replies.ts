@@ -1,4 +1,4 @@
-/** Encodes events for clients of etcd that watch keys. */
+/** Encodes events for etcd clients that watch keys. */
 import type { KvEvent, Revision } from '../../../model/kv.ts';
 import type { ReplyHeader } from '../reply-header.ts';
 import { writeKeyValue } from './kv-replies.ts';
@@ -8,11 +8,11 @@ const EVENTS = 11;
 const DELETE = 1;
 
 export interface WatchReply {
-  /** Further events of the same revision follow. */
+  /** Whether more events of the same revision follow. */
   readonly isFragment?: boolean;
 }
 
-/** An event as the field of WatchResponse: encoded once for all who watch it. */
+/** Encodes an event as a WatchResponse field. Each event is encoded once for all watchers. */
 export function encodeEvent(out: MessageWriter, { kind, kv, prev }: KvEvent): Uint8Array {
   out.begin();
   const before = out.size;
@@ -23,15 +23,19 @@ export function encodeEvent(out: MessageWriter, { kind, kv, prev }: KvEvent): Ui
   return out.finish();
 }
 
-/** The field of WatchResponse that names the watch. */
+/** Encodes the WatchResponse field that holds the watch ID. */
 export function encodeWatchId(out: MessageWriter, watchId: number): Uint8Array {
   out.begin();
   if (watchId !== 0) out.number(2, watchId);
-  // A copy: it lasts as long as the watch, and would keep the memory that it shares with other messages.
+  // Copy the bytes, because they live as long as the watch and would otherwise retain a buffer that is shared with
+  // other messages.
   return new Uint8Array(out.finish());
 }
 
-/** A WatchResponse with events of {@link encodeEvent}, but for {@link encodeWatchId}. Those without events are written by `encodeMessage`. */
+/**
+ * Encodes a WatchResponse with events from {@link encodeEvent}, omitting the field from {@link encodeWatchId}.
+ * Responses without events are encoded by `encodeMessage`.
+ */
 export function encodeWatchReply(
   out: MessageWriter,
   header: ReplyHeader,

@@ -1,8 +1,10 @@
 /**
- * What the port for clients of etcd answers to HTTP/1.1: etcd's JSON gateway at `/v3/...`, `/version`, `/health` and `/metrics`.
+ * Serves HTTP/1.1 on the etcd client port: etcd's JSON gateway at `/v3/...`, as well as `/version`, `/health` and
+ * `/metrics`.
  *
- * Pages of browsers must not write here, and a browser sends their requests without asking first when the body is plain text, as `curl` may send it. So what
- * matters is `Origin`, which browsers put into each such request and other clients do not.
+ * Web pages must not be able to write here. Browsers skip the CORS preflight for a plain-text body, which `curl` may
+ * also send. The gateway therefore checks the `Origin` header, which browsers add to every such request and other
+ * clients do not.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AccessControl, OPEN_ACCESS } from '../../../api/access/access-control.ts';
@@ -29,23 +31,23 @@ export interface Page {
 
 export interface GatewayOptions extends HttpCallOptions {
   readonly methods: GrpcMethods;
-  /** Of `GET`, by path. */
+  /** The handlers for `GET` requests, by path. */
   readonly pages: ReadonlyMap<string, () => Promise<Page>>;
-  /** Everybody may see all pages unless given. The methods check for themselves. */
+  /** Controls access to the pages, which are public by default. The methods perform their own checks. */
   readonly access?: AccessControl;
 }
 
-/** As in etcd. */
+/** The pages that require no credentials, as in etcd. */
 const OPEN_PAGES: readonly string[] = ['/version', '/health'];
 
 const HEADERS_TIMEOUT_MS = 5_000;
 const REQUEST_TIMEOUT_MS = 10_000;
 const KEEP_ALIVE_MS = 30_000;
 const HEADER_BYTES_MAX = 8_192;
-/** Base64 makes a request a third longer. */
+/** The body limit is higher than the request limit because base64 makes a request a third longer. */
 const BODY_BYTES_MAX: number = 2 * DEFAULT_LIMITS.requestBytes;
 
-/** For the methods that need no credentials: parsing a large body would let anybody stall the node. */
+/** The body limit for methods that require no credentials. Parsing a large body would let anyone stall the node. */
 const OPEN_BODY_BYTES_MAX = 65_536;
 
 const TEXT = 'text/plain; charset=utf-8';
@@ -58,7 +60,7 @@ const FROM_A_PAGE: GrpcStatus = {
   message: 'browser pages may not use this port: the request has an "Origin" header',
 };
 
-/** It need not listen: connections are handed to it. */
+/** Creates the HTTP server. It does not need to listen, because connections are handed to it. */
 export function createGateway(options: GatewayOptions): Server {
   const server = createServer(
     {
@@ -75,7 +77,8 @@ export function createGateway(options: GatewayOptions): Server {
         () => route(options, request, response),
         () => response.destroy(),
       );
-      // A pipelined request waits for the responses before it. Otherwise one connection could hold any number of results in memory.
+      // A pipelined request waits for the responses before it. Otherwise one connection could hold any number of
+      // results in memory.
       if (response.socket === null) response.once('socket', () => setImmediate(start));
       else start();
     },
@@ -85,7 +88,7 @@ export function createGateway(options: GatewayOptions): Server {
 
 function route(options: GatewayOptions, request: IncomingMessage, response: ServerResponse): void {
   if (request.socket.destroyed) return;
-  // The previous response on this connection may have set a timeout, and a watch may be quiet for any time.
+  // The previous response on this connection may have set a timeout, but a watch can be idle indefinitely.
   request.socket.setTimeout(0);
   response.setHeader('X-Content-Type-Options', 'nosniff');
   const path = (request.url ?? '/').replace(/\?.*/s, '');
@@ -118,7 +121,7 @@ function sendPage(
     });
 }
 
-/** Node.js leaves the body out for `HEAD`. */
+/** Sends a page. Node.js omits the body for `HEAD` requests. */
 function send(response: ServerResponse, { status, contentType, body }: Page): void {
   response.writeHead(status, { 'Content-Type': contentType, 'Content-Length': Buffer.byteLength(body) });
   response.end(body);
@@ -163,7 +166,10 @@ async function authenticate(call: HttpCall, access: AccessControl, kind: GrpcMet
   throw new AccessError(refusal, caller);
 }
 
-/** Resolves with undefined if the client is gone, or if the body is too large and has been refused. */
+/**
+ * Reads the request body. Resolves with undefined if the client has disconnected, or if the body is too large and has
+ * been rejected.
+ */
 function readBody(request: IncomingMessage, response: ServerResponse, bytesMax: number): Promise<string | undefined> {
   if (request.destroyed) return Promise.resolve(undefined);
   return new Promise((resolve) => {
@@ -179,7 +185,7 @@ function readBody(request: IncomingMessage, response: ServerResponse, bytesMax: 
   });
 }
 
-/** What is left of the request is not read: the connection is closed. */
+/** Sends an error and closes the connection without reading the rest of the request. */
 function refuse(request: IncomingMessage, response: ServerResponse, status: GrpcStatus): void {
   response.setHeader('Connection', 'close');
   response.once('finish', () => request.destroy());

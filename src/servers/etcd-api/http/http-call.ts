@@ -1,4 +1,4 @@
-/** A request to the JSON gateway as a call of the same method that clients of gRPC use. */
+/** Adapts a JSON gateway request to a call of the same method that gRPC clients use. */
 import type { Peer } from '../../../model/access.ts';
 import { peerOf } from '../../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../../io/tls/tls-identity.ts';
@@ -13,13 +13,15 @@ import { sendError, streamErrorText } from './http-errors.ts';
 import type { ReportFailure } from '../../../model/contained-failures.ts';
 import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
 
-/** What a client of the gateway may send as metadata, besides `authorization`, which holds the token. */
+/**
+ * The prefix of the headers that are passed on as metadata. `authorization`, which holds the token, is also passed on.
+ */
 const METADATA_PREFIX = 'grpc-metadata-';
 
 const UNREAD: GrpcStatus = { code: STATUS.resourceExhausted, message: 'the client is not reading its responses' };
 
 export interface HttpCallOptions {
-  /** Of a secured node. */
+  /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
   readonly reportFailure: ReportFailure;
 }
@@ -37,7 +39,7 @@ export class HttpCall implements GrpcCall {
   readonly #response: ServerResponse;
   readonly #reportFailure: ReportFailure;
   readonly #isStream: boolean;
-  /** Messages of the client that are not delivered, and then its end. */
+  /** The client's messages that have not been delivered yet. `onEnd` is called after the last one. */
   #waiting: Uint8Array[] = [];
   #isPaused = false;
   #isEndTold = false;
@@ -64,7 +66,7 @@ export class HttpCall implements GrpcCall {
     });
   }
 
-  /** All that the client sends. */
+  /** Delivers the client's complete list of messages. */
   deliver(messages: readonly Uint8Array[]): void {
     this.#waiting = [...messages];
     this.#pass();
@@ -104,7 +106,7 @@ export class HttpCall implements GrpcCall {
     if (this.isOver) return;
     this.isOver = true;
     const response = this.#response;
-    // Closes the connection of a client that stops reading, which would keep the rest of the response in memory.
+    // Time out a client that stops reading, because the rest of the response would otherwise stay in memory.
     if (response.writableLength > 0) response.setTimeout(DEFAULT_LIMITS.unreadMs);
     if (status.code === OK.code) {
       if (!response.headersSent) response.writeHead(200, { 'Content-Type': 'application/json' });
@@ -125,7 +127,7 @@ export class HttpCall implements GrpcCall {
     this.onCancel?.();
   }
 
-  /** Runs code of the method. An error in it fails this call only. */
+  /** Runs one of the method's handlers. If it throws, only this call fails. */
   #run(handler: () => void): void {
     try {
       handler();

@@ -1,9 +1,9 @@
-/** Errors of the JSON gateway, in the form of etcd's. */
+/** Formats JSON gateway errors the way etcd does. */
 import { STATUS_CODES, type ServerResponse } from 'node:http';
 import { type GrpcStatus, STATUS } from '../../../io/grpc/status.ts';
 import { jsonText } from './json-codec.ts';
 
-/** HTTP's code for each of gRPC. */
+/** The HTTP status code for each gRPC status code. */
 const CODES: ReadonlyMap<number, number> = new Map<number, number>([
   [STATUS.cancelled, 408],
   [STATUS.invalidArgument, 400],
@@ -29,7 +29,7 @@ export function sendError(response: ServerResponse, { code, message }: GrpcStatu
   response.end(jsonText({ error: message, message, code }));
 }
 
-/** The last line of a stream that has begun. */
+/** Formats an error as the last line of a stream that has already started. */
 export function streamErrorText({ code, message }: GrpcStatus): string {
   const http = statusCodeOf(code);
   return jsonText({ error: { grpc_code: code, http_code: http, message, http_status: STATUS_CODES[http] } });

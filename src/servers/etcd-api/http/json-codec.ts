@@ -1,6 +1,7 @@
 /**
- * Messages as JSON, as etcd's gateway has them: names of the contract, bytes in base64, numbers of 64 bits as texts, and nothing that has its default value.
- * Requests may also have names like `rangeEnd`, and numbers.
+ * Converts messages to and from JSON in the format of etcd's gateway. Fields use their .proto names, bytes are base64,
+ * 64-bit integers are strings, and default values are omitted. Requests may also use camelCase names such as
+ * `rangeEnd`, and JSON numbers.
  */
 import type { Messages } from '../../../gen/etcd-messages.ts';
 import { defaultOf, type Field, fieldsOf, type Given, type MessageName } from '../../../wire/etcd/message-codec.ts';
@@ -10,10 +11,16 @@ import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
-/** Only transactions nest, by two messages for each level. One that is deeper than this has too many operations, as in etcd. */
+/**
+ * Only transactions nest, with two messages per level. As in etcd, a transaction that is nested more deeply has too
+ * many operations.
+ */
 const DEPTH_MAX: number = 2 * (KV_TXN_PARTS_MAX + 1);
 
-/** A message for `encodeMessage`. Fields that are unknown are passed over. Throws an {@link EtcdError}. */
+/**
+ * Converts JSON to a message for `encodeMessage`, ignoring unknown fields. Throws an {@link EtcdError} if it is
+ * invalid.
+ */
 export function messageOfJson<Name extends MessageName>(name: Name, json: unknown): Given<Messages[Name]> {
   return messageOf(fieldsOf(name), name, json, 0) as unknown as Given<Messages[Name]>;
 }
@@ -22,7 +29,7 @@ export function jsonOfMessage<Name extends MessageName>(name: Name, message: Mes
   return jsonOf(fieldsOf(name), message as Values);
 }
 
-/** JSON as Go writes it: safe inside a page. */
+/** Serializes JSON the way Go does, escaping characters that are unsafe in HTML. */
 export function jsonText(json: unknown): string {
   return JSON.stringify(json).replace(
     /[<>&\u2028\u2029]/g,
@@ -88,7 +95,7 @@ function bytesOf(place: string, value: unknown): Uint8Array {
   const at = value.search(/[^A-Za-z0-9+/]/);
   const end = at === -1 ? value.length : at;
   const isPadded = /^={0,2}$/.test(value.slice(end)) && value.length % 4 === 0;
-  // etcd's text, with the place where reading ended.
+  // Use etcd's error message, which includes the offset at which decoding stopped.
   if (!isPadded) {
     const byte = at === -1 || value[at] === '=' ? value.length - (value.length % 4) : at;
     throw new EtcdError('invalidArgument', `illegal base64 data at input byte ${byte}`);
@@ -97,7 +104,7 @@ function bytesOf(place: string, value: unknown): Uint8Array {
 }
 
 function wrong(place: string, expected: string, value: unknown): EtcdError {
-  // JSON.stringify recurses, and a list or an object may be nested to any depth.
+  // Do not stringify lists or objects, because `JSON.stringify` is recursive and they can be nested to any depth.
   const isNested = typeof value === 'object' && value !== null;
   const given = isNested ? (Array.isArray(value) ? 'a list' : 'an object') : jsonText(value);
   const shown = given.length > 60 ? `${given.slice(0, 60)}...` : given;

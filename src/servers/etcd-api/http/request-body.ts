@@ -1,4 +1,4 @@
-/** Turns the body of a request to the JSON gateway into protobuf messages. */
+/** Converts the body of a JSON gateway request to protobuf messages. */
 import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
 import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
 import { encodeMessage } from '../../../wire/etcd/message-codec.ts';
@@ -6,10 +6,15 @@ import { EtcdError } from '../etcd-error.ts';
 import { messageOfJson } from './json-codec.ts';
 
 export const TOO_LARGE_TEXT = 'etcdserver: request is too large';
-/** Requests in the body of one stream. They are decoded in a single turn of the event loop. */
+/**
+ * The maximum number of requests in the body of one stream. They are all decoded in a single turn of the event loop.
+ */
 const MESSAGES_MAX = 10_000;
 
-/** One request, or one per line for a method that takes a stream of them. An empty body is an empty request. Throws an {@link EtcdError}. */
+/**
+ * Parses one request, or one request per line for a client-streaming method. An empty body is an empty request. Throws
+ * an {@link EtcdError} if the body is invalid.
+ */
 export function parseBody(path: keyof Methods, body: string): Uint8Array[] {
   const { request, streams } = METHODS[path];
   const texts = streams.startsWith('client') ? splitMessages(body) : [body];
@@ -19,7 +24,7 @@ export function parseBody(path: keyof Methods, body: string): Uint8Array[] {
   return messages;
 }
 
-/** A single value may also span several lines. */
+/** Splits a body into one message per line, unless it is a single value that spans several lines. */
 function splitMessages(body: string): string[] {
   const lines: string[] = [];
   for (const [match] of body.matchAll(/\S[^\n]*/g)) {

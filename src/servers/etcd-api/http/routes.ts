@@ -1,4 +1,4 @@
-/** The paths of etcd's JSON gateway, and the method behind each. */
+/** Maps the paths of etcd's JSON gateway to their methods. */
 import type { Methods } from '../../../gen/etcd-messages.ts';
 
 const KV = '/etcdserverpb.KV';

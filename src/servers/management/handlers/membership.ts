@@ -1,4 +1,7 @@
-/** AddNode and RemoveNode, of funk.v1 and of managepb: a member becomes a voter, or a node leaves the Raft group, whether gossip knows it or not. */
+/**
+ * Implements AddNode and RemoveNode for both funk.v1 and managepb. AddNode makes a member a voter. RemoveNode removes a
+ * node from the Raft group, whether or not gossip knows it.
+ */
 import type { AddNodeRequest__Output } from '../../../gen/funk/v1/AddNodeRequest.ts';
 import type { AddNodeResponse } from '../../../gen/funk/v1/AddNodeResponse.ts';
 import type { AddNodeRequest__Output as ManagepbRequest } from '../../../gen/managepb/AddNodeRequest.ts';
@@ -13,7 +16,10 @@ import { letIn, shutOut } from './security/shut-out.ts';
 
 const REQUESTS = { AddNode: 'addNode', RemoveNode: 'removeNode' } as const;
 
-/** funk.v1: in any state in which a node leads, since that is when dead nodes must go. */
+/**
+ * Creates the funk.v1 handler. It works in any state as long as there is a leader, because dead nodes have to be
+ * removable while the cluster is degraded.
+ */
 export function changeMembers(method: keyof typeof REQUESTS): UnaryHandler<AddNodeRequest__Output, AddNodeResponse> {
   return (context, call) => {
     const { handle, protos } = context;
@@ -25,7 +31,7 @@ export function changeMembers(method: keyof typeof REQUESTS): UnaryHandler<AddNo
   };
 }
 
-/** managepb: in an Operational cluster only. */
+/** Creates the managepb handler, which works only in an Operational cluster. */
 export function changeManagepbMembers(method: keyof typeof REQUESTS): UnaryHandler<ManagepbRequest, ManagepbResponse> {
   return (context, call) =>
     orRefusal(context, call, () => {
@@ -40,7 +46,10 @@ export function changeManagepbMembers(method: keyof typeof REQUESTS): UnaryHandl
     });
 }
 
-/** While its certificate is refused, a node can neither join nor hand over its shards. */
+/**
+ * Accepts the node's certificate before adding it, and revokes it only after removing it, because a node with a
+ * rejected certificate can neither join nor hand over its shards.
+ */
 async function change(
   method: keyof typeof REQUESTS,
   context: HandlerContext,

@@ -1,4 +1,4 @@
-/** Which members a leader probes. */
+/** Tests which members a leader probes. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { LivenessWatch } from '../../../../src/core/cluster/health/liveness-watch.ts';
@@ -10,7 +10,7 @@ function peer(node: string, host: string, isAlive = true): object {
   return { node, member: `${node}@0000000000000000`, kind: 'voter', clusterId: 'c', liveness, isAlive };
 }
 
-/** The first letters of the peers that are probed. Those later in the list appeared later. */
+/** Returns the first characters of the IDs of the probed peers. `present` lists the peers in order of appearance. */
 function asked(present: readonly object[]): string[] {
   const configuration = { voters: ['self', ...present.map((each) => (each as { member: string }).member)] };
   const ownMember = { self: 'self', replica: { configuration, isLeader: true, clusterId: 'c' } };
@@ -26,12 +26,12 @@ describe('a leader', () => {
     assert.deepEqual(asked([peer('n1', '10.0.0.1'), peer('n2', '10.0.0.2', false)]), ['n1', 'n2']);
   });
 
-  it('does not probe a dead node whose address another one has now', () => {
+  it('does not probe a dead node whose address another node has taken', () => {
     assert.deepEqual(asked([peer('n1', '10.0.0.1', false), peer('n2', '10.0.0.1')]), ['n2']);
     assert.deepEqual(asked([peer('n2', '10.0.0.1'), peer('n1', '10.0.0.1', false)]), ['n2']);
   });
 
-  it('nor one that gossip still calls alive: the node that appeared there last has the address', () => {
+  it('probes only the newer of two nodes with the same address, even if gossip still considers both alive', () => {
     assert.deepEqual(asked([peer('n1', '10.0.0.1'), peer('n2', '10.0.0.1')]), ['n2']);
   });
 });

@@ -1,4 +1,4 @@
-/** The state and role that a node reports, and what it waits for. */
+/** Tests the state and role that a node reports, and what it is waiting for. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
@@ -13,7 +13,7 @@ const SELF = 'a@0000000000000000' as MemberId;
 const OTHER = 'b@0000000000000000' as MemberId;
 const OURS = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;
 
-/** A healthy follower, but for these changes. */
+/** Describes a healthy follower with the given overrides. */
 function nodeState(changes: Partial<NodeStateInput> = {}): NodeStateInput {
   return {
     now: 10_000,
@@ -54,7 +54,7 @@ function nodeState(changes: Partial<NodeStateInput> = {}): NodeStateInput {
   };
 }
 
-describe('the state of a node', () => {
+describe('the node state', () => {
   const states: readonly [Partial<NodeStateInput>, string][] = [
     [{}, 'Operational'],
     [{ isStarted: false }, 'Starting'],
@@ -76,7 +76,7 @@ describe('the state of a node', () => {
   for (const [changes, state] of states)
     it(`is ${state} with ${JSON.stringify(changes)}`, () => assert.equal(stateOf(nodeState(changes)), state));
 
-  it('comes with a role: leader, follower, non-voter, non-member, unknown', () => {
+  it('is accompanied by a role: leader, follower, non-voter, non-member or unknown', () => {
     assert.equal(roleOf(nodeState({ isLeader: true })), 'Leader');
     assert.equal(roleOf(nodeState()), 'Follower');
     assert.equal(roleOf(nodeState({ isInGroup: false })), 'NonVoter');
@@ -86,13 +86,13 @@ describe('the state of a node', () => {
   });
 });
 
-describe('what a node waits for', () => {
-  it('is nothing while a leader is known, and nothing until an election may be over', () => {
+describe('the waiting status', () => {
+  it('is empty while a leader is known or an election may still be in progress', () => {
     assert.equal(waitingOf(nodeState()), undefined);
     assert.equal(waitingOf(nodeState({ leader: undefined, leaderLostAt: 9_500 })), undefined);
   });
 
-  it('is the missing voters, by name, and how many are needed', () => {
+  it('names the missing voters and how many are needed', () => {
     const waiting = waitingOf(nodeState({ leader: undefined, aliveOthers: () => [] }));
     assert.equal(waiting?.reason, 'quorum');
     assert.deepEqual(waiting?.nodes, ['b']);
@@ -102,7 +102,7 @@ describe('what a node waits for', () => {
     );
   });
 
-  it('names the voters of which some must start, and how many losses are too many', () => {
+  it('lists the voters to choose from, and how many permanent losses require recovery', () => {
     const adviceOf = (voters: string, alive: string): string | undefined => {
       const members = (names: string): MemberId[] => [...names].map((name) => `${name}@0000000000000000` as MemberId);
       const others = members(alive).map((member) => ({ node: member[0] as NodeId, member, clusterId: OURS }));
@@ -122,12 +122,12 @@ describe('what a node waits for', () => {
     assert.match(adviceOf('abc', 'b') ?? '', /^2 of 3 voters are alive, but no leader has been elected/);
   });
 
-  it('is a voter that gossip suspects, long before it is known to have failed', () => {
+  it('names a voter that gossip suspects, long before it is declared failed', () => {
     const waiting = waitingOf(nodeState({ leader: undefined, answers: () => false }));
     assert.deepEqual([waiting?.reason, waiting?.nodes], ['quorum', ['b']]);
   });
 
-  it('may be a new address of the others, when the node sees none and does not search by mDNS', () => {
+  it('suggests that the other nodes may have moved if none is visible and mDNS is off', () => {
     const lost = { leader: undefined, mayCreate: false } as const;
     const waiting = waitingOf(nodeState({ ...lost, aliveOthers: () => [] }));
     assert.match(
@@ -138,7 +138,7 @@ describe('what a node waits for', () => {
     assert.match(waitingOf(nodeState({ ...lost, aliveOthers: () => one }))?.advice ?? '', /recover --help$/);
   });
 
-  it('is another version, when a voter has refused the log to this one', () => {
+  it('names the required version if a voter has refused to send the log', () => {
     const waiting = waitingOf(nodeState({ leader: undefined, lackingVersion: '0.9.0' }));
     assert.match(
       waiting?.advice ?? '',
@@ -146,7 +146,7 @@ describe('what a node waits for', () => {
     );
   });
 
-  it('is shards, when the leader has given it none for a while', () => {
+  it('reports missing shards if the leader has not assigned any for a while', () => {
     const leftOut = { isInMap: false, leader: 'b' as NodeId };
     const waiting = waitingOf(nodeState({ ...leftOut, now: 10_000, stateSince: 4_000 }));
     assert.deepEqual([waiting?.reason, waiting?.nodes], ['shards', ['b']]);
@@ -163,7 +163,7 @@ describe('what a node waits for', () => {
     assert.equal(waitingOf(nodeState({ ...leftOut, ownsShards: false, now: 10_000, stateSince: 0 })), undefined);
   });
 
-  it('is an election when all voters are there', () => {
+  it('reports a pending election if all voters are alive', () => {
     const waiting = waitingOf(nodeState({ leader: undefined }));
     assert.equal(waiting?.reason, 'leader');
     assert.match(
@@ -177,7 +177,7 @@ describe('what a node waits for', () => {
     );
   });
 
-  it('is members while no node has a cluster', () => {
+  it('reports missing members while no node has a cluster', () => {
     const waiting = waitingOf(nodeState({ clusterId: undefined, leader: undefined, expect: 3 }));
     assert.equal(waiting?.reason, 'members');
     assert.deepEqual(waiting?.nodes, [], 'those that are here are not waited for');
@@ -185,13 +185,13 @@ describe('what a node waits for', () => {
     assert.equal(waitingOf(nodeState({ clusterId: undefined, now: 1_000 })), undefined);
   });
 
-  it('is the founders that are missing, by their names', () => {
+  it('names the missing founders', () => {
     const founders = ['a', 'c', 'd'] as NodeId[];
     const waiting = waitingOf(nodeState({ clusterId: undefined, leader: undefined, founders }));
     assert.match(waiting?.advice ?? '', /^2 of the 3 nodes of --initial-cluster .* missing: c, d; start them/);
   });
 
-  it('is not a start of the missing voters when an address refuses to gossip: a node runs there', () => {
+  it('does not advise starting a voter whose address refuses gossip, because a node is running there', () => {
     const refusals = (): string[] => ['10.0.0.2:7946: the gossip keys differ'];
     const waiting = waitingOf(nodeState({ leader: undefined, aliveOthers: () => [], refusals }));
     assert.deepEqual(waiting?.nodes, ['b']);
@@ -199,26 +199,26 @@ describe('what a node waits for', () => {
     assert.match(waiting?.advice ?? '', /^one more voter is needed, .*; 10\.0\.0\.2:7946: the gossip keys differ$/);
   });
 
-  it('is gossip that refuses the node, when Raft alone reaches it', () => {
+  it('reports refused gossip if only Raft reaches the node', () => {
     const refusals = (): string[] => ['10.0.0.2:7946: the gossip keys differ'];
     const waiting = waitingOf(nodeState({ isInMap: false, aliveOthers: () => [], refusals }));
     assert.equal(waiting?.advice, 'no other node is gossiping with this one; 10.0.0.2:7946: the gossip keys differ');
     assert.notEqual(waitingOf(nodeState({ isInMap: false, refusals }))?.reason, 'members');
   });
 
-  it('sends the operator of a new node, which does not know the voters, to one of them', () => {
+  it('refers the operator to a voter if a new node does not know the voters yet', () => {
     const waiting = waitingOf(nodeState({ leader: undefined, isInGroup: false, configuration: EMPTY_CONFIGURATION }));
     assert.equal(waiting?.reason, 'leader');
     assert.match(waiting?.advice ?? '', /funkctl status on one of its voters to see what is missing$/);
   });
 });
 
-describe('the tracker of the state', () => {
+describe('the state tracker', () => {
   function told(effects: readonly ClusterEffect[]): NodeEvent[] {
     return effects.flatMap((effect) => (effect.kind === 'notify' ? [effect.event] : []));
   }
 
-  it('reports each change once, with the value before', () => {
+  it('reports each change once, with the previous value', () => {
     const tracker = new NodeStateTracker(0);
     const effects: ClusterEffect[] = [];
     tracker.onLeader({ leader: 'b' as NodeId, term: 2 as Term }, 10_000, effects);
@@ -232,7 +232,7 @@ describe('the tracker of the state', () => {
     );
   });
 
-  it('reports no lost leader when the node enters the Raft group and its log is still empty, nor while it stops', () => {
+  it('does not report a lost leader while joining the Raft group with an empty log, or while stopping', () => {
     const tracker = new NodeStateTracker(0);
     const effects: ClusterEffect[] = [];
     const known = { leader: 'b' as NodeId, term: 2 as Term };
@@ -246,7 +246,7 @@ describe('the tracker of the state', () => {
     assert.equal(told(effects).length, 1);
   });
 
-  it('takes a node for lost when no leader was known for a second', () => {
+  it('considers a node lost after one second without a known leader', () => {
     const tracker = new NodeStateTracker(0);
     const nobody = { leader: undefined, term: 1 as Term };
     tracker.onLeader(nobody, 999, []);

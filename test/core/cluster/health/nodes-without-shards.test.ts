@@ -1,4 +1,7 @@
-/** Nodes that are to own nothing are ready without shards, on the simulated network of test/sim. Nodes that are held back learn for how long. */
+/**
+ * Tests, on the simulated network of test/sim, that nodes that should own no shards become ready without them, and that
+ * nodes whose shards are withheld learn for how long.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeStateInput } from '../../../../src/core/cluster/health/node-state.ts';
@@ -25,8 +28,8 @@ function shardsOf(simulation: Simulation, { nodeId }: Machine): number {
   return map?.ownerOf.filter((owner) => map.owners[owner]?.node === nodeId).length ?? 0;
 }
 
-describe('a node that is to own nothing', () => {
-  it('is Operational when operators exclude it', () => {
+describe('a node that should own no shards', () => {
+  it('is Operational if an operator has excluded it', () => {
     const simulation = clusterOf(48);
     const excluded = simulation.machines.find((machine) => machine !== simulation.leader()) as Machine;
     const change = { exclude: [excluded.nodeId] };
@@ -61,7 +64,7 @@ describe('a node that failed repeatedly', () => {
     stateSince: 10_000,
   } as unknown as NodeStateInput;
 
-  it('asks its leader for how long it gets no shards', () => {
+  it('asks its leader how long its shards will be withheld', () => {
     const leader = new ShardHolds(fakeContext({}));
     leader.onHeld('b' as NodeId, { deaths: 3, until: 70_000 }, 60_000);
     const answer = leader.answerTo(HELD, 62_500) as Extract<PeerResponse, { kind: 'shardHold' }>;

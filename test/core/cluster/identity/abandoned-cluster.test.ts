@@ -1,6 +1,6 @@
 /**
- * A cluster that its only voter has abandoned: learners may hold an entry that makes them voters and was never on that voter's own disk. They leave
- * the cluster when the voter tells them, also after restarts.
+ * Tests a cluster that its only voter has abandoned. Its learners may hold an entry that promotes them to voters but
+ * never reached that voter's own disk. They leave the cluster when the voter notifies them, even after restarts.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -26,7 +26,10 @@ function cutApart(simulation: Simulation, one: readonly Machine[], other: readon
     }
 }
 
-/** Two clusters created apart. The learners of the second get an entry that its only voter has not written to disk yet. */
+/**
+ * Creates two separate clusters. In one of them, the learners receive an entry that the only voter has not yet written
+ * to disk.
+ */
 function leftOver(seed: number): { simulation: Simulation; creator: Machine; learners: readonly Machine[] } {
   const simulation = new Simulation(quietOptions(seed, { votersWanted: 3 }), new Trace());
   const all = Array.from({ length: 6 }, () => simulation.addMachine('voter'));
@@ -37,7 +40,7 @@ function leftOver(seed: number): { simulation: Simulation; creator: Machine; lea
   mustBecome(simulation, 'creation', () => (ours.some(isCreator) ? undefined : 'nobody leads'), 10_000);
   const creator = ours.find(isCreator) as Machine;
   const learners = ours.filter((machine) => machine !== creator);
-  // From here on its disk writes nothing: the next entry makes the learners voters.
+  // Stall its disk from here on. The next entry promotes the learners to voters.
   const hasLearners = (): boolean => configurationOf(creator.directory.durable)?.learners.length === 2;
   assert.ok(simulation.runUntil(hasLearners, 20_000, 1) !== undefined, 'both are learners');
   creator.slowness = 60_000;
@@ -46,7 +49,7 @@ function leftOver(seed: number): { simulation: Simulation; creator: Machine; lea
   simulation.crash(creator, 'poweredOff');
   creator.slowness = 0;
   assert.equal(votersOf(creator.directory.durable).length, 1, 'what the creator has told is not on its own disk');
-  // It comes back beside the other cluster.
+  // The creator restarts on the other cluster's side of the partition.
   simulation.network.heal();
   cutApart(simulation, learners, [creator, ...theirs]);
   simulation.start(creator);
@@ -65,12 +68,12 @@ const SEEDS: readonly number[] = [1, 2, 3];
 
 describe('learners of an abandoned cluster', () => {
   for (const seed of SEEDS)
-    it(`leave it when its only voter says that it abandoned the cluster (seed ${seed})`, () => {
+    it(`leave it when its only voter reports that it has abandoned the cluster (seed ${seed})`, () => {
       const { simulation } = leftOver(seed);
       becomeOne(simulation);
     });
 
-  it('leave it also when that voter, and all others, were restarted meanwhile', () => {
+  it('leave it even if that voter and all learners have restarted in the meantime', () => {
     const { simulation, creator, learners } = leftOver(1);
     for (const machine of [creator, ...learners]) {
       simulation.crash(machine, 'killed');
@@ -79,7 +82,7 @@ describe('learners of an abandoned cluster', () => {
     becomeOne(simulation);
   });
 
-  it('stay when that voter has only lost its disk: others may have its entries', () => {
+  it('stay if that voter has merely lost its disk, because other nodes may have its entries', () => {
     const { simulation, creator, learners } = leftOver(1);
     simulation.crash(creator, 'killed');
     creator.directory.wipe();
@@ -91,7 +94,7 @@ describe('learners of an abandoned cluster', () => {
 });
 
 describe('a data directory', () => {
-  it('remembers the clusters that its earlier members abandoned, and none of its present member', async () => {
+  it('remembers the clusters that its previous members abandoned, but not those of its current member', async () => {
     const folder = tempDir('data');
     const path = join(folder, 'data');
     const first = await openDataDirectory(path, { nodeId: 'a' as NodeId });
@@ -106,10 +109,10 @@ describe('a data directory', () => {
     await third.release();
   });
 
-  it('forgets an abandoned cluster when a crash has undone the reset: its member is still there', async () => {
+  it('forgets an abandoned cluster if a crash undid the reset and the member still exists', async () => {
     const folder = tempDir('data');
     const path = join(folder, 'data');
-    // All data ids are equal here: the member that comes back is the one whose data was being reset.
+    // All data IDs are equal here, so the member after the reset is the same as the one before it.
     const options = { nodeId: 'a' as NodeId, randomBytes: (count: number) => new Uint8Array(count) };
     const first = await openDataDirectory(path, options);
     const second = await first.startOver(undefined, { clusterId: CLUSTER, member: first.memberId });

@@ -1,4 +1,4 @@
-/** Which node creates a cluster, and when: raft.md 9.5. */
+/** Tests which node creates a cluster, and when. See raft.md 9.5. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
@@ -16,13 +16,13 @@ function nodes(...names: string[]): NodeId[] {
 }
 
 describe('a new cluster', () => {
-  it('is created at once with --bootstrap', () => {
+  it('is created immediately with --bootstrap', () => {
     const creation = new ClusterCreation({ ...NEVER, isBootstrap: true });
     const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), isSearchAnswered: false };
     assert.equal(creation.evaluate(facts, 0), true);
   });
 
-  it('is created by the smallest id, after the search has ended and the set of nodes is stable', () => {
+  it('is created by the node with the smallest ID once discovery has finished and the set of nodes is stable', () => {
     const first = new ClusterCreation(ZEROCONF);
     const second = new ClusterCreation(ZEROCONF);
     const undecided = nodes('b', 'a');
@@ -33,7 +33,7 @@ describe('a new cluster', () => {
     assert.equal(second.evaluate({ self: 'b' as NodeId, undecided, isSearchAnswered: true }, 1_000), false);
   });
 
-  it('waits again when another node appears', () => {
+  it('is delayed again when another node appears', () => {
     const creation = new ClusterCreation(ZEROCONF);
     const self = 'a' as NodeId;
     creation.evaluate({ self, undecided: nodes('a'), isSearchAnswered: true }, 0);
@@ -42,7 +42,7 @@ describe('a new cluster', () => {
     assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b'), isSearchAnswered: true }, 900), true);
   });
 
-  it('is created by the next id when the first has not done so for three seconds', () => {
+  it('is created by the node with the next ID if the first has not done so within three seconds', () => {
     const creation = new ClusterCreation(ZEROCONF);
     const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), isSearchAnswered: true };
     assert.equal(creation.evaluate(facts, 0), false);
@@ -50,14 +50,14 @@ describe('a new cluster', () => {
     assert.equal(creation.evaluate(facts, 3_500), true);
   });
 
-  it('waits for as many nodes as --bootstrap-expect says, and for no search', () => {
+  it('waits for the number of nodes in --bootstrap-expect, but not for discovery', () => {
     const creation = new ClusterCreation({ ...NEVER, expect: 3 });
     const self = 'a' as NodeId;
     assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b'), isSearchAnswered: false }, 60_000), false);
     assert.equal(creation.evaluate({ self, undecided: nodes('a', 'b', 'c'), isSearchAnswered: false }, 60_001), true);
   });
 
-  it('is left to the first of those that were told how many begin, though it takes long', () => {
+  it('gives the first node more time to create it with --bootstrap-expect', () => {
     const creation = new ClusterCreation({ ...NEVER, expect: 2 });
     const facts = { self: 'b' as NodeId, undecided: nodes('a', 'b'), isSearchAnswered: false };
     assert.equal(creation.evaluate(facts, 0), false);
@@ -65,7 +65,7 @@ describe('a new cluster', () => {
     assert.equal(creation.evaluate(facts, 10_000), true);
   });
 
-  it('is created by more than half of the founders, and at once by the smallest id when all are there', () => {
+  it('requires a majority of the founders, and is created immediately by the smallest ID if all are present', () => {
     const mode = { ...NEVER, founders: nodes('a', 'b', 'c') };
     const creation = new ClusterCreation(mode);
     const facts = (...undecided: string[]): CreationInput => ({

@@ -1,4 +1,7 @@
-/** Which cluster a node creates or joins, and what happens when two clusters of one name meet: raft.md 9.5; recovery.md, Two clusters with the same name. */
+/**
+ * Tests which cluster a node creates or joins, and what happens when two clusters with the same name meet. See
+ * raft.md 9.5 and "Two clusters with the same name" in recovery.md.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ClusterIdentity, type ClusterIdentityStep } from '../../../../src/core/cluster/identity/cluster-identity.ts';
@@ -37,18 +40,18 @@ function peer(name: string, clusterId: ClusterId | undefined, dataId = '0'): Pee
   };
 }
 
-/** What one node knows, and the decisions that follow. */
+/** A test harness that holds one node's knowledge and evaluates the resulting decisions. */
 class Bench {
   readonly clusterIdentity: ClusterIdentity;
   peers: readonly Peer[] = [];
   voters: readonly MemberId[] = [];
   isUntouched = true;
-  /** The length of the log, and how much of it is applied. */
+  /** The last index of the log and the last applied index. */
   lastIndex = 9;
   appliedIndex = 9;
   votersOutgoing: readonly MemberId[] = [];
   now = 0;
-  /** What the node that is asked answers, at once. */
+  /** Simulates an immediate response from the queried node. */
   onAsk: ((member: MemberId) => void) | undefined;
 
   constructor(
@@ -96,7 +99,7 @@ class Bench {
     };
   }
 
-  /** Looks for so long, and returns what was concluded. */
+  /** Evaluates repeatedly for `forMs`, and returns the resulting steps. */
   look(forMs = 0): ClusterIdentityStep[] {
     const steps: ClusterIdentityStep[] = [];
     for (const end = this.now + forMs; this.now <= end; this.now += 50) {
@@ -112,19 +115,19 @@ class Bench {
 }
 
 describe('a node without a cluster', () => {
-  it('creates one when no other node has one and its id is the smallest', () => {
+  it('creates one if no other node has one and its ID is the smallest', () => {
     const bench = new Bench();
     bench.peers = [peer('n', undefined)];
     assert.deepEqual(bench.look(1_000)[0], { kind: 'create' });
   });
 
-  it('follows a cluster that gossip tells of', () => {
+  it('follows a cluster that is advertised in gossip', () => {
     const bench = new Bench();
     bench.peers = [peer('a', undefined), peer('n', LARGER)];
     assert.deepEqual(bench.look(), [{ kind: 'follow', clusterId: LARGER }]);
   });
 
-  it('follows the cluster with most nodes, of equals the smallest id', () => {
+  it('follows the cluster with the most nodes, breaking ties by the smallest ID', () => {
     const most = new Bench();
     most.peers = [peer('a', SMALLER), peer('b', LARGER), peer('c', LARGER)];
     assert.deepEqual(most.look(), [{ kind: 'follow', clusterId: LARGER }]);
@@ -133,7 +136,7 @@ describe('a node without a cluster', () => {
     assert.deepEqual(equal.look(), [{ kind: 'follow', clusterId: SMALLER }]);
   });
 
-  it('creates none as a non-voter, and none with --join alone', () => {
+  it('does not create one as a non-voter or with --join alone', () => {
     assert.deepEqual(new Bench(ZEROCONF, 'non-voter').look(20_000), []);
     assert.deepEqual(new Bench(NEVER).look(20_000), []);
   });
@@ -148,24 +151,24 @@ describe('a node without a cluster', () => {
     assert.deepEqual(told.look()[0], { kind: 'create' });
   });
 
-  it('follows another cluster when the one of before the restart is not found', () => {
+  it('follows another cluster if it cannot find the one that it followed before a restart', () => {
     const bench = new Bench(ZEROCONF, 'voter', { followed: OURS });
     bench.peers = [peer('a', LARGER)];
     assert.deepEqual(bench.look()[0], { kind: 'follow', clusterId: LARGER });
   });
 
-  it('creates one when it has abandoned the one that it followed', () => {
+  it('creates one if it has abandoned the cluster that it followed', () => {
     const past = { followed: OURS, abandoned: [{ clusterId: OURS, member: SELF }] };
     assert.ok(new Bench(ZEROCONF, 'voter', past).look(2_000).some(({ kind }) => kind === 'create'));
   });
 
-  it('does not go back to a cluster that it abandoned before a restart', () => {
+  it('does not rejoin a cluster that it abandoned before a restart', () => {
     const bench = new Bench(ZEROCONF, 'voter', { abandoned: [{ clusterId: OURS, member: SELF }] });
     bench.peers = [peer('a', OURS), peer('b', OURS), peer('c', LARGER)];
     assert.deepEqual(bench.look()[0], { kind: 'follow', clusterId: LARGER });
   });
 
-  it('does not go back to the cluster that it abandoned', () => {
+  it('does not rejoin the cluster that it has just abandoned', () => {
     const bench = new Bench();
     bench.clusterIdentity.bind(OURS);
     bench.clusterIdentity.onReset();
@@ -176,7 +179,7 @@ describe('a node without a cluster', () => {
   });
 });
 
-describe('a node that follows a cluster and is not bound to it', () => {
+describe('a node that follows a cluster without being bound to it', () => {
   function following(): Bench {
     const bench = new Bench();
     bench.clusterIdentity.follow(OURS);
@@ -189,20 +192,20 @@ describe('a node that follows a cluster and is not bound to it', () => {
     assert.deepEqual(bench.look(5_000), []);
   });
 
-  it('forgets it when only non-voters are left, and others have another cluster', () => {
+  it('forgets it if only non-voters remain and other nodes have a different cluster', () => {
     const bench = new Bench(ZEROCONF, 'non-voter');
     bench.clusterIdentity.follow(OURS);
     bench.peers = [{ ...peer('a', OURS), kind: 'non-voter' }, peer('n', SMALLER)];
     assert.equal(bench.look(2_000)[0]?.kind, 'forget');
   });
 
-  it('forgets it when all others have another cluster', () => {
+  it('forgets it if all other nodes have a different cluster', () => {
     const bench = following();
     bench.peers = [peer('b', LARGER)];
     assert.deepEqual(bench.look()[0], { kind: 'forget' });
   });
 
-  it('forgets it when every voter has moved to another cluster, whichever nodes still follow', () => {
+  it('forgets it if every voter has moved to another cluster, even if other nodes still follow it', () => {
     const bench = following();
     bench.voters = [peer('a', OURS).member];
     bench.peers = [peer('a', LARGER, '1'), peer('n', OURS)];
@@ -216,7 +219,7 @@ describe('a node that follows a cluster and is not bound to it', () => {
   });
 });
 
-describe('two clusters of one name that meet', () => {
+describe('when two clusters with the same name meet', () => {
   function bound(voters: readonly MemberId[] = [SELF]): Bench {
     const bench = new Bench();
     bench.clusterIdentity.bind(OURS);
@@ -224,7 +227,7 @@ describe('two clusters of one name that meet', () => {
     return bench;
   }
 
-  /** This cluster meets one of an older version, which answers with a description. */
+  /** Sets up an encounter with a cluster of an older version, which responds with a description. */
   function described(theirs: ClusterId, voters: number, isEmpty = true): Bench {
     const bench = bound();
     bench.peers = [peer('n', theirs)];
@@ -232,7 +235,7 @@ describe('two clusters of one name that meet', () => {
     return bench;
   }
 
-  /** This cluster meets one with that claim. */
+  /** Sets up an encounter with a cluster that makes the given claim. */
   function claimed(claim: Partial<ClusterClaim>): Bench {
     const bench = bound();
     const theirs: ClusterClaim = {
@@ -256,21 +259,21 @@ describe('two clusters of one name that meet', () => {
   const kindsOf = (steps: readonly ClusterIdentityStep[]): string[] =>
     steps.map(({ kind }) => kind).filter((kind) => kind !== 'ask');
 
-  it('of two single voters without keys the one with the larger id abandons its cluster, when the other has an older version', () => {
+  it('a single voter without keys abandons its cluster for one of an older version only if its ID is larger', () => {
     const bench = described(SMALLER, 1);
     assert.deepEqual(kindsOf(bench.look(900)), [], 'a second cluster is watched for a second first');
     assert.deepEqual(bench.look(200).at(-1), { kind: 'abandon', into: SMALLER });
     assert.deepEqual(kindsOf(described(LARGER, 1).look(4_000)), []);
   });
 
-  it('a single voter that holds keys stops for a cluster of several, and keeps them', () => {
+  it('a single voter with keys yields to a cluster with several voters, and keeps its keys', () => {
     const bench = described(SMALLER, 3);
     bench.isUntouched = false;
     assert.equal(kindsOf(bench.look(2_000))[0], 'yield');
     assert.equal(bench.clusterIdentity.conflict?.goesOn, 'theirs');
   });
 
-  it('a single voter that has not applied all of its log may hold keys, and abandons its cluster when it knows that there are none', () => {
+  it('a single voter abandons its cluster only after applying its whole log and finding no keys', () => {
     const bench = described(SMALLER, 1);
     bench.appliedIndex = 2;
     assert.ok(!kindsOf(bench.look(4_000)).includes('abandon'));
@@ -278,11 +281,11 @@ describe('two clusters of one name that meet', () => {
     assert.ok(kindsOf(bench.look(1_000)).includes('abandon'));
   });
 
-  it('a single voter without keys joins a cluster of several voters, whatever the ids', () => {
+  it('a single voter without keys joins a cluster with several voters, regardless of the IDs', () => {
     assert.deepEqual(described(LARGER, 3).look(1_100).at(-1), { kind: 'abandon', into: LARGER });
   });
 
-  it('of two that hold keys one stops, and reports it every minute', () => {
+  it('one of two clusters with keys stops, and reports the conflict every minute', () => {
     const bench = claimed({});
     const steps = bench.look(70_000);
     assert.deepEqual(kindsOf(steps), ['yield', 'conflict', 'conflict']);
@@ -290,7 +293,7 @@ describe('two clusters of one name that meet', () => {
     assert.deepEqual(yielded?.yielded, { ours: OURS, to: SMALLER, node: 'n', gossip: undefined });
   });
 
-  it('the other goes on, and reports that the first has stopped', () => {
+  it('the winning cluster continues, and reports that the other has stopped', () => {
     const bench = claimed({ highestEpoch: 4 });
     assert.deepEqual(kindsOf(bench.look(4_000)), []);
     bench.onAsk = undefined;
@@ -300,14 +303,14 @@ describe('two clusters of one name that meet', () => {
     assert.equal(bench.clusterIdentity.conflict?.goesOn, 'ours');
   });
 
-  it('no cluster stops for one without a leader, and each stops at once for the one that replaces it', () => {
+  it('a cluster never yields to one without a leader, and yields immediately to its replacement', () => {
     assert.ok(!kindsOf(claimed({ isLed: false, voters: 5 }).look(30_000)).includes('yield'));
     const bench = claimed({ replaces: [OURS] });
     bench.voters = [SELF, peer('a', OURS).member, peer('b', OURS).member];
     assert.equal(kindsOf(bench.look(200))[0], 'yield');
   });
 
-  it('a cluster that has stopped stays so when the other one is unreachable, smaller or without a leader', () => {
+  it('a stopped cluster stays stopped if the other becomes unreachable, smaller or leaderless', () => {
     const bench = claimed({ voters: 3 });
     assert.ok(kindsOf(bench.look(2_000)).includes('yield'));
     bench.onAsk = undefined;
@@ -320,7 +323,7 @@ describe('two clusters of one name that meet', () => {
     assert.equal(bench.clusterIdentity.conflict?.goesOn, 'theirs');
   });
 
-  it('stops when another node of its cluster has, and goes on when both clusters had stopped for each other', () => {
+  it('a node stops if another node of its cluster has, and resumes if both clusters yielded to each other', () => {
     const bench = bound([SELF, peer('a', OURS).member, peer('b', OURS).member]);
     bench.peers = [{ ...peer('a', OURS), yieldsTo: LARGER }];
     assert.deepEqual(kindsOf(bench.look(200)), ['yield']);
@@ -332,7 +335,7 @@ describe('two clusters of one name that meet', () => {
     assert.deepEqual(kindsOf(bench.look(500)), ['resume']);
   });
 
-  it('a cluster that had stopped before a restart of this node does not serve after it', () => {
+  it('a node whose cluster had stopped does not serve after a restart', () => {
     const yielded = { ours: OURS, to: SMALLER, node: 'n' as NodeId, gossip: undefined };
     const bench = new Bench(ZEROCONF, 'voter', { yielded });
     bench.clusterIdentity.bind(OURS);
@@ -342,7 +345,7 @@ describe('two clusters of one name that meet', () => {
     assert.deepEqual(other.look(), [], 'its data belongs to another cluster now');
   });
 
-  it('a learner leaves when the only voter of its cluster is a member of the other one', () => {
+  it('a learner leaves if the only voter of its cluster has joined the other cluster', () => {
     const voter = peer('a', OURS).member;
     const bench = bound([voter]);
     bench.peers = [peer('a', SMALLER, '1')];
@@ -351,7 +354,7 @@ describe('two clusters of one name that meet', () => {
     assert.deepEqual(last, { kind: 'abandon', into: SMALLER });
   });
 
-  it('a learner that never had an entry leaves, whether or not any node knows its cluster', () => {
+  it('a learner that never received an entry leaves, whether or not any node knows its cluster', () => {
     const bench = bound([]);
     bench.lastIndex = 0;
     bench.appliedIndex = 0;
@@ -364,7 +367,7 @@ describe('two clusters of one name that meet', () => {
     const former = peer('a', OURS).member;
     const later = peer('a', SMALLER, '1').member;
 
-    /** Its log ends with a change that makes it a voter, which the only voter never committed. */
+    /** The learner's log ends with a change that promotes it to voter, which the only voter never committed. */
     function leftOver(): Bench {
       const bench = bound([former, SELF]);
       bench.votersOutgoing = [former];
@@ -372,21 +375,21 @@ describe('two clusters of one name that meet', () => {
       return bench;
     }
 
-    it('asks the former voter, and waits', () => {
+    it('queries the former voter and waits', () => {
       const steps = leftOver().look(30_000);
       assert.ok(steps.some((step) => step.kind === 'askFormer' && step.member === later));
       assert.ok(steps.some(({ kind }) => kind === 'conflict'));
       assert.ok(!steps.some(({ kind }) => kind === 'abandon'), 'a lost disk looks the same, and its cluster may live');
     });
 
-    it('leaves when that voter says that it abandoned the cluster', () => {
+    it('leaves when that voter confirms that it abandoned the cluster', () => {
       const bench = leftOver();
       bench.look(2_000);
       bench.clusterIdentity.onAbandoned(later, { clusterId: OURS, member: former }, bench.now);
       assert.deepEqual(bench.look()[0], { kind: 'abandon', into: SMALLER });
     });
 
-    it('believes no other node, and nothing about another cluster or member', () => {
+    it('ignores confirmations from other nodes, or about another cluster or member', () => {
       const bench = leftOver();
       bench.look(2_000);
       const { clusterIdentity } = bench;
@@ -397,14 +400,14 @@ describe('two clusters of one name that meet', () => {
       assert.ok(!bench.look(5_000).some(({ kind }) => kind === 'abandon'));
     });
 
-    it('is not abandoned by the only voter of a joint configuration', () => {
+    it('is not left behind by the only voter of a joint configuration', () => {
       const bench = bound([SELF]);
       bench.votersOutgoing = [SELF, peer('b', OURS).member];
       bench.peers = [peer('n', SMALLER)];
       assert.ok(!bench.look(5_000).some(({ kind }) => kind === 'abandon'));
     });
 
-    it('is remembered by the node that abandoned it, the newest eight', () => {
+    it('can query the former voter about the last eight clusters that it abandoned', () => {
       const { clusterIdentity } = new Bench();
       for (const [i, letter] of [...'ABCDEFGHI'].entries()) {
         const clusterId = letter.repeat(22) as ClusterId;

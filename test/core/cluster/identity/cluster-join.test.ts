@@ -1,4 +1,7 @@
-/** How a node joins and leaves a cluster, interrupted at each step. On the simulated network of test/sim. */
+/**
+ * Tests how a node joins and leaves a cluster when it is interrupted at each step, on the simulated network of
+ * test/sim.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -31,7 +34,7 @@ function form(simulation: Simulation): void {
   mustBecome(simulation, 'voters', () => missingVoters(simulation), 60_000);
 }
 
-/** Sends requests that write to the log in the turn in which a node sets its data aside. */
+/** Sends requests that write to the log in the same turn in which a node moves its data aside. */
 class AskingAtTheWorstTime extends Simulation {
   readonly answers: ClusterOutcome[] = [];
   asked = 0;
@@ -59,7 +62,7 @@ class AskingAtTheWorstTime extends Simulation {
 }
 
 describe('abandoning a cluster', () => {
-  it('writes nothing more to the log that is set aside, and answers requests that come meanwhile', () => {
+  it('writes nothing more to the log that is moved aside, and responds to requests that arrive in the meantime', () => {
     const simulation = new AskingAtTheWorstTime(quietOptions(1, { diskMs: 20 }), new Trace());
     const [a, b] = machines(simulation, 2) as [Machine, Machine];
     simulation.network.cut(a.number, b.number, ['gossip', 'peer']);
@@ -75,8 +78,8 @@ describe('abandoning a cluster', () => {
   });
 });
 
-describe('a directory that names a cluster and holds no log', () => {
-  it('is not taken for a lost log: its creator stopped between two writes, and creates a cluster as a new member', () => {
+describe('a data directory with a cluster ID but no log', () => {
+  it('is treated as an interrupted creation, not a lost log, so its node creates a cluster as a new member', () => {
     const simulation = new Simulation(quietOptions(1), new Trace());
     const all = machines(simulation, 3);
     const smallest = [...all].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))[0] as Machine;
@@ -88,7 +91,7 @@ describe('a directory that names a cluster and holds no log', () => {
     assert.notEqual(simulation.view(smallest)?.clusterId, LOST);
   });
 
-  it('opens, for the log begins before its cluster is named', async () => {
+  it('can be opened, because the log is created before the cluster ID is recorded', async () => {
     const folder = tempDir('data');
     const first = await openDataDirectory(join(folder, 'data'), { nodeId: 'a' as NodeId });
     await first.log.identify(LOST);
@@ -100,8 +103,8 @@ describe('a directory that names a cluster and holds no log', () => {
   });
 });
 
-describe('a node that followed before it was a member', () => {
-  it('compacts no log that it does not have, however full the disk is', () => {
+describe('a node that followed the log before it became a member', () => {
+  it('does not compact entries that are not in its log, no matter how full the disk is', () => {
     const simulation = new Simulation(quietOptions(1, { voters: 3 }), new Trace());
     machines(simulation, 3);
     startAll(simulation);
@@ -114,7 +117,7 @@ describe('a node that followed before it was a member', () => {
       simulation.network.cut(number, machine.number, ['peer']);
       simulation.network.cut(machine.number, number, ['peer']);
     }
-    // Begun while the disk is nearly full, and saved when there is more space.
+    // The snapshot starts while the disk is nearly full, and is saved once there is more free space.
     machine.slowness = 100;
     machine.directory.setRoom('low');
     simulation.run(2);
@@ -127,8 +130,8 @@ describe('a node that followed before it was a member', () => {
   });
 });
 
-describe('handing the vote to a spare node', () => {
-  it('ends when the leader that was asked confirms it, and no other node', () => {
+describe('handing over a vote to a spare node', () => {
+  it('completes only when the leader that received the request confirms it', () => {
     const simulation = new Simulation(quietOptions(1), new Trace());
     machines(simulation, 4);
     form(simulation);
@@ -146,7 +149,7 @@ describe('handing the vote to a spare node', () => {
       to: self,
       message: { kind: 'response', id: 1, answer: { kind: 'done' } },
     });
-    // The peer ports are cut: the leader does not hear it for a while.
+    // Cut the peer links, so that the leader does not receive the request for a while.
     for (const other of simulation.machines) simulation.network.cut(leaving.number, other.number, ['peer']);
     for (let i = 0; i < 20; i++) {
       process.receive({ kind: 'peerFrame', bytes });

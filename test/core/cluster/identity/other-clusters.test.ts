@@ -1,4 +1,7 @@
-/** Which of two clusters of one name goes on, the record of replaced clusters, and the advice to operators. */
+/**
+ * Tests which of two clusters with the same name continues, the record of replaced clusters, and the advice to
+ * operators.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -16,7 +19,7 @@ function claim(clusterId: ClusterId, changes: Partial<ClusterClaim> = {}): Clust
   return { clusterId, isLed: true, ...size, replaces: [], yieldsTo: undefined, ...changes };
 }
 
-describe('the rule by which one of two clusters goes on', () => {
+describe('the rule that decides which of two clusters continues', () => {
   it('gives the same result on both sides, for any two claims', () => {
     const parts = fc.record({
       voters: fc.nat({ max: 3 }),
@@ -34,7 +37,7 @@ describe('the rule by which one of two clusters goes on', () => {
     );
   });
 
-  it('compares in this order: forced in place of the other, voters, learners, keys, fencing tokens, id', () => {
+  it('compares, in order: forced replacement, voters, learners, keys, fencing tokens and ID', () => {
     const order: readonly Partial<ClusterClaim>[] = [
       { replaces: [A] },
       { voters: 3 },
@@ -51,8 +54,8 @@ describe('the rule by which one of two clusters goes on', () => {
   });
 });
 
-describe('a cluster that was forced in place of others', () => {
-  it('has them in its log, in a form that every version reads, apart from members that an operator removed', () => {
+describe('a cluster that was forced as a replacement for others', () => {
+  it('records them in its log, in a form that every version can read, separately from removed members', () => {
     const state = new ReplicatedState();
     const members = [replacedMember(A), 'n1@0123456789abcdef', replacedMember(B)] as ReturnType<
       typeof replacedMember
@@ -71,16 +74,16 @@ describe('a cluster that was forced in place of others', () => {
   });
 });
 
-describe('the advice where two clusters meet', () => {
+describe('the advice when two clusters meet', () => {
   const conflict = { theirs: B, node: 'n2' as NodeId, gossip: { host: '10.0.0.2', port: 7946 }, since: 0 };
 
-  it('is a command to copy into a shell, with the data directory and an address to join', () => {
+  it('is a command that can be pasted into a shell, with the data directory and a join address', () => {
     const advice = conflictAdvice({ ...conflict, goesOn: 'theirs' }, { ours: A, dataDir: "/srv/Node's data" });
     assert.match(advice, /`funknode recover rejoin "\/srv\/Node's data" --yes`/);
     assert.match(advice, /--join 10\.0\.0\.2:7946$/);
   });
 
-  it('is only to start the node again when it keeps its data in memory', () => {
+  it('is simply to restart the node if it keeps its data in memory', () => {
     const advice = conflictAdvice(
       { ...conflict, gossip: undefined, goesOn: 'theirs' },
       { ours: A, dataDir: undefined },

@@ -1,4 +1,4 @@
-/** Non-voters whose only voter is replaced by an empty one, on the simulated network of test/sim. */
+/** Tests non-voters whose only voter is replaced by one with no data, on the simulated network of test/sim. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { quietOptions } from '../../../sim/options.ts';
@@ -6,7 +6,7 @@ import { type Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
 
-/** Two non-voters that have lost their voter, and an empty voter that does not run yet. */
+/** Creates two non-voters that have lost their voter, and a voter with no data that has not started yet. */
 function orphaned(): { readonly simulation: Simulation; readonly workers: Machine[]; readonly fresh: Machine } {
   const simulation = new Simulation(quietOptions(1, { shards: 12 }), new Trace());
   const old = simulation.addMachine('voter');
@@ -33,7 +33,7 @@ describe('non-voters whose voter is gone', () => {
     simulation.start(fresh);
     untilOperational(simulation, [fresh]);
     simulation.network.heal();
-    // A third one, which never knew the old cluster, must not be drawn into it.
+    // A third non-voter, which never knew the old cluster, must not join it.
     const late = simulation.addMachine('non-voter');
     simulation.start(late);
     untilOperational(simulation, [...workers, late]);
@@ -41,7 +41,7 @@ describe('non-voters whose voter is gone', () => {
     assert.equal(new Set(clusters).size, 1);
   });
 
-  it('keep an empty voter from creating a cluster, which then names the remedy', () => {
+  it('prevent a voter with no data from creating a cluster, and the voter reports the remedy', () => {
     const { simulation, fresh } = orphaned();
     simulation.start(fresh);
     simulation.run(10_000);

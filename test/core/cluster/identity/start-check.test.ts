@@ -1,4 +1,4 @@
-/** When a node may open the log that it has from an earlier run. */
+/** Tests when a node may open its log from an earlier run. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { StartCheck } from '../../../../src/core/cluster/identity/start-check.ts';
@@ -9,12 +9,12 @@ interface Around {
   isSearchOver: boolean;
   isNamed: boolean;
   hasJoined: boolean;
-  /** Until when a node that was asked may still answer. */
+  /** The time until which a contacted node may still respond. */
   awaitedUntil: number;
   others: { readonly member: string; readonly clusterId: string }[];
 }
 
-/** Answers with whether the log is open at that instant. */
+/** The returned `isOpen` reports whether the log is open at a given time. */
 function bench(seekers: { zeroconf: boolean; join: boolean }): {
   around: Around;
   nodeState: { state: string };
@@ -51,19 +51,19 @@ function bench(seekers: { zeroconf: boolean; join: boolean }): {
   return { around, nodeState, check, isOpen };
 }
 
-describe('before a log is opened', () => {
-  it('there is no wait without a search and without --join', () => {
+describe('opening the log', () => {
+  it('does not wait without discovery or --join', () => {
     assert.equal(bench({ zeroconf: false, join: false }).isOpen(0), true);
   });
 
-  it('the mDNS search must have ended, however long it takes', () => {
+  it('waits for mDNS discovery to finish, however long it takes', () => {
     const { around, isOpen } = bench({ zeroconf: true, join: false });
     assert.equal(isOpen(60_000), false);
     around.isSearchOver = true;
     assert.equal(isOpen(60_001), true);
   });
 
-  it('each address that was named or found must have answered or failed', () => {
+  it('waits until every configured or discovered address has responded or failed', () => {
     const { around, isOpen } = bench({ zeroconf: false, join: true });
     assert.equal(isOpen(1), false);
     around.isNamed = true;
@@ -73,13 +73,13 @@ describe('before a log is opened', () => {
     assert.equal(isOpen(9_750), true);
   });
 
-  it('names that DNS does not know in time are not waited for', () => {
+  it('does not wait for names that DNS fails to resolve in time', () => {
     const { isOpen } = bench({ zeroconf: false, join: true });
     assert.equal(isOpen(1_999), false);
     assert.equal(isOpen(2_000), true);
   });
 
-  it('an answer of one member of the cluster is enough, for it knows other processes of this name', () => {
+  it('needs a response from only one cluster member, which knows of any other process with this name', () => {
     const { around, isOpen } = bench({ zeroconf: true, join: true });
     around.others.push({ member: 'n2@0', clusterId: 'c' });
     assert.equal(isOpen(1), false, 'it has only been heard of');
@@ -87,7 +87,7 @@ describe('before a log is opened', () => {
     assert.equal(isOpen(2), true);
   });
 
-  it('a process that may have this node’s name must have answered', () => {
+  it('waits for a response from any process that may have this node’s name', () => {
     const { around, isOpen } = bench({ zeroconf: false, join: false });
     around.isNameInDoubt = true;
     assert.equal(isOpen(10_000), false);
@@ -96,8 +96,8 @@ describe('before a log is opened', () => {
   });
 });
 
-describe('a node whose name another process may have', () => {
-  it('does not begin to serve, and goes on when it has served already', () => {
+describe('a node whose name may be in use by another process', () => {
+  it('does not start serving, but continues if it is already serving', () => {
     const { around, nodeState, check, isOpen } = bench({ zeroconf: false, join: false });
     assert.equal(isOpen(0), true);
     around.isNameInDoubt = true;

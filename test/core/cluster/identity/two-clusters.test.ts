@@ -1,6 +1,6 @@
 /**
- * Two clusters of one name that meet, on the simulated network of test/sim: one goes on, all nodes of the other stop, and it stays so. The commands
- * of an operator are replaced by what they do to the disk.
+ * Tests two clusters with the same name that meet, on the simulated network of test/sim. One continues, and all nodes
+ * of the other stop and stay stopped. Operator commands are modeled by their effect on the disk.
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -50,7 +50,7 @@ function read(simulation: Simulation, machine: Machine, key: string): number {
   return reply.kind === 'done' && reply.result.kind === 'range' ? reply.result.count : -1;
 }
 
-/** The nodes that serve each shard now, in either cluster. */
+/** Returns the nodes in either cluster that currently serve the shard. */
 function owners(simulation: Simulation, shard: number): string[] {
   return simulation
     .running()
@@ -58,7 +58,7 @@ function owners(simulation: Simulation, shard: number): string[] {
     .map(({ nodeId }) => nodeId);
 }
 
-/** The fencing token under which a shard is served now. */
+/** Returns the fencing token under which a shard is currently served. */
 function epochOf(simulation: Simulation, shard: number): number {
   const owner = simulation.running().find(({ process }) => process?.owns(shard as ShardId) === true);
   return owner?.process?.cluster.serving(shard as ShardId) ?? 0;
@@ -72,7 +72,7 @@ function servedTwice(simulation: Simulation): string | undefined {
   return undefined;
 }
 
-/** Runs for so long, and checks that no shard is served twice. */
+/** Runs for `forMs`, and checks that no shard is served by two nodes. */
 function staysSingle(simulation: Simulation, forMs: number): void {
   let found: string | undefined;
   const isBroken = (): boolean => {
@@ -91,7 +91,7 @@ function serves(machine: Machine): boolean {
   return Array.from({ length: SHARDS }, (_, shard) => shard).some((shard) => machine.process?.owns(shard as ShardId));
 }
 
-/** Two clusters with so many voters each, created apart; each has a key unless `hasKeys` says otherwise. */
+/** Creates two separate clusters with the given numbers of voters. Each stores a key unless `hasKeys` is false. */
 function twoClusters(
   seed: number,
   sizes: readonly [number, number],
@@ -116,8 +116,8 @@ function mustStop(simulation: Simulation, machines: readonly Machine[], withinMs
   mustBecome(simulation, 'stopping', () => machines.find(serves)?.nodeId ?? servedTwice(simulation), withinMs);
 }
 
-describe('two clusters of one name that meet', () => {
-  it('one voter each: one stops within two seconds and stays so, through network faults and restarts', () => {
+describe('when two clusters with the same name meet', () => {
+  it('one of two single voters stops within two seconds, and stays stopped through network faults and restarts', () => {
     const [simulation, [a], [b]] = twoClusters(1, [1, 1]) as [Simulation, [Machine], [Machine]];
     simulation.network.heal();
     mustBecome(simulation, 'one owner', () => servedTwice(simulation), 4_000);
@@ -138,7 +138,7 @@ describe('two clusters of one name that meet', () => {
       staysSingle(simulation, 5_000);
       assert.ok(serves(winner), 'the same one goes on');
     }
-    // What the printed command does.
+    // Simulate the command that the node prints.
     simulation.crash(loser, 'killed');
     setAside(loser);
     simulation.start(loser);
@@ -146,9 +146,9 @@ describe('two clusters of one name that meet', () => {
     assert.equal(clusterOf(loser), clusterOf(winner));
   });
 
-  it('three voters are not stopped by a single one that comes to the network', () => {
+  it('three voters are not stopped by a single voter that appears on the network', () => {
     const [simulation, three, [one]] = twoClusters(2, [3, 1]) as [Simulation, Machine[], [Machine]];
-    // It has been started often: its fencing tokens are higher.
+    // The single voter has restarted many times, so its fencing tokens are higher.
     for (let i = 0; i < 12; i++) {
       simulation.crash(one, 'killed');
       simulation.start(one);
@@ -166,7 +166,7 @@ describe('two clusters of one name that meet', () => {
     assert.ok(lowest > highest, `fencing tokens go on from ${highest}, at ${lowest}`);
   });
 
-  it('every node of the one that gives way stops, and a non-voter joins the other', () => {
+  it('every node of the yielding cluster stops, and a non-voter joins the other cluster', () => {
     const [simulation, ours, theirs] = twoClusters(3, [3, 3]);
     const [one, other] = [simulation.addMachine('non-voter'), simulation.addMachine('non-voter')];
     const followers = [one, other];
@@ -185,7 +185,7 @@ describe('two clusters of one name that meet', () => {
     for (const follower of followers) assert.equal(clusterOf(follower), id);
   });
 
-  it('of two clusters of three voters the one without keys joins the other by itself', () => {
+  it('a three-voter cluster without keys automatically joins another three-voter cluster', () => {
     const [simulation] = twoClusters(5, [3, 3], false);
     simulation.network.heal();
     mustBecome(simulation, 'one owner', () => servedTwice(simulation), 6_000);
@@ -193,7 +193,7 @@ describe('two clusters of one name that meet', () => {
     mustBecome(simulation, 'becoming one', () => missing(simulation), 60_000);
   });
 
-  it('gossip that is cut in one direction does not keep both going', () => {
+  it('only one continues, even if gossip is cut in one direction', () => {
     const [simulation, [a], [b]] = twoClusters(4, [1, 1]) as [Simulation, [Machine], [Machine]];
     simulation.network.heal();
     const knows = (one: Machine, other: Machine): boolean =>
@@ -205,13 +205,13 @@ describe('two clusters of one name that meet', () => {
   });
 });
 
-/** `funknode recover rejoin`, on the model of a disk. */
+/** Applies `funknode recover rejoin` to the simulated disk. */
 function setAside({ directory }: Machine): void {
   directory.durable.apply({ kind: 'resetLog', abandoned: undefined }, 'e'.repeat(16) as DataId);
   directory.written = directory.durable.copy();
 }
 
-/** `funknode recover force-new-cluster`, on the model of a disk. */
+/** Applies `funknode recover force-new-cluster` to the simulated disk. */
 function forceNewCluster({ directory, nodeId }: Machine): void {
   const image = directory.durable;
   const { hardState, snapshot, entries, commitHint, clusterId } = image;
@@ -232,7 +232,7 @@ function forceNewCluster({ directory, nodeId }: Machine): void {
   directory.written = image.copy();
 }
 
-describe('a cluster that was forced anew, when the lost machines come back', () => {
+describe('lost machines that return after a new cluster was forced', () => {
   function forcedBeside(seed: number, hasKey: boolean): [Simulation, Machine, Machine[]] {
     const simulation = new Simulation(quietOptions(seed, { votersWanted: 3, shards: SHARDS }), new Trace());
     const all = Array.from({ length: 3 }, () => simulation.addMachine('voter'));
@@ -245,7 +245,7 @@ describe('a cluster that was forced anew, when the lost machines come back', () 
     return [simulation, survivor, lost];
   }
 
-  it('with a key: they stop at once, say what to do, and the new cluster goes on', () => {
+  it('stop immediately and report what to do if they have a key, while the new cluster continues', () => {
     const [simulation, survivor, lost] = forcedBeside(1, true);
     simulation.start(survivor);
     mustBecome(simulation, 'going on', () => (serves(survivor) ? undefined : 'not yet'), 10_000);
@@ -269,7 +269,7 @@ describe('a cluster that was forced anew, when the lost machines come back', () 
     assert.equal(clusterOf(survivor), FORCED);
   });
 
-  it('without a key: they join by themselves, and no fencing token gets lower', () => {
+  it('join automatically if they have no keys, and no fencing token decreases', () => {
     const [simulation, survivor, lost] = forcedBeside(2, false);
     for (const machine of lost) simulation.start(machine);
     mustBecome(simulation, 'leading', () => (lost.some(serves) ? undefined : 'not yet'), 10_000);

@@ -1,4 +1,4 @@
-/** Clusters for the tests of this folder, and requests to them. */
+/** Helpers that create clusters and send requests to them for the tests in this directory. */
 import assert from 'node:assert/strict';
 import { utf8 } from '../../../../src/base/bytes.ts';
 import type { KvConsistency, StoreOperation } from '../../../../src/model/kv.ts';
@@ -73,7 +73,7 @@ export function valueIn(answer: StoreAnswer): string | undefined {
   return kv === undefined ? undefined : Buffer.from(kv.value).toString();
 }
 
-/** What became of it: `done`, or the reason or code of a refusal. */
+/** Returns the outcome of a request, such as `done`, or the reason or code if it was refused. */
 export function fateOf(answer: StoreAnswer): string {
   if (answer.kind !== 'refused') return answer.kind;
   return answer.code === 'INVALID' ? answer.reason : answer.code;

@@ -1,4 +1,4 @@
-/** Requests to the key-value store of whole nodes on a simulated network: raft.md 6.3 to 6.5 and 7. */
+/** Tests key-value requests to complete nodes on a simulated network. See raft.md 6.3 to 6.5 and 7. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
@@ -65,8 +65,8 @@ const leaderOf = (simulation: Simulation): Machine => {
   return leader;
 };
 
-describe('requests to the key-value store', () => {
-  it('a read on a node that has no cluster yet is answered as soon as there is one', () => {
+describe('key-value requests', () => {
+  it('that read from a node without a cluster complete as soon as it has one', () => {
     const simulation = new Simulation(quietOptions(9, { voters: 3 }), new Trace());
     const machines = [1, 2, 3].map(() => simulation.addMachine('voter'));
     for (const machine of machines) simulation.start(machine);
@@ -82,7 +82,7 @@ describe('requests to the key-value store', () => {
     assert.equal(answered, 3);
   });
 
-  it('may go to any node, and every node reads what was written', () => {
+  it('can be sent to any node, and every node reads what was written', () => {
     const simulation = cluster(11, { nonVoters: 2 });
     let revision = 1;
     for (const [at, machine] of simulation.machines.entries()) {
@@ -97,7 +97,7 @@ describe('requests to the key-value store', () => {
       assert.equal(valueIn(ask(simulation, machine, get('a', 'stale'))), `${simulation.machines.length - 1}`);
   });
 
-  it('of one turn share an entry and a read index', () => {
+  it('share one entry and one read index if they arrive in the same turn', () => {
     const simulation = cluster(12);
     const leader = leaderOf(simulation);
     const before = leader.process?.cluster.stats();
@@ -113,13 +113,13 @@ describe('requests to the key-value store', () => {
     assert.equal((after?.raft?.lastIndex ?? 0) - (before?.raft?.lastIndex ?? 0), 1);
   });
 
-  it('wait for a leader, and are refused when there is none: they were in no log', () => {
+  it('wait for a leader, and are refused without reaching a log if there is none', () => {
     const simulation = cluster(13);
     const leader = leaderOf(simulation);
     const [first, second] = simulation.machines.filter((machine) => machine !== leader) as [Machine, Machine];
     simulation.crash(leader, 'killed');
     simulation.run(50);
-    // Writes that were sent to the dead leader are unknown; a read is sent again to the next one.
+    // A write that was sent to the dead leader has an unknown outcome, but a read is retried with the next leader.
     assert.equal(verdict(ask(simulation, first, put('a', '0'))), 'unknown');
     assert.equal(valueIn(ask(simulation, first, get('a'))), undefined);
     assert.equal(verdict(ask(simulation, first, put('a', '1'))), 'done');
@@ -130,7 +130,7 @@ describe('requests to the key-value store', () => {
     assert.equal(valueIn(ask(simulation, first, get('a', 'stale'))), '1');
   });
 
-  it('that no replica could read are refused, and never reach a log', () => {
+  it('are refused before they reach a log if no replica could decode them', () => {
     const simulation = cluster(16);
     const many = Array.from({ length: 129 }, (_, i) => ({ kind: 'delete' as const, ...one(`${i}`), prevKv: false }));
     const txn: KvRequest = {
@@ -144,7 +144,7 @@ describe('requests to the key-value store', () => {
     for (const machine of simulation.machines) assert.equal(verdict(ask(simulation, machine, put('a', '1'))), 'done');
   });
 
-  it('are refused within their time, at whatever moment the majority is lost', () => {
+  it('are refused within their timeout, regardless of when the quorum is lost', () => {
     for (const sinceMs of [0, 100, 600, 1_200, 5_000]) {
       const simulation = cluster(15);
       const [left, ...others] = simulation.machines as [Machine, Machine, Machine];
@@ -165,7 +165,7 @@ describe('requests to the key-value store', () => {
     }
   });
 
-  it('end as unknown when their leader is cut off with them in its log, each with one outcome', () => {
+  it('each get exactly one unknown outcome if their leader is isolated after appending them', () => {
     const simulation = cluster(14);
     const leader = leaderOf(simulation);
     const others = simulation.machines.filter((machine) => machine !== leader);
@@ -181,7 +181,7 @@ describe('requests to the key-value store', () => {
     assert.equal(answers.length, 5);
   });
 
-  it('P-48: a leader that was cut off serves no read any more', () => {
+  it('P-48: an isolated leader stops serving reads', () => {
     const simulation = cluster(15);
     const leader = leaderOf(simulation);
     assert.equal(verdict(ask(simulation, leader, put('a', 'old'))), 'done');
@@ -189,7 +189,7 @@ describe('requests to the key-value store', () => {
     assert.equal(verdict(ask(simulation, leader, get('a'))), 'NO_LEADER');
   });
 
-  it('are refused at once when they are too large, or too many wait', () => {
+  it('are refused immediately if they are too large or too many are waiting', () => {
     const simulation = cluster(16);
     const leader = leaderOf(simulation);
     assert.equal(verdict(ask(simulation, leader, put('a', 'x'.repeat(KV_REQUEST_BYTES_MAX)))), 'TOO_LARGE');
@@ -206,7 +206,7 @@ describe('requests to the key-value store', () => {
     ]);
   });
 
-  it('I-23: of a session take effect once, whichever node they are sent to', () => {
+  it('I-23: take effect only once within a session, regardless of which node receives them', () => {
     const simulation = cluster(17, { nonVoters: 1 });
     const opened = ask(simulation, simulation.machines[3] as Machine, { kind: 'openSession' });
     assert(opened.kind === 'reply' && opened.reply.kind === 'done' && opened.reply.result.kind === 'session');
@@ -216,7 +216,7 @@ describe('requests to the key-value store', () => {
     const answer = ask(simulation, simulation.machines[0] as Machine, get('a'));
     assert(answer.kind === 'reply' && answer.reply.kind === 'done' && answer.reply.result.kind === 'range');
     assert.equal(answer.reply.result.kvs[0]?.version, 1);
-    // And after a restart of all, which keeps the sessions.
+    // Sessions survive a restart of all nodes, so the same holds afterwards.
     for (const machine of simulation.machines) simulation.crash(machine, 'killed');
     simulation.run(1_000);
     for (const machine of simulation.machines) simulation.start(machine);
@@ -231,7 +231,7 @@ describe('requests to the key-value store', () => {
   });
 });
 
-describe('frames with requests', () => {
+describe('request frames', () => {
   const frame = (message: PeerMessage): Uint8Array =>
     encodePeerFrame({
       clusterId: undefined,
@@ -240,7 +240,7 @@ describe('frames with requests', () => {
       message,
     });
 
-  it('are decoded as they were encoded, and refused when a peer tries to end sessions of others', () => {
+  it("survive a round trip, and are rejected if a peer tries to expire other clients' sessions", () => {
     const item = encodeKvItem(put('a', '1') as Extract<KvRequest, { kind: 'mutate' }>);
     const read = get('b') as Extract<KvRequest, { kind: 'read' }>;
     const limits = { revisions: 1_000, ageMs: 60_000, bytes: 1_024 };
@@ -250,7 +250,7 @@ describe('frames with requests', () => {
       asks: [
         { id: 7, request: { kind: 'item', item } },
         { id: 8, request: read },
-        // A watch begins at a node that does not lead.
+        // This request is sent when a watch starts on a node other than the leader.
         { id: 9, request: { kind: 'item', item: encodeKvItem({ kind: 'keepHistory', limits }) } },
       ],
     };

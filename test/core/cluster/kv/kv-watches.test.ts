@@ -1,4 +1,7 @@
-/** Watches at whole nodes on a simulated network: whatever happens to a node, each is given the history of its range, or told why it ends. */
+/**
+ * Tests watches on complete nodes on a simulated network. Whatever happens to a node, each watch either receives the
+ * history of its range or learns why it was canceled.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fromUtf8, utf8 } from '../../../../src/base/bytes.ts';
@@ -53,7 +56,7 @@ function watch({ process }: Machine, startRevision: number): Seen {
 }
 
 describe('watches', () => {
-  it('are given on every node what is written anywhere, also where only gossip runs otherwise, and know how far they have come', () => {
+  it('receive all writes on every node, including gossip-only nodes, and track their progress', () => {
     const simulation = cluster(3);
     simulation.start(simulation.addMachine('non-member'));
     put(simulation, 'before');
@@ -71,7 +74,7 @@ describe('watches', () => {
     }
   });
 
-  it('end when their node abandons its cluster for another, and say so', () => {
+  it('are canceled with a reason when their node abandons its cluster for another', () => {
     const simulation = new Simulation(quietOptions(1, {}), new Trace());
     const [a, b] = [simulation.addMachine('voter'), simulation.addMachine('voter')];
     simulation.network.cut(a.number, b.number, ['gossip', 'peer']);

@@ -1,4 +1,6 @@
-/** Large results at whole nodes on a simulated network. A committed write is never reported as refused. */
+/**
+ * Tests large results on complete nodes on a simulated network. A committed write must never be reported as refused.
+ */
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -29,7 +31,7 @@ function putAndLists(lists: number): StoreOperation {
   };
 }
 
-/** Sends the requests in one turn, and returns their answers in the order in which they arrive. */
+/** Sends the requests in one turn, and returns the responses in order of arrival. */
 function askAll(simulation: Simulation, machine: Machine, operations: readonly StoreOperation[]): StoreAnswer[] {
   const answers: StoreAnswer[] = [];
   for (const operation of operations) machine.process?.askStore(store(operation), (answer) => answers.push(answer));
@@ -43,7 +45,7 @@ function askAll(simulation: Simulation, machine: Machine, operations: readonly S
 }
 
 describe('large results', () => {
-  it('reach callers at non-voters and followers', () => {
+  it('reach callers on non-voters and followers', () => {
     const simulation = cluster(31, { nonVoters: 1 });
     const nonVoter = simulation.machines[3] as Machine;
     const follower = simulation.machines.find((machine) => machine !== leaderOf(simulation)) as Machine;
@@ -60,7 +62,7 @@ describe('large results', () => {
     );
   });
 
-  it('are refused beyond the limit before the write takes effect, and wait for each other below it', () => {
+  it('are refused above the limit before the write takes effect, and are queued below it', () => {
     const simulation = cluster(32);
     const leader = leaderOf(simulation);
     fill(simulation, 1);
@@ -116,7 +118,7 @@ describe('the leader', () => {
     assert.deepEqual([new Set(answers.map(fateOf)), batches() - before], [new Set(['done']), 3]);
   });
 
-  it('refuses names that are too long or would change in a snapshot', () => {
+  it('rejects names that are too long or would not survive a snapshot unchanged', () => {
     const simulation = cluster(36, { voters: 1 });
     const add = (name: string): string[] =>
       (

@@ -1,4 +1,4 @@
-/** Leases of etcd's clients: who counts their time, and what a new leader gives them. */
+/** Tests etcd leases: which node tracks their time, and how much time they have under a new leader. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { LeaseId } from '../../../../src/model/kv.ts';
@@ -12,7 +12,7 @@ interface Granted {
   readonly ttlSeconds: number;
 }
 
-/** With a key of the same name as its ID. */
+/** Grants a lease, and attaches a key that is named after the lease ID. */
 function grant(simulation: Simulation, machine: Machine, ttlSeconds: number, id = '0'): Granted {
   const lease = resultOf(askStore(simulation, machine, { kind: 'grantLease', id, ttlSeconds }), 'lease');
   assert.equal(fateOf(askStore(simulation, machine, store(putOf(lease.id, 'held', lease.id)))), 'done');
@@ -31,7 +31,7 @@ function isHeld(simulation: Simulation, machine: Machine, id: LeaseId): boolean 
   return valueIn(askStore(simulation, machine, store(getOf(id)))) === 'held';
 }
 
-/** How long it lasts from now on. */
+/** Returns the time from now until the lease expires. */
 function lifeOf(simulation: Simulation, machine: Machine, id: LeaseId, withinMs: number): number {
   const since = simulation.now;
   mustBecome(
@@ -51,7 +51,7 @@ function kill(simulation: Simulation, machine: Machine): Machine {
 }
 
 describe('a lease', () => {
-  it('ends when it was not renewed for its time, with its keys, and not before', () => {
+  it('expires with its keys once its TTL passes without a renewal, and not before', () => {
     const simulation = cluster(21, { voters: 1, nonVoters: 1 });
     for (const machine of simulation.machines) {
       const { id, ttlSeconds } = grant(simulation, machine, 2);
@@ -68,7 +68,7 @@ describe('a lease', () => {
     }
   });
 
-  it('lasts at least 2 s, and its renewal is not logged', () => {
+  it('has a minimum TTL of 2 s, and its renewals are not written to the log', () => {
     const simulation = cluster(22, { voters: 1 });
     const leader = leaderOf(simulation);
     const { id, ttlSeconds } = grant(simulation, leader, -5);
@@ -79,7 +79,7 @@ describe('a lease', () => {
     assert.equal(lastIndex(), before);
   });
 
-  it('is listed with its keys, refused twice, and revoked on any node', () => {
+  it('is listed with its keys, cannot be granted twice, and can be revoked on any node', () => {
     const simulation = cluster(23, { voters: 1, nonVoters: 1 });
     const [first] = simulation.machines as [Machine];
     for (const [at, machine] of simulation.machines.entries()) {
@@ -102,7 +102,7 @@ describe('a lease', () => {
     }
   });
 
-  it('has all its time under a new leader, and ends there', () => {
+  it('gets its full TTL under a new leader, and then expires', () => {
     const simulation = cluster(24);
     const { id } = grant(simulation, leaderOf(simulation), 3);
     simulation.run(2_500);
@@ -111,7 +111,7 @@ describe('a lease', () => {
     assert(lifeMs >= 2_900 && lifeMs < 5_000, `it lasted ${lifeMs} ms`);
   });
 
-  it('that was long silent has what was left under a new leader, and all its time once it is renewed', () => {
+  it('keeps only its remaining time under a new leader after a long silence, but its full TTL once renewed', () => {
     const simulation = cluster(25);
     const first = leaderOf(simulation);
     const [silent, renewed] = [grant(simulation, first, 600), grant(simulation, first, 600)];
@@ -125,7 +125,7 @@ describe('a lease', () => {
     assert(remaining(simulation, next, renewed.id) >= 598);
   });
 
-  it('does not end because its leader stood still, or because a clock jumped', () => {
+  it('does not expire because its leader was paused or a clock jumped', () => {
     const simulation = cluster(26, { voters: 1 });
     const [machine] = simulation.machines as [Machine];
     const { id } = grant(simulation, machine, 4);
@@ -137,7 +137,7 @@ describe('a lease', () => {
     assert.equal(isHeld(simulation, machine, id), true);
   });
 
-  it('is renewed by a leader alone that a majority confirms', () => {
+  it('can be renewed only by a leader that a majority has confirmed', () => {
     const simulation = cluster(27);
     const leader = leaderOf(simulation);
     const { id } = grant(simulation, leader, 2);
@@ -151,7 +151,7 @@ describe('a lease', () => {
     assert.equal(valueIn(askStore(simulation, leader, store(getOf(id), 'stale'))), 'held');
   });
 
-  it('shares its end with a hundred others at most, and the next hundred come later', () => {
+  it('expires in batches of at most 100 leases', () => {
     const simulation = cluster(28, { voters: 1 });
     const [machine] = simulation.machines as [Machine];
     let granted = 0;

@@ -6,7 +6,7 @@ import { Auth } from '../../../../src/core/kv/auth.ts';
 import type { MemberId } from '../../../../src/model/ids.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
 
-it('a node without a replica is told who the users are, and nothing of their passwords', () => {
+it('a node without a replica receives the list of users without their passwords', () => {
   const sent: PeerMessage[] = [];
   const router = { send: (_to: MemberId, message: PeerMessage): void => void sent.push(message) };
   const pending = new PendingRequests({ router } as unknown as ClusterContext);

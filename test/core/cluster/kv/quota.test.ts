@@ -18,7 +18,7 @@ const put = (key: string, size: number): StoreOperation => ({
 });
 const ofEtcd = (operation: StoreOperation): KvItem => ({ kind: 'store', operation });
 
-/** Which of the requests are refused, by their positions, when they come together. */
+/** Returns the indexes of the requests that are refused when all arrive together. */
 function refusals(kv: Kv, items: readonly KvItem[], quota = QUOTA): number[] {
   const requests = items.map(
     (item): OpenRequest => ({
@@ -31,7 +31,7 @@ function refusals(kv: Kv, items: readonly KvItem[], quota = QUOTA): number[] {
   return beyondQuota(kv, requests, quota).map((request) => requests.indexOf(request));
 }
 
-test('a quota refuses what would make the store larger than it is, and nothing else', () => {
+test('a quota rejects only requests that would grow the store beyond it', () => {
   const kv = new Kv();
   const half = ofEtcd(put('a', 50_000));
   assert.deepEqual(

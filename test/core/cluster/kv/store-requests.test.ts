@@ -1,4 +1,4 @@
-/** Requests of clients of etcd to whole nodes on a simulated network. */
+/** Tests etcd client requests to complete nodes on a simulated network. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { utf8 } from '../../../../src/base/bytes.ts';
@@ -9,8 +9,8 @@ import type { Machine } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { askStore, cluster, fateOf, getOf, leaderOf, one, putOf, resultOf, store, valueIn } from './asking.ts';
 
-describe('requests of clients of etcd', () => {
-  it('may go to any node, which tells old revisions as well', () => {
+describe('etcd client requests', () => {
+  it('can be sent to any node, including reads of old revisions', () => {
     const simulation = cluster(11, { nonVoters: 1 });
     const { machines } = simulation;
     let revision = 1;
@@ -27,7 +27,7 @@ describe('requests of clients of etcd', () => {
     }
   });
 
-  it('write transactions within transactions, compact, and delete', () => {
+  it('support nested transactions, compaction and deletion', () => {
     const simulation = cluster(12, { nonVoters: 1 });
     for (const machine of simulation.machines) {
       const inner = { kind: 'txn', compares: [], success: [putOf('b', '1'), getOf('b')], failure: [] } as const;
@@ -50,7 +50,7 @@ describe('requests of clients of etcd', () => {
     }
   });
 
-  it('that only read leave no entry in the log, and those of a turn share one', () => {
+  it('add no log entry if they only read, and share one entry per turn if they write', () => {
     const simulation = cluster(13);
     const leader = leaderOf(simulation);
     askStore(simulation, leader, store(putOf('a', '1')));
@@ -62,7 +62,7 @@ describe('requests of clients of etcd', () => {
     for (let i = 0; i < 50; i++) leader.process?.askStore(store(putOf('a', `${i}`)), () => undefined);
     simulation.run(100);
     assert.equal(lastIndex(), before + 1);
-    // While two entries are under way, what comes gathers for the next.
+    // While two entries are in flight, new requests are batched into the next one.
     let answers = 0;
     for (let i = 0; i < 50; i++) {
       leader.process?.askStore(store(putOf('a', `${i}`)), () => answers++);
@@ -73,7 +73,7 @@ describe('requests of clients of etcd', () => {
     assert(lastIndex() - before < 20, `${lastIndex() - before} entries`);
   });
 
-  it('are refused by etcd’s texts, and nothing that replicas refuse to read reaches the log', () => {
+  it('are rejected with etcd’s error messages, and never reach the log if replicas could not decode them', () => {
     const simulation = cluster(14, { nonVoters: 1 });
     const many = Array.from({ length: 129 }, (_, i) => putOf(`${i}`, ''));
     const nested = (depth: number): StoreRequest => {
@@ -99,7 +99,7 @@ describe('requests of clients of etcd', () => {
       assert.equal(fateOf(askStore(simulation, machine, store(putOf('a', '1')))), 'done');
   });
 
-  it('tell users and roles on every node, also on one that was killed after a change of them', () => {
+  it('return users and roles on every node, including one that was killed after they changed', () => {
     const simulation = cluster(16, { nonVoters: 1 });
     for (const [at, machine] of simulation.machines.entries()) {
       const change = { kind: 'addRole', role: `role${at}` } as const;
@@ -125,7 +125,7 @@ describe('requests of clients of etcd', () => {
     for (const state of states) assert.deepEqual(state, states[0]);
   });
 
-  it('of which stale reads and checksums need no leader, and all members have the same checksums', () => {
+  it('need no leader for stale reads and checksums, which match on all members', () => {
     const simulation = cluster(15);
     const [first, ...others] = simulation.machines as [Machine, Machine, Machine];
     for (let i = 0; i < 5; i++) askStore(simulation, first, store(putOf(`${i % 3}`, `${i}`)));
@@ -144,7 +144,7 @@ describe('requests of clients of etcd', () => {
   });
 });
 
-it('a removed node serves no keys until it is added again', () => {
+it('are not served by a removed node until it is added again', () => {
   const simulation = cluster(19, { nonVoters: 1 });
   const leader = leaderOf(simulation);
   const removed = simulation.machines.find((machine) => machine !== leader) as Machine;

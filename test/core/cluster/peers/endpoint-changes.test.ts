@@ -14,7 +14,7 @@ function member(status: MemberStatus, tags: Readonly<Record<string, string>>): M
   };
 }
 
-describe('changes of endpoints', () => {
+describe('endpoint changes', () => {
   it('are reported when a member adds, changes or removes one', () => {
     const endpoints = new EndpointChanges();
     const told = (status: MemberStatus, tags: Readonly<Record<string, string>>): string[] =>

@@ -21,8 +21,8 @@ function reason(role: NodeKind, message: PeerMessage, nodeId: NodeId | undefined
   return wrongSender({ ...frame, message }, { role, nodeId });
 }
 
-describe('what a node may send by its certificate', () => {
-  it('depends on its role', () => {
+describe("a node's certificate", () => {
+  it('limits the messages that it may send by role', () => {
     const lesser = "the sender's certificate is for a less privileged role";
     const reasons = (role: NodeKind): unknown[] => [VOTE, LEASE, FOLLOW].map((message) => reason(role, message));
     assert.deepEqual(reasons('voter'), [undefined, undefined, undefined]);
@@ -30,7 +30,7 @@ describe('what a node may send by its certificate', () => {
     assert.deepEqual(reasons('non-member'), [lesser, lesser, lesser]);
   });
 
-  it('opens keys to those that own shards; a non-member learns who the users are, to check who asks it', () => {
+  it('grants key access to shard-owning roles, and lets a non-member read the users to authenticate callers', () => {
     const asks = (request: CarriedRequest): PeerMessage => ({
       kind: 'kvRequests',
       hops: 0,
@@ -44,7 +44,7 @@ describe('what a node may send by its certificate', () => {
     assert.deepEqual(allowed('non-member'), [false, false, true]);
   });
 
-  it('changes users only for a voter, which could do anything as one of them', () => {
+  it('allows only voters to change users, because a node could then act as any user', () => {
     const asked = (item: KvItem): PeerMessage => {
       const request = { kind: 'item', item: encodeKvItem(item) } as const;
       return { kind: 'kvRequests', hops: 1, asks: [{ id: 1, request }] };
@@ -56,13 +56,13 @@ describe('what a node may send by its certificate', () => {
       assert.match(String(reason(role, change)), /less privileged role/);
   });
 
-  it('is said in its own name, but for what voters pass on', () => {
+  it("allows messages only in the node's own name, except for those that voters relay", () => {
     assert.match(String(reason('voter', FOLLOW, 'n3' as NodeId)), /another node/);
     assert.equal(reason('voter', { ...LEASE, relayFor: 'n3' as NodeId }), undefined);
     assert.match(String(reason('non-voter', { ...LEASE, relayFor: 'n3' as NodeId })), /less privileged role/);
   });
 
-  it('is not bound to a name that the certificate does not have', () => {
+  it("does not restrict the sender's name if it contains no node ID", () => {
     assert.equal(
       wrongSender(
         {

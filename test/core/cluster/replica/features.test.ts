@@ -1,4 +1,7 @@
-/** The gate in the log: nothing that an older version cannot read is written before every node reads it, nor sent to one that does not. */
+/**
+ * Tests feature gating in the log. An entry that older versions cannot read is not written until every node supports
+ * it, and is never sent to a node that does not.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { DecodeError } from '../../../../src/base/errors.ts';
@@ -50,7 +53,7 @@ function peer(member: MemberId, fields: Partial<Peer> = {}): Peer {
   };
 }
 
-/** The leader of a cluster of one voter, and what gossip tells it of others. */
+/** The leader of a single-voter cluster, with a fake gossip view of other nodes. */
 class Bench {
   readonly features: Features;
   readonly replica: Replica;
@@ -89,7 +92,7 @@ class Bench {
     return this.features.enable('store', this.#now, this.#effects);
   }
 
-  /** The disk and the clock go on. */
+  /** Completes pending disk writes and advances the clock. */
   run(): void {
     for (const end = this.#now + 40; this.#now < end; this.#now++) {
       for (const effect of this.#effects.splice(0))
@@ -104,7 +107,7 @@ class Bench {
     this.run();
   }
 
-  /** Warnings of a turn. */
+  /** Returns the warnings emitted in one turn. */
   warnings(act: (effects: ClusterEffect[]) => void = (effects) => this.features.evaluate(effects)): string[] {
     const effects: ClusterEffect[] = [];
     act(effects);
@@ -114,8 +117,8 @@ class Bench {
   }
 }
 
-describe('a leader that is to write entries of a new kind', () => {
-  it('appends the entry that turns them on before them, once', () => {
+describe('a leader that needs to write a new type of entry', () => {
+  it('first appends a single entry that enables the feature', () => {
     const bench = new Bench().gossip(peer(B), peer(C, { kind: 'non-member', reads: 0 }));
     const before = bench.replica.raft?.lastIndex ?? 0;
     assert.deepEqual([bench.features.needed, bench.features.states()[0]?.isOn], [0, false]);
@@ -130,7 +133,7 @@ describe('a leader that is to write entries of a new kind', () => {
     assert.deepEqual(bench.features.states()[0], { name: 'store', since: '0.2.0', isOn: true, lagging: [] });
   });
 
-  it('refuses while a node of an older version lives or may return, and names it and the way out', () => {
+  it('refuses while a node with an older version is alive or may return, and names the node and the remedy', () => {
     const bench = new Bench().gossip(peer(B, { reads: 0 }), peer(C, { reads: 0, isAlive: false }));
     const reason = bench.enable() ?? '';
     assert.match(
@@ -146,7 +149,7 @@ describe('a leader that is to write entries of a new kind', () => {
     assert.equal(bench.enable(), undefined);
   });
 
-  it('does not wait for nodes that have left, nor for those of other clusters', () => {
+  it('does not wait for nodes that have left or belong to other clusters', () => {
     const bench = new Bench().gossip(peer(B, { reads: 0, isAlive: false }), peer(C, { reads: 0, clusterId: OTHER }));
     bench.leave(B);
     assert.equal(bench.enable(), undefined);
@@ -160,8 +163,8 @@ describe('a leader that is to write entries of a new kind', () => {
   });
 });
 
-describe('a node of an older version that comes when a feature is on', () => {
-  it('is kept out, which is said once, until it is upgraded', () => {
+describe('a node with an older version that joins after a feature was enabled', () => {
+  it('is kept out until it is upgraded, with a single warning', () => {
     const bench = new Bench();
     bench.enable();
     bench.run();
@@ -195,8 +198,8 @@ describe('a node of an older version that comes when a feature is on', () => {
   });
 });
 
-describe('a node of a version that reads some features and lacks the newest', () => {
-  it('is told by the voter that it asks which version to install', () => {
+describe('a node whose version supports some features but not the newest', () => {
+  it('learns which version to install from the voter that it contacts', () => {
     const known = [...FEATURES, { name: 'store', number: 3, since: '0.9.0' } as const];
     const sent: PeerMessage[] = [];
     const replica = { state: { features: new Set([1, 3]), highestFeature: 3 } };
@@ -213,7 +216,7 @@ describe('a node of a version that reads some features and lacks the newest', ()
   });
 });
 
-describe('the state of a cluster with a feature', () => {
+describe('the replicated state with a feature enabled', () => {
   const entry = (index: number, data: Uint8Array): Entry => ({
     index: index as LogIndex,
     term: 1 as Term,
@@ -227,7 +230,7 @@ describe('the state of a cluster with a feature', () => {
     configurationIndex: 0 as LogIndex,
   };
 
-  it('keeps it through an image, and differs from one without it', () => {
+  it('preserves the feature in an image, and has a different digest than without it', () => {
     const state = new ReplicatedState();
     const plain = { image: state.image(new Uint8Array()), digest: state.digest(new Uint8Array()) };
     state.apply(entry(1, encodeCommand({ kind: 'feature', number: 1 })));
@@ -240,7 +243,7 @@ describe('the state of a cluster with a feature', () => {
     assert.deepEqual([after.features.size, after.image(new Uint8Array())], [0, plain.image]);
   });
 
-  it('keeps it when the cluster is begun anew from a survivor or a backup', () => {
+  it('preserves the feature when the cluster is re-created from a survivor or a backup', () => {
     const log = logOfNewCluster(SELF, { clusterName: 'home', createdMs: 1, shardCount: 4 });
     const on = entry(log.entries.length + 1, encodeCommand({ kind: 'feature', number: 1 }));
     const after = new ReplicatedState();
@@ -248,7 +251,7 @@ describe('the state of a cluster with a feature', () => {
     assert.deepEqual([...after.features], [1]);
   });
 
-  it('keeps the declared minimum of voters after a forced start, and forgets a shrink', () => {
+  it('keeps the declared minimum number of voters after a forced start, and discards the shrink record', () => {
     const log = logOfNewCluster(SELF, { clusterName: 'home', createdMs: 1, shardCount: 4 });
     const records = [recordMembers('min-voters')[2], recordMembers('shrunk-from')[4]] as MemberId[];
     const added = records.map((member, i) =>
@@ -262,7 +265,7 @@ describe('the state of a cluster with a feature', () => {
     );
   });
 
-  it('of a newer version is not taken, and the version to install is named', () => {
+  it('rejects a feature from a newer version, and names the version to install', () => {
     const newer = new ByteWriter(16).text('0.9.0').varint(99).finish();
     const state = new ReplicatedState();
     const stopped = applyEntry(state, entry(1, Uint8Array.of(64, ...newer)));
@@ -277,7 +280,7 @@ describe('the state of a cluster with a feature', () => {
     );
   });
 
-  it('is not changed by harmless entries of newer versions', () => {
+  it('is not changed by ignorable entries from newer versions', () => {
     const state = new ReplicatedState();
     const before = state.digest(new Uint8Array());
     assert.deepEqual(applyEntry(state, entry(1, Uint8Array.of(200, 1, 2, 3))), { kind: 'nothing' });

@@ -1,4 +1,7 @@
-/** Nodes that follow a voter: one that becomes a member is ahead of its own log for a while; a voter keeps a table of its followers. */
+/**
+ * Tests nodes that follow a voter. A follower that becomes a member is temporarily ahead of its own log, and a voter
+ * keeps a table of its followers.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { FollowServer } from '../../../../src/core/cluster/replica/following.ts';
@@ -22,8 +25,8 @@ function entries(): Entry[] {
   return [first, ...rest];
 }
 
-describe('a learner that has followed', () => {
-  it('takes no snapshot of entries that are not durable in its own log yet', () => {
+describe('a learner that previously followed a voter', () => {
+  it('does not snapshot entries that are not yet durable in its own log', () => {
     const replica = replicaOf('AAAAAAAAAAAAAAAAAAAAAA' as ClusterId);
     const log = entries();
     const effects: ClusterEffect[] = [];
@@ -60,7 +63,7 @@ describe('a learner that has followed', () => {
     };
     append(1, 9_000);
     const first = effects.splice(0);
-    // The rest has come before the first part is durable: all is committed, and a part of it may be applied.
+    // The rest arrives before the first part is durable, so everything is committed but only part of it can be applied.
     append(9_001, COUNT);
     const second = effects.splice(0);
     effects.push(...first);
@@ -79,8 +82,8 @@ describe('a learner that has followed', () => {
   });
 });
 
-describe('a voter that is followed', () => {
-  it('accepts a new follower when those that fill its table are silent', () => {
+describe('a voter with followers', () => {
+  it('accepts a new follower if its table is full of silent ones', () => {
     const server = new FollowServer();
     for (let i = 0; i < 2_048; i++) server.onFollow(`n${i}@0123456789abcdef` as MemberId, 0 as LogIndex, 0);
     assert.equal(server.onFollow(SELF, 0 as LogIndex, 500), false);
@@ -89,7 +92,7 @@ describe('a voter that is followed', () => {
 });
 
 describe('a follower that missed entries', () => {
-  it('is sent them again after 200 ms, however many new ones it gets meanwhile', () => {
+  it('receives them again after 200 ms, regardless of how many new ones arrive in the meantime', () => {
     const server = new FollowServer();
     const log = entries().slice(0, 60);
     const sent: number[] = [];
@@ -100,7 +103,7 @@ describe('a follower that missed entries', () => {
       server.remember(entry);
       const pushed = server.take(SELF, entry.index, now) ?? [];
       sent.push(...pushed.map(({ index }) => index));
-      // The tenth push is lost, so whatever comes after it does not continue what the follower has.
+      // The tenth push is lost, so later pushes do not continue from the follower's last entry.
       if (i !== 9 && pushed[0]?.index === applied + 1) applied = pushed.at(-1)?.index ?? applied;
       if (i % 5 === 4) server.onFollow(SELF, applied as LogIndex, now);
     }
@@ -109,7 +112,7 @@ describe('a follower that missed entries', () => {
     assert.equal(sent.filter((index) => index === 10).length, 2);
   });
 
-  it('finds the entries after its snapshot, also when thousands were applied since; later they are forgotten', () => {
+  it('gets the entries after its snapshot even if thousands were applied since, and they are discarded later', () => {
     const server = new FollowServer();
     const log = entries();
     const snapshotIndex = 100 as LogIndex;

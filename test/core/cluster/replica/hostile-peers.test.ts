@@ -1,4 +1,4 @@
-/** Messages of foreign and faulty peers: they are bounded, counted and change nothing. */
+/** Tests that messages from foreign and faulty peers are bounded and counted, and have no effect. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DecodeError } from '../../../../src/base/errors.ts';
@@ -45,8 +45,8 @@ function sendGarbage(replica: Replica, from: MemberId, effects: ClusterEffect[])
   replica.tick(2, effects);
 }
 
-describe('a snapshot that cannot be read', () => {
-  it('stops the node when its leader sends it, and is not installed before', () => {
+describe('an unreadable snapshot', () => {
+  it('stops the node without being installed if it comes from the leader', () => {
     const effects: ClusterEffect[] = [];
     const replica = learner(effects);
     sendGarbage(replica, LEADER, effects);
@@ -57,7 +57,7 @@ describe('a snapshot that cannot be read', () => {
     );
   });
 
-  it('is dropped when any other node sends it', () => {
+  it('is dropped if it comes from any other node', () => {
     const effects: ClusterEffect[] = [];
     const replica = learner(effects);
     sendGarbage(replica, STRANGER, effects);
@@ -65,7 +65,7 @@ describe('a snapshot that cannot be read', () => {
     assert.equal(replica.messagesDropped, 1);
   });
 
-  it('does not grow by empty chunks', () => {
+  it('cannot be extended with empty chunks', () => {
     const receiver = new SnapshotReceiver();
     const meta = {
       clusterId: CLUSTER,
@@ -78,8 +78,8 @@ describe('a snapshot that cannot be read', () => {
   });
 });
 
-describe('entries to follow', () => {
-  it('are refused when they have a gap', () => {
+describe('entries sent to a follower', () => {
+  it('are rejected if they have a gap', () => {
     const entry = (index: number): Entry => ({
       index: index as LogIndex,
       term: TERM,

@@ -1,6 +1,7 @@
 /**
- * A member that has a leader takes its state from its log alone. A late answer to a request that it sent as a follower would give it entries that its
- * own log does not have yet: a leader could commit a shard map before the nodes that lose shards have acknowledged it.
+ * A member with a leader derives its state only from its own log. A late response to a request that it sent while
+ * following would give it entries that its log does not have yet. A leader could then commit a shard map before the
+ * nodes that lose shards have acknowledged it.
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -15,7 +16,7 @@ const SELF = 'a@0000000000000000' as MemberId;
 const OTHER = 'b@0000000000000000' as MemberId;
 const CLUSTER = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;
 
-/** The only voter of its cluster, which asked another node for entries before its log was open. */
+/** The only voter of a cluster, which requested entries from another node before its log was open. */
 class Bench {
   readonly replica: Replica;
   readonly #effects: ClusterEffect[] = [];
@@ -46,7 +47,7 @@ class Bench {
     assert.equal(this.replica.isLeader, true);
   }
 
-  /** Sends an entry of the other voter that is not in the own log. */
+  /** Delivers an entry from the other voter that is not in this node's log. */
   answer(from: number): void {
     const index = from as LogIndex;
     const entry: Entry = { index, term: 9 as Term, kind: 'noop', data: new Uint8Array() };
@@ -73,8 +74,8 @@ class Bench {
   }
 }
 
-describe('an answer to a follower', () => {
-  it('changes nothing when it reaches a leader', () => {
+describe('a response to a follow request', () => {
+  it('has no effect on a leader', () => {
     const bench = new Bench();
     bench.lead();
     const before = bench.replica.state.appliedIndex;

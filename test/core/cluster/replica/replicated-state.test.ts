@@ -1,4 +1,4 @@
-/** The replicated state, its image, and how an image is sent between nodes: raft.md 10 and 13. */
+/** Tests the replicated state, its image, and the transfer of images between nodes. See raft.md 10 and 13. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { concatBytes, utf8 } from '../../../../src/base/bytes.ts';
@@ -50,7 +50,7 @@ describe('the replicated state', () => {
     return state;
   }
 
-  it('keeps the times that the cluster was created with, and finds them in a log that is not applied yet', () => {
+  it('keeps the timing settings from cluster creation, and finds them in a log that has not been applied yet', () => {
     const timing = { leaseMs: 3_300, clockDrift: 0.02, heartbeatMs: 100, electionMs: 1_000 };
     const creation = { clusterName: 'home', createdMs: 1, shardCount: 4, timing };
     const state = new ReplicatedState();
@@ -65,7 +65,7 @@ describe('the replicated state', () => {
     assert.equal(creationIn(EMPTY_RECOVERED_LOG), undefined);
   });
 
-  it('keeps the restart permit through an image, and its first holder against others', () => {
+  it('preserves the restart permit in an image, and grants it only to the first holder', () => {
     const before = filled();
     const plain = before.image(new Uint8Array());
     const taken = { kind: 'takePermit', node: 'a' as NodeId, boot: 7 as Boot, leaseMs: 60_000 } as const;
@@ -83,7 +83,7 @@ describe('the replicated state', () => {
     assert.deepEqual(after.image(new Uint8Array()), plain, 'without one the image is as it always was');
   });
 
-  it('keeps the pause of each holder through an image, and drops those that have ended with the next command', () => {
+  it("preserves each holder's pause in an image, and drops expired pauses with the next command", () => {
     const before = filled();
     before.apply(entry(4, { kind: 'feature', number: 2 }));
     const pause = { kind: 'pause', reason: 'repair', voters: 3 } as const;
@@ -102,7 +102,7 @@ describe('the replicated state', () => {
     assert.deepEqual(held(), []);
   });
 
-  it('is restored from its image as it was', () => {
+  it('is restored unchanged from its image', () => {
     const before = filled();
     const after = new ReplicatedState();
     const shards = Uint8Array.of(1, 2, 3);
@@ -114,7 +114,7 @@ describe('the replicated state', () => {
     assert.deepEqual(after.image(shards), before.image(shards));
   });
 
-  it('has the form of older versions while it has no keys', () => {
+  it('uses the image format of older versions while it has no keys', () => {
     const shards = Uint8Array.of(1, 2, 3);
     const state = filled();
     const plain = state.image(shards);
@@ -136,7 +136,7 @@ describe('the replicated state', () => {
     assert.equal(after.digest(shards), crc32c(plain));
   });
 
-  it('is not changed by an image that cannot be read', () => {
+  it('is not changed by an unreadable image', () => {
     const state = filled();
     const image = state.image(new Uint8Array());
     for (const bad of [Uint8Array.of(9), image.subarray(0, image.length - 1), concatBytes([image, Uint8Array.of(0)])])
@@ -145,13 +145,13 @@ describe('the replicated state', () => {
     assert.equal(state.isExcluded(B), true);
   });
 
-  it('keeps the first creation record, whatever comes later', () => {
+  it('keeps the first creation record and ignores later ones', () => {
     const state = filled();
     state.apply(entry(4, { kind: 'create', clusterName: 'other', createdMs: 1, shardCount: 7 }));
     assert.equal(state.creation?.clusterName, 'home');
   });
 
-  it('forgets an exclusion when the member is included again, and the oldest of too many', () => {
+  it('drops an exclusion when the member is included again, and drops the oldest if there are too many', () => {
     const state = filled();
     state.apply(entry(4, { kind: 'include', member: B }));
     assert.equal(state.isExcluded(B), false);
@@ -163,12 +163,12 @@ describe('the replicated state', () => {
     );
   });
 
-  it('applies in order and without gaps', () => {
+  it('applies entries in order and without gaps', () => {
     assert.throws(() => filled().apply(entry(5)), /without gaps/);
   });
 });
 
-describe('a snapshot that is sent', () => {
+describe('a snapshot transfer', () => {
   const bytes = Uint8Array.from({ length: 700_000 }, (_, i) => i % 251);
 
   function chunks(events: readonly TransferEvent[]): SnapshotChunk[] {
@@ -184,7 +184,7 @@ describe('a snapshot that is sent', () => {
     return { sender, first: chunks(events)[0] as SnapshotChunk };
   }
 
-  it('goes in chunks, each answered with the offset that is wanted next', () => {
+  it('sends chunks, each acknowledged with the next expected offset', () => {
     const { sender, first } = sending();
     const receiver = new SnapshotReceiver();
     let chunk: SnapshotChunk | undefined = first;
@@ -203,7 +203,7 @@ describe('a snapshot that is sent', () => {
     assert.equal(sender.isSendingTo(B), false);
   });
 
-  it('goes on where the receiver is, after chunks and answers were lost', () => {
+  it("resumes at the receiver's offset after chunks and acknowledgements were lost", () => {
     const { sender, first } = sending();
     const receiver = new SnapshotReceiver();
     const { wanted } = receiver.onChunk(A, first);
@@ -220,13 +220,13 @@ describe('a snapshot that is sent', () => {
     assert.equal(chunks(next)[0]?.offset, wanted);
   });
 
-  it('P-42: a later chunk of a transfer that the receiver does not know begins none', () => {
+  it('P-42: is not started by a later chunk of a transfer that the receiver does not know', () => {
     const { first } = sending();
     const late: SnapshotChunk = { ...first, offset: 256 * 1024 };
     assert.deepEqual(new SnapshotReceiver().onChunk(A, late), { wanted: 0, complete: undefined });
   });
 
-  it('is replaced by a newer one, and late chunks of the older one are not mixed in', () => {
+  it('is replaced by a newer one, without mixing in late chunks of the older one', () => {
     const { first } = sending();
     const receiver = new SnapshotReceiver();
     receiver.onChunk(A, first);
@@ -235,7 +235,7 @@ describe('a snapshot that is sent', () => {
     assert.equal(receiver.onChunk(A, { ...first, offset: 256 * 1024 }).wanted, 0);
   });
 
-  it('ends without success after ten seconds without progress', () => {
+  it('fails after ten seconds without progress', () => {
     const { sender } = sending();
     const events: TransferEvent[] = [];
     for (let now = 500; now <= 10_000; now += 500) sender.tick(now, events);
@@ -243,12 +243,12 @@ describe('a snapshot that is sent', () => {
     assert.equal(sender.nextDeadline(), Number.POSITIVE_INFINITY);
   });
 
-  it('is refused when its size is above the limit', () => {
+  it('is rejected if its size exceeds the limit', () => {
     const { first } = sending();
     assert.equal(new SnapshotReceiver().onChunk(A, { ...first, size: 1_100 * 1024 * 1024 }).wanted, 0);
   });
 
-  it('is not sent while sixteen others are', () => {
+  it('does not start while sixteen others are in progress', () => {
     const sender = new SnapshotSender();
     const begin = (i: number): boolean =>
       sender.begin(
@@ -263,7 +263,7 @@ describe('a snapshot that is sent', () => {
 describe('following', () => {
   const log = Array.from({ length: 5 }, (_, i) => entry(i + 1));
 
-  it('applies entries that continue without a gap, and skips those that it has', () => {
+  it('applies contiguous entries, and skips those that were already applied', () => {
     assert.deepEqual(
       continuing(log, 3 as LogIndex).map(({ index }) => index),
       [4, 5],
@@ -272,7 +272,7 @@ describe('following', () => {
     assert.deepEqual(continuing(log, 5 as LogIndex), []);
   });
 
-  it('sends each follower the entries that it lacks, again when they were lost, and a snapshot when they are gone', () => {
+  it('sends each follower its missing entries, resends lost ones, and falls back to a snapshot', () => {
     const server = new FollowServer();
     for (const one of log) server.remember(one);
     server.onFollow(B, 2 as LogIndex, 0);
@@ -290,7 +290,7 @@ describe('following', () => {
     assert.equal(taken(700), undefined);
   });
 
-  it('asks one voter after the other until one answers, and then follows that one', () => {
+  it('polls the voters in turn until one responds, and then follows that voter', () => {
     const client = new FollowClient(new SeededRandom(5));
     const possible = [A, B];
     const asked = new Set<MemberId | undefined>();
@@ -304,7 +304,7 @@ describe('following', () => {
     }
   });
 
-  it('O-16: chooses another voter when the followed one is silent', () => {
+  it('O-16: switches to another voter when the current one is silent', () => {
     const client = new FollowClient(new SeededRandom(5));
     const choice = (now: number): { known: MemberId[]; possible: MemberId[]; answeredAt: number } => {
       return { known: [A, B], possible: [A, B], answeredAt: now };

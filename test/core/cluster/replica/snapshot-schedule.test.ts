@@ -1,4 +1,4 @@
-/** When snapshots are due, and what the log keeps below them. raft.md 10.1. */
+/** Tests when snapshots are due, and how much of the log is retained behind them. See raft.md 10.1. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '../../../../src/base/random.ts';
@@ -9,11 +9,11 @@ const MIB = 1024 * 1024;
 
 interface Taken {
   readonly index: number;
-  /** Entries at and below it that stay in the log. */
+  /** The number of entries at or below the snapshot index that remain in the log. */
   readonly kept: number;
 }
 
-/** The first snapshots of a voter that applies entries of one size. */
+/** Returns the first snapshots taken by a voter that applies entries of a fixed size. */
 function snapshotsOf({ entryBytes = MIB, stateBytes = MIB, count = 5, seed = 1 }): Taken[] {
   const schedule = new SnapshotSchedule(DEFAULT_SNAPSHOT_POLICY, new SeededRandom(seed));
   const taken: Taken[] = [];
@@ -26,12 +26,12 @@ function snapshotsOf({ entryBytes = MIB, stateBytes = MIB, count = 5, seed = 1 }
   return taken;
 }
 
-describe('the schedule of snapshots', () => {
-  it('keeps 5,000 small entries below a snapshot', () => {
+describe('the snapshot schedule', () => {
+  it('retains 5,000 small entries behind a snapshot', () => {
     for (const { kept } of snapshotsOf({ entryBytes: 300 })) assert.equal(kept, 5_001);
   });
 
-  it('keeps about 32 MiB of large entries, however many were written', () => {
+  it('retains about 32 MiB of large entries, regardless of how many were written', () => {
     for (const entryBytes of [64 * 1024, MIB, 2 * MIB])
       for (const { kept } of snapshotsOf({ entryBytes, count: 200 }).slice(1)) {
         const keptMiB = (kept * entryBytes) / MIB;
@@ -39,11 +39,11 @@ describe('the schedule of snapshots', () => {
       }
   });
 
-  it('keeps four times as much below the snapshot of a very large state, which takes longer to send', () => {
+  it('retains four times as much for a very large state, whose snapshot takes longer to send', () => {
     for (const { kept } of snapshotsOf({ stateBytes: 800 * MIB }).slice(1)) assert.ok(kept >= 128 && kept <= 130);
   });
 
-  it('lets voters take their snapshots at different entries when bytes make them due', () => {
+  it('staggers size-triggered snapshots across voters', () => {
     const firsts = [1, 2, 3, 4, 5].map((seed) => snapshotsOf({ entryBytes: MIB / 16, count: 1, seed })[0]?.index ?? 0);
     assert.equal(new Set(firsts).size, firsts.length);
     for (const index of firsts) assert.ok(index >= 32 * 16 && index <= 48 * 16);

@@ -1,4 +1,7 @@
-/** Images of a state that is too large for one turn: they are made and read in steps, and other turns run in between. */
+/**
+ * Tests images of a state that is too large for one turn. They are written and read in steps, with other turns running
+ * in between.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DiskSpaceWatch } from '../../../../src/core/cluster/health/disk-space.ts';
@@ -77,7 +80,7 @@ class Leader {
     this.replica.tick(this.#now, this.effects);
   }
 
-  /** Other entries are applied while `isOver` is false; returns in how many turns. */
+  /** Applies further entries until `isOver` returns true, and returns the number of turns. */
   writeUntil(isOver: () => boolean): number {
     let turns = 0;
     for (; !isOver() && turns < 100; turns++) {
@@ -94,8 +97,8 @@ function digestOf(meta: SnapshotMeta, bytes: Uint8Array): number {
   return state.digest(NO_SHARDS);
 }
 
-describe('an image of many keys', () => {
-  it('is saved in steps, and is of the state at which it was begun', () => {
+describe('an image with many keys', () => {
+  it('is saved in steps, and reflects the state at the time it was started', () => {
     const leader = new Leader();
     const { digest } = leader;
     const { appliedIndex } = leader.replica.state;
@@ -109,7 +112,7 @@ describe('an image of many keys', () => {
     assert.ok(leader.replica.state.appliedIndex > appliedIndex + 2);
   });
 
-  it('is made again when the disk that had no room for it has some, or the leader’s had none', () => {
+  it('is created again once a full disk has free space, or if the leader’s disk was full', () => {
     const leader = new Leader();
     const { replica } = leader;
     const saves = (): number => {
@@ -130,7 +133,7 @@ describe('an image of many keys', () => {
     assert.equal(saves(), 3);
   });
 
-  it('is made once for members that ask for it at the same time', () => {
+  it('is created only once for members that request it at the same time', () => {
     const leader = new Leader();
     const { snapshots } = leader.replica;
     for (const to of [FIRST, SECOND]) {
@@ -146,7 +149,7 @@ describe('an image of many keys', () => {
     assert.equal(chunks[0]?.bytes.buffer, chunks[1]?.bytes.buffer);
   });
 
-  it('is read in steps: a follower has its old state until all is read, and acknowledges the last part then', () => {
+  it('is read in steps, and a follower keeps its old state and withholds the last acknowledgement until then', () => {
     const { replica: source } = new Leader();
     const meta = source.state.metaFor(CLUSTER);
     const bytes = source.state.image(NO_SHARDS);
@@ -162,7 +165,7 @@ describe('an image of many keys', () => {
     let turns = 0;
     for (; sent.length === 0 && turns < 100; turns++) {
       assert.equal(follower.state.appliedIndex, 0);
-      // The sender repeats what is not acknowledged.
+      // The sender resends unacknowledged chunks.
       follower.onPeerMessage(FIRST, chunk, 1, effects);
       follower.tick(follower.nextDeadline(), effects);
     }
@@ -172,7 +175,7 @@ describe('an image of many keys', () => {
     assert.equal(follower.state.digest(NO_SHARDS), source.state.digest(NO_SHARDS));
   });
 
-  it('is not saved when the log was replaced meanwhile, and whoever waits for a copy is told that there is none', () => {
+  it('is not saved if the log was replaced in the meantime, and callers waiting for a copy are notified', () => {
     const leader = new Leader();
     const { snapshots } = leader.replica;
     leader.replica.setDiskSpace('low', leader.now, leader.effects);
@@ -192,8 +195,8 @@ describe('an image of many keys', () => {
   });
 });
 
-describe('two snapshots that come in a short time', () => {
-  /** Which entries the snapshot has that takes the place of the log of a new member. */
+describe('when two snapshots arrive in quick succession', () => {
+  /** Returns the last index of each snapshot that replaces a new member's log. */
   function installed(given: readonly { readonly from: MemberId; readonly term: number; readonly index: number }[]) {
     const { replica: source } = new Leader();
     const bytes = source.state.image(NO_SHARDS);
@@ -215,7 +218,7 @@ describe('two snapshots that come in a short time', () => {
     return metas.map(({ lastLog }) => lastLog.index);
   }
 
-  it('a newer one of the leader replaces the first, a late one of a former leader does not', () => {
+  it('a newer one from the leader replaces the first, but a late one from a former leader does not', () => {
     const first = { from: FIRST, term: 4, index: 50 };
     assert.deepEqual(installed([first, { ...first, index: 60 }]), [60]);
     assert.deepEqual(installed([first, { from: SECOND, term: 3, index: 40 }]), [50]);

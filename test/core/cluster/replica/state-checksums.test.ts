@@ -1,4 +1,4 @@
-/** Which member must stop when states differ; also in a cluster in which one disk was tampered with. */
+/** Tests which member must stop when states diverge, including in a cluster in which one disk was tampered with. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
@@ -26,8 +26,8 @@ function reported(...reports: readonly (readonly [MemberId, number])[]): StateCh
   return digests;
 }
 
-describe('digests of the state', () => {
-  it('name each member that differs from a majority of the voters, once', () => {
+describe('state digests', () => {
+  it('identify each member that differs from a majority of the voters, only once', () => {
     const digests = reported([A, 1], [B, 2]);
     assert.equal(digests.judge(AT, [A, B, C]), undefined);
     digests.note(C, AT, 1);
@@ -37,23 +37,23 @@ describe('digests of the state', () => {
     assert.deepEqual(digests.judge(AT, [A, B, C]), { kind: 'differ', index: AT, digest: 1, members: [D] });
   });
 
-  it('name the leader too, when the others agree against it', () => {
+  it('identify the leader if the other voters agree with each other but not with it', () => {
     const digests = reported([A, 9], [B, 1], [C, 1]);
     assert.deepEqual(digests.judge(AT, [A, B, C]), { kind: 'differ', index: AT, digest: 1, members: [A] });
   });
 
-  it('name no member while two of two differ, and report that once', () => {
+  it('identify no member if the only two voters differ, and report this once', () => {
     const digests = reported([A, 1], [B, 2]);
     assert.deepEqual(digests.judge(AT, [A, B]), { kind: 'undecided', index: AT });
     assert.equal(digests.judge(AT, [A, B]), undefined);
   });
 
-  it('name none while all agree, and do not count non-voters', () => {
+  it('identify no member if all voters agree, and do not count non-voters', () => {
     assert.equal(reported([A, 1], [B, 1], [C, 1]).judge(AT, [A, B, C]), undefined);
     assert.equal(reported([A, 1], [C, 2], [D, 2]).judge(AT, [A, B]), undefined);
   });
 
-  it('of old indexes are forgotten', () => {
+  it('are discarded for old indexes', () => {
     const digests = reported([A, 1], [B, 2]);
     for (let i = 2; i < 12; i++) digests.note(A, (64 * i) as LogIndex, 1);
     digests.note(C, AT, 1);
@@ -61,10 +61,10 @@ describe('digests of the state', () => {
   });
 });
 
-/** Records the nodes that stop by themselves, and leaves them down. */
+/** Records the nodes that stop themselves, and does not restart them. */
 class WatchedSimulation extends Simulation {
   readonly stops: { readonly machine: Machine; readonly reason: string; readonly exitCode: number }[] = [];
-  /** Members whose digests were passed on to the leader by a voter that they follow. */
+  /** The members whose digests were relayed to the leader by the voter that they follow. */
   readonly relayedFor: Set<MemberId> = new Set();
 
   override onEffect(process: SimulatedProcess, effect: ClusterEffect): void {
@@ -83,7 +83,7 @@ class WatchedSimulation extends Simulation {
   }
 }
 
-/** Changes one bit of the creation time: an unimportant field, but the state is another one. */
+/** Flips one bit of the creation time. The field is unimportant, but this is enough to make the state differ. */
 function tamper({ directory }: Machine): void {
   const { snapshot } = directory.durable;
   assert.ok(snapshot !== undefined, 'it has a snapshot by now');
@@ -95,10 +95,10 @@ function tamper({ directory }: Machine): void {
   directory.written = directory.durable.copy();
 }
 
-describe('a member whose disk gave it another state', () => {
+describe('a member that loaded a divergent state from disk', () => {
   for (const who of ['follower', 'leader'] as const)
-    it(`stops, and the others go on: ${who}`, () => {
-      // The leader keeps enough entries for the victim to catch up: a snapshot would repair its state.
+    it(`stops while the others continue: ${who}`, () => {
+      // The leader retains enough entries for the victim to catch up, because a snapshot would repair its state.
       const snapshots = { entries: 6, trailing: 100 };
       const simulation = new WatchedSimulation(quietOptions(3, { voters: 3, nonVoters: 1, snapshots }), new Trace());
       for (let i = 0; i < 3; i++) simulation.addMachine('voter');

@@ -1,4 +1,7 @@
-/** Application state that one owner of a shard sends to the next: in pieces, within bounds, and never of an older ownership. */
+/**
+ * Tests the transfer of application state from one shard owner to the next. It is sent in pieces, is limited in size,
+ * and must never come from an earlier ownership.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ShardStateTransfer, type StateMessage } from '../../../../src/core/cluster/shards/shard-state-transfer.ts';
@@ -26,7 +29,7 @@ class End {
     this.core = new ShardStateTransfer(fakeContext({ config, router }), boot);
   }
 
-  /** The proposal `version` takes these shards from this node, which serves them under epoch 5. */
+  /** Simulates proposal `version` taking the given shards from this node, which serves them in epoch 5. */
   release(version: number, ids: readonly number[], to: OwnerPair | undefined = B): this {
     const epochs = ids.map(() => at(5));
     const next = ids.map(() => to);
@@ -57,7 +60,7 @@ class End {
   }
 }
 
-/** Delivers messages and acknowledgements until there are none; returns the number of messages. */
+/** Delivers messages and acknowledgements until none remain, and returns the number of messages. */
 function carry(from: End, to: End, now = 1): number {
   let count = 0;
   for (let messages = from.takeSent(); messages.length > 0; messages = from.takeSent()) {
@@ -74,8 +77,8 @@ function carry(from: End, to: End, now = 1): number {
   return count;
 }
 
-describe('state of a shard: the owner that releases it', () => {
-  it('tells the leader of the release when all has arrived', () => {
+describe("the sender of a shard's state", () => {
+  it('reports the release to the leader once all state has arrived', () => {
     const [a, b] = [new End(A).release(7, [1, 2]), new End(B)];
     assert.equal(a.begin(7, { 1: 'one', 2: 'two' }), true);
     assert.equal(a.core.tick(1, NO_EFFECTS), undefined, 'nobody has answered');
@@ -87,7 +90,7 @@ describe('state of a shard: the owner that releases it', () => {
     assert.deepEqual([b.fetched(1), b.fetched(2), b.fetched(1)], ['one', 'two', undefined]);
   });
 
-  it('tells the leader 25 ms before the deadline, whatever has arrived', () => {
+  it('reports the release to the leader 25 ms before the deadline, even if state is still missing', () => {
     const a = new End(A).release(7, [1]);
     a.begin(7, { 1: 'one' });
     assert.equal(a.core.tick(374, NO_EFFECTS), undefined);
@@ -95,7 +98,7 @@ describe('state of a shard: the owner that releases it', () => {
     assert.equal(a.core.stats.statesDropped, 1);
   });
 
-  it('sends a message again that is not acknowledged', () => {
+  it('resends an unacknowledged message', () => {
     const [a, b] = [new End(A).release(7, [1]), new End(B)];
     a.begin(7, { 1: 'one' });
     const lost = a.takeSent();
@@ -118,7 +121,7 @@ describe('state of a shard: the owner that releases it', () => {
     assert.deepEqual([b.fetched(1)?.length, b.fetched(2)], [1024 * 1024, 'two']);
   });
 
-  it('does not wait when there is no state, no next owner or no time', () => {
+  it('does not wait if there is no state, no next owner or no time left', () => {
     assert.equal(new End(A).release(7, [1]).begin(7, {}), false);
     assert.equal(new End(A).release(7, [1], A).begin(7, { 1: 'one' }), false, 'there is no other owner');
     assert.equal(new End(A).release(7, [1]).begin(7, { 1: 'one' }, 376), false);
@@ -126,7 +129,7 @@ describe('state of a shard: the owner that releases it', () => {
     assert.equal(new End(A).release(7, [1]).begin(7, { 3: 'not of this release' }), false);
   });
 
-  it('keeps to its bounds: 1 MiB for a shard, 16 MiB in all', () => {
+  it('enforces the limits of 1 MiB per shard and 16 MiB in total', () => {
     const a = new End(A).release(
       7,
       Array.from({ length: 20 }, (_, i) => i),
@@ -134,11 +137,11 @@ describe('state of a shard: the owner that releases it', () => {
     const big = 'x'.repeat(1024 * 1024);
     const states = Object.fromEntries(Array.from({ length: 20 }, (_, i) => [i, i === 0 ? `${big}x` : big]));
     a.begin(7, states);
-    // The first is too large, and counts towards the whole: fourteen fit beside it.
+    // The first state is too large but still counts towards the total, which leaves space for fourteen more.
     assert.equal(a.core.stats.statesDropped, 20 - 14);
   });
 
-  it('O-6: a shard that stays after all gets back its state', () => {
+  it('O-6: restores the state of a shard that does not move after all', () => {
     const a = new End(A).release(7, [1, 2]);
     a.begin(7, { 1: 'one' });
     a.core.onReleaseOver(at(7));
@@ -147,7 +150,7 @@ describe('state of a shard: the owner that releases it', () => {
     assert.deepEqual([a.fetched(1, 5), a.fetched(2, 5)], ['one', undefined]);
   });
 
-  it('and none if another node owned it in between', () => {
+  it('does not restore the state if another node owned the shard in between', () => {
     const a = new End(A).release(7, [1]);
     a.begin(7, { 1: 'one' });
     a.core.onMaps(at(7), () => false);
@@ -156,7 +159,7 @@ describe('state of a shard: the owner that releases it', () => {
   });
 });
 
-describe('state of a shard: the next owner', () => {
+describe("the receiver of a shard's state", () => {
   function arrived(version = 7): End {
     const [a, b] = [new End(A).release(version, [1]), new End(B)];
     a.begin(version, { 1: 'one' });
@@ -164,14 +167,14 @@ describe('state of a shard: the next owner', () => {
     return b;
   }
 
-  it('never delivers the state of another proposal than the one that moved the shard', () => {
+  it('delivers state only from the proposal that moved the shard', () => {
     const stale = arrived(7).start(8, [1]);
     assert.equal(stale.fetched(1), undefined);
     const early = arrived(8).start(7, [1]);
     assert.equal(early.fetched(1), undefined);
   });
 
-  it('nor that of another owner or epoch than the previous map has', () => {
+  it('delivers state only from the owner and epoch in the previous map', () => {
     assert.equal(
       arrived()
         .start(7, [1], { ...A, boot: 3 as Boot })
@@ -183,14 +186,14 @@ describe('state of a shard: the next owner', () => {
     assert.equal(arrived().start(7, [1]).fetched(1, 8), undefined, 'asked for under another epoch');
   });
 
-  it('drops a state when a newer proposal has replaced its own', () => {
+  it('drops state whose proposal has been superseded', () => {
     const b = arrived();
     b.core.onMaps(at(8), () => true);
     assert.equal(b.core.stats.statesDropped, 1);
     assert.equal(b.start(7, [1]).fetched(1), undefined);
   });
 
-  it('a newer proposal replaces an older one, never the reverse', () => {
+  it('replaces state from an older proposal with newer state, but never the reverse', () => {
     const [a, b] = [new End(A), new End(B)];
     a.release(7, [1]).begin(7, { 1: 'old' });
     const [old] = a.takeSent();
@@ -200,7 +203,7 @@ describe('state of a shard: the next owner', () => {
     assert.equal(b.start(8, [1]).fetched(1), 'new');
   });
 
-  it('drops a state that is for an earlier run of this node', () => {
+  it('drops state that is addressed to an earlier run of this node', () => {
     const [a, b] = [new End(A).release(7, [1]), new End({ ...B, boot: 3 as Boot })];
     a.begin(7, { 1: 'one' });
     carry(a, b);
@@ -208,7 +211,7 @@ describe('state of a shard: the next owner', () => {
     assert.equal(b.start(7, [1]).fetched(1), undefined);
   });
 
-  it('does not deliver an incomplete state', () => {
+  it('does not deliver incomplete state', () => {
     const [a, b] = [new End(A).release(7, [1]), new End(B)];
     a.begin(7, { 1: 'x'.repeat(300_000) });
     const [first] = a.takeSent();
@@ -216,7 +219,7 @@ describe('state of a shard: the next owner', () => {
     assert.equal(b.start(7, [1]).fetched(1), undefined);
   });
 
-  it('ignores repeated pieces', () => {
+  it('ignores duplicate pieces', () => {
     const [a, b] = [new End(A).release(7, [1]), new End(B)];
     a.begin(7, { 1: 'one' });
     const [first] = a.takeSent();
@@ -225,7 +228,7 @@ describe('state of a shard: the next owner', () => {
     assert.equal(b.start(7, [1]).fetched(1), 'one');
   });
 
-  it('keeps nothing without an acquire hook, and acknowledges at once', () => {
+  it('stores nothing and acknowledges immediately if there is no acquire hook', () => {
     const [a, b] = [new End(A).release(7, [1]), new End(B, false)];
     a.begin(7, { 1: 'one' });
     carry(a, b);
@@ -233,7 +236,7 @@ describe('state of a shard: the next owner', () => {
     assert.equal(b.start(7, [1]).fetched(1), undefined);
   });
 
-  it('keeps no more than 32 MiB for shards that it does not own yet', () => {
+  it('buffers at most 32 MiB for shards that it does not own yet', () => {
     const b = new End(B);
     for (let shard = 0; shard < 40; shard++) {
       const piece = { shard: shard as ShardId, epoch: at(5), offset: 0, size: 1024 * 1024, bytes: new Uint8Array(1) };

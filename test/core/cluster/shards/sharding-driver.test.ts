@@ -1,4 +1,7 @@
-/** What the sharding core is told about Raft, and which nodes may renew a lease. docs/ownership.md O-13, O-16, O-22. */
+/**
+ * Tests the Raft information that the sharding core receives, and which nodes may renew a lease. See O-13, O-16 and
+ * O-22 in docs/ownership.md.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '../../../../src/base/random.ts';
@@ -64,7 +67,7 @@ function rig(): {
   return { replica, shardingDriver, sharding };
 }
 
-/** A log whose only configuration is in its snapshot. */
+/** Returns a log whose only configuration is in its snapshot. */
 function compacted(replica: Replica, sharding: Sharding): RecoveredLog {
   const configuration = { ...EMPTY_CONFIGURATION, voters: [SELF] };
   const lastLog = { term: 3 as Term, index: 40 as LogIndex };
@@ -73,7 +76,7 @@ function compacted(replica: Replica, sharding: Sharding): RecoveredLog {
   return { ...EMPTY_RECOVERED_LOG, hardState: { term: 3 as Term, vote: null }, snapshot: { meta, bytes } };
 }
 
-/** Opens the log and answers the disk until this only voter leads and is ready. */
+/** Opens the log, and completes disk writes until the sole voter is the leader and is ready. */
 function lead({ replica, shardingDriver, sharding }: ReturnType<typeof rig>): void {
   const effects: Parameters<Replica['open']>[3] = [];
   replica.open(SELF, compacted(replica, sharding), 0, effects);
@@ -86,15 +89,15 @@ function lead({ replica, shardingDriver, sharding }: ReturnType<typeof rig>): vo
   assert.equal(replica.raft?.isReady, true);
 }
 
-describe('the sharding core is told', () => {
-  it('O-13: which nodes vote, also when the configuration came from a snapshot on disk', () => {
+describe('the sharding core', () => {
+  it('O-13: learns which nodes vote, even if the configuration came from a snapshot on disk', () => {
     const all = rig();
     lead(all);
     const told = all.sharding.told.filter((input) => input.kind === 'votersChanged');
     assert.deepEqual(told.at(-1)?.nodes, ['a']);
   });
 
-  it('O-22: whether the log is settled, again at the beginning of each leadership', () => {
+  it('O-22: learns again whether the log is settled each time the node becomes leader', () => {
     const { shardingDriver, sharding } = rig();
     const effects: Parameters<ShardingDriver['tick']>[1] = [];
     shardingDriver.step({ kind: 'logSettled', settled: true }, 0, effects);
@@ -132,15 +135,15 @@ describe('a lease renewal', () => {
     return all.sharding.told.filter((input) => input.kind === 'received').length;
   }
 
-  it('is accepted from its owner', () => {
+  it('is accepted from the lease holder', () => {
     assert.equal(received('b@0123456789abcdef', undefined), 1);
   });
 
-  it('O-16: is accepted from a member of the group that relays it', () => {
+  it('O-16: is accepted from a Raft member that relays it', () => {
     assert.equal(received(SELF, 'b'), 1);
   });
 
-  it('O-16: is not accepted from any other node', () => {
+  it('O-16: is rejected from any other node', () => {
     assert.equal(received('c@0123456789abcdef', undefined), 0);
     assert.equal(received('c@0123456789abcdef', 'b'), 0);
     assert.equal(received(SELF, 'c'), 0);

@@ -1,4 +1,4 @@
-/** How a leader changes the members of its Raft group: raft.md 9.4. */
+/** Tests how a leader changes the membership of its Raft group. See raft.md 9.4. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -32,7 +32,7 @@ const [A, B, C, D, E, F] = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => member(n
 interface Scene extends Partial<Omit<AutopilotInput, 'configuration' | 'candidates' | 'isCaughtUp' | 'absentForMs'>> {
   readonly voters?: readonly MemberId[];
   readonly learners?: readonly MemberId[];
-  /** Alive and able to vote, the longest alive first. */
+  /** The nodes that are alive and eligible to vote, longest uptime first. */
   readonly alive?: readonly MemberId[];
   readonly caughtUp?: readonly MemberId[];
   readonly absent?: Readonly<Record<string, number>>;
@@ -90,7 +90,7 @@ function storyOf(change: MembershipChange): string {
   return `exchange ${signed.join(' ')}`;
 }
 
-/** Every change takes effect, every learner catches up. */
+/** Runs the planner until it is stable, assuming that every change takes effect and every learner catches up. */
 function settle(scene: Scene): { readonly configuration: Configuration; readonly steps: readonly string[] } {
   let current = facts(scene);
   const steps: string[] = [];
@@ -103,8 +103,8 @@ function settle(scene: Scene): { readonly configuration: Configuration; readonly
   throw new Error(`it never rests: ${steps.join(', ')}`);
 }
 
-describe('growing', () => {
-  it('goes from one voter to three and to five, each by way of a learner, and rests', () => {
+describe('growing the group', () => {
+  it('goes from one voter to three and then five, adding each as a learner first, and then stops', () => {
     const { configuration, steps } = settle({ alive: [A, B, C, D, E] });
     assert.deepEqual(configuration.voters, [A, B, C, D, E]);
     assert.deepEqual(configuration.learners, []);
@@ -118,17 +118,17 @@ describe('growing', () => {
     ]);
   });
 
-  it('leaves one voter alone with a standby learner while there are two nodes', () => {
+  it('keeps one voter and a standby learner with two nodes', () => {
     const { configuration } = settle({ alive: [A, B] });
     assert.deepEqual([configuration.voters, configuration.learners], [[A], [B]]);
   });
 
-  it('leaves three voters with a standby learner while there are four nodes', () => {
+  it('keeps three voters and a standby learner with four nodes', () => {
     const { configuration } = settle({ alive: [A, B, C, D] });
     assert.deepEqual([configuration.voters, configuration.learners], [[A, B, C], [D]]);
   });
 
-  it('a node that an operator adds waits while there are enough learners, and keeps none of them from a vote', () => {
+  it('defers a node added by an operator while there are enough learners, without blocking their promotion', () => {
     const scene: Scene = { learners: [B, C, D, E], alive: [A, B, C, D, E, F], wanted: new Set(['f' as NodeId]) };
     assert.equal(change(scene), undefined);
     assert.deepEqual(change({ ...scene, caughtUp: [B, C, D, E] }), {
@@ -139,18 +139,18 @@ describe('growing', () => {
     assert.deepEqual(change({ ...scene, voters: [A, B, C, D, E], learners: [] }), { kind: 'addLearner', member: F });
   });
 
-  it('stops at the number of voters that is wanted', () => {
+  it('stops at the desired number of voters', () => {
     const { configuration } = settle({ alive: [A, B, C, D, E, F], votersWanted: 3 });
     assert.deepEqual([configuration.voters, configuration.learners], [[A, B, C], []]);
   });
 
-  it('promotes a pair in one step, and no one before the second has caught up', () => {
+  it('promotes a pair in one step, and only after both have caught up', () => {
     const scene: Scene = { alive: [A, B, C], learners: [B, C] };
     assert.equal(change({ ...scene, caughtUp: [B] }), undefined);
     assert.deepEqual(change({ ...scene, caughtUp: [B, C] }), { kind: 'exchange', promote: [B, C], remove: [] });
   });
 
-  it('finishes the pair when the number has become even', () => {
+  it('promotes a single learner if the number of voters is even', () => {
     assert.deepEqual(change({ alive: [A, B, C], voters: [A, B], learners: [C], caughtUp: [C] }), {
       kind: 'exchange',
       promote: [C],
@@ -158,7 +158,7 @@ describe('growing', () => {
     });
   });
 
-  it('waits between changes, and until a learner has been alive for a while, after the first minute of a cluster', () => {
+  it('waits between changes and for learners to be stable once the cluster is a minute old', () => {
     const scene: Scene = {
       alive: [A, B, C, D, E],
       voters: [A, B, C],
@@ -177,13 +177,13 @@ describe('growing', () => {
     assert.equal(nextChange({ ...young, candidates }), undefined);
   });
 
-  it('does nothing by itself without auto-join', () => {
+  it('makes no automatic changes without auto-join', () => {
     assert.equal(change({ alive: [A, B, C], isAutoJoin: false }), undefined);
   });
 });
 
-describe('a node that an operator adds', () => {
-  it('becomes a learner, then a voter, also without auto-join', () => {
+describe('a node added by an operator', () => {
+  it('becomes a learner and then a voter, even without auto-join', () => {
     const scene: Scene = { alive: [A, B], isAutoJoin: false, wanted: new Set(['b' as NodeId]) };
     assert.deepEqual(change(scene), { kind: 'addLearner', member: B });
     assert.equal(change({ ...scene, learners: [B] }), undefined);
@@ -192,8 +192,8 @@ describe('a node that an operator adds', () => {
   });
 });
 
-describe('shrinking', () => {
-  it('removes a voter that an operator excluded, also below the declared minimum, but not one that stops', () => {
+describe('shrinking the group', () => {
+  it('removes an excluded voter even below the declared minimum, but not a voter that is merely stopping', () => {
     const scene: Scene = { alive: [A, B, C], voters: [A, B, C], retiring: new Set([B]), votersMin: 3 };
     assert.equal(change(scene), undefined);
     assert.deepEqual(change({ ...scene, excluded: new Set([B]) }), {
@@ -202,7 +202,7 @@ describe('shrinking', () => {
     });
   });
 
-  it('keeps an excluded voter when its removal would cost the quorum', () => {
+  it('keeps an excluded voter if removing it would break the quorum', () => {
     const scene: Scene = {
       alive: [A, B],
       voters: [A, B, C],
@@ -213,7 +213,7 @@ describe('shrinking', () => {
     assert.notEqual(change(scene)?.kind, 'remove');
   });
 
-  it('removes a learner that stops at once, and never the leader itself', () => {
+  it('immediately removes a learner that is stopping, but never the leader itself', () => {
     assert.deepEqual(change({ alive: [A, B], learners: [B], retiring: new Set([B]) }), { kind: 'remove', member: B });
     assert.notDeepEqual(change({ alive: [A, B, C], voters: [A, B, C], retiring: new Set([A]) }), {
       kind: 'remove',
@@ -221,47 +221,47 @@ describe('shrinking', () => {
     });
   });
 
-  it('demotes the youngest of an even number after two seconds, never the leader', () => {
+  it('demotes the newest of an even number of voters after two seconds, but never the leader', () => {
     const scene: Scene = { alive: [B, A], voters: [A, B], learners: [] };
     assert.equal(change({ ...scene, evenSince: NOW - 1_000 }), undefined);
     assert.deepEqual(change({ ...scene, evenSince: NOW - 2_000 }), { kind: 'demote', member: B });
   });
 
-  it('keeps an even number at or below the declared minimum', () => {
+  it('keeps an even number of voters at or below the declared minimum', () => {
     assert.equal(change({ alive: [B, A], voters: [A, B], evenSince: NOW - 60_000, votersMin: 3 }), undefined);
     const dead: Scene = { alive: [A, B, C], voters: [A, B, C, D], absent: { [D]: 120_000 }, isNewCluster: false };
     assert.deepEqual(change({ ...dead, votersMin: 3 }), { kind: 'remove', member: D });
     assert.equal(change({ ...dead, votersMin: 5 }), undefined);
   });
 
-  it('keeps an even number while one of them is away: the demotion could cost the quorum', () => {
+  it('keeps an even number of voters while one is absent, because a demotion could break the quorum', () => {
     assert.equal(change({ alive: [A], voters: [A, B], evenSince: NOW - 60_000, absent: { [B]: 50_000 } }), undefined);
   });
 
-  it('removes a learner that has been away for half a minute', () => {
+  it('removes a learner that has been absent for 30 seconds', () => {
     assert.equal(change({ learners: [B], absent: { [B]: 29_000 } }), undefined);
     assert.deepEqual(change({ learners: [B], absent: { [B]: 30_000 } }), { kind: 'remove', member: B });
   });
 });
 
-describe('an only voter that stops', () => {
-  it('looks for a successor, also when no more voters are wanted', () => {
+describe('a sole voter that is stopping', () => {
+  it('looks for a successor, even if no more voters are wanted', () => {
     const scene: Scene = { alive: [A, B], votersWanted: 1, retiring: new Set([A]) };
     assert.deepEqual(change(scene), { kind: 'addLearner', member: B });
     assert.equal(successor(facts({ ...scene, learners: [B] })), undefined);
     assert.equal(successor(facts({ ...scene, learners: [B], caughtUp: [B] })), B);
   });
 
-  it('does not choose a successor that stops as well', () => {
+  it('does not choose a successor that is also stopping', () => {
     const scene: Scene = { alive: [A, B], votersWanted: 1, retiring: new Set([A, B]), learners: [B], caughtUp: [B] };
     assert.equal(successor(facts(scene)), undefined);
   });
 });
 
-describe('a node that came back with an empty directory', () => {
+describe('a node that returned with an empty data directory', () => {
   const fresh = member('b', '1');
 
-  it('replaces its old member: learner first, then it gets the vote of the other in one step', () => {
+  it("becomes a learner, and then takes over its old member's vote in one step", () => {
     const scene: Scene = { alive: [A, fresh, C], voters: [A, B, C], absent: { [B]: 1_000 } };
     assert.deepEqual(change(scene), { kind: 'addLearner', member: fresh });
     assert.equal(change({ ...scene, learners: [fresh] }), undefined);
@@ -273,15 +273,15 @@ describe('a node that came back with an empty directory', () => {
     assert.deepEqual(change({ ...scene, voters: [A, B, C, fresh] }), { kind: 'remove', member: B });
   });
 
-  it('removes its old member first if that is a learner', () => {
+  it('has its old member removed first if that member is a learner', () => {
     assert.deepEqual(change({ alive: [A, fresh], learners: [B] }), { kind: 'remove', member: B });
   });
 });
 
-describe('a voter that is dead', () => {
+describe('a dead voter', () => {
   const scene: Scene = { alive: [A, B, D], voters: [A, B, C], isNewCluster: false, votersWanted: 3 };
 
-  it('is replaced after two minutes, by a learner that has been alive for a while', () => {
+  it('is replaced after two minutes by a learner that has been alive for a while', () => {
     assert.equal(change({ ...scene, absent: { [C]: 119_000 } }), undefined);
     assert.deepEqual(change({ ...scene, absent: { [C]: 120_000 } }), { kind: 'addLearner', member: D });
     assert.deepEqual(change({ ...scene, learners: [D], caughtUp: [D], absent: { [C]: 120_000 } }), {
@@ -295,7 +295,7 @@ describe('a voter that is dead', () => {
     });
   });
 
-  it('stays when no node can replace it', () => {
+  it('remains if no node can replace it', () => {
     assert.equal(change({ ...scene, alive: [A, B], absent: { [C]: 900_000 } }), undefined);
   });
 });
@@ -335,7 +335,7 @@ describe('a voter that is stopping', () => {
   const spare: Scene = { alive: [A, B, C, D], learners: [D] };
   const thirdDown: Scene = { absent: { [C]: 1 } };
 
-  it('keeps its vote while the others are a majority', () => {
+  it('keeps its vote as long as the other voters form a majority', () => {
     assert.equal(stop({}), 'keepVotes');
   });
 
@@ -351,7 +351,7 @@ describe('a voter that is stopping', () => {
     assert.equal(stop({ ...spare, ...thirdDown, caughtUp: [D], isPaused: true }), 'exchange +d -b');
   });
 
-  it('shrinks an undeclared cluster that would lose its quorum, beginning with the voter that is down', () => {
+  it('shrinks a cluster of undeclared size that would lose its quorum, starting with the voter that is down', () => {
     assert.equal(stop(thirdDown), 'remove c, shrinking');
     assert.equal(stop({ voters: [A, B], alive: [A, B] }), 'remove b, shrinking');
   });
@@ -361,21 +361,21 @@ describe('a voter that is stopping', () => {
     assert.equal(stop({ ...thirdDown, votersMin: 2 }), 'keepVotes');
   });
 
-  it('waits while it is not known whether another voter runs, and while the leader is stopping too', () => {
+  it("waits while another voter's status is unknown, or while the leader is also stopping", () => {
     assert.equal(stop({ presence: (one) => (one === C ? 'unknown' : 'running') }), 'wait');
     assert.equal(stop({ presence: (one) => (one === A ? 'stopped' : 'running') }), 'wait');
     assert.equal(stop({ presence: () => 'stopped' }), 'keepVotes');
   });
 
-  it('is removed if it was the only voter and has promoted a successor', () => {
+  it('is removed if it was the sole voter and has promoted a successor', () => {
     assert.equal(stop({ voters: [A, B], alive: [A, B], votersMin: 2 }, { hasSuccessor: true }), 'remove b');
   });
 });
 
-describe('in any situation', () => {
+describe('the plan for any situation', () => {
   const names = fc.subarray([A, B, C, D, E, F]);
 
-  it('raft.md 9.4: no step takes a vote away and leaves fewer healthy voters than a majority', () => {
+  it('raft.md 9.4: never removes a vote if that leaves fewer healthy voters than a majority', () => {
     fc.assert(
       fc.property(names, names, names, names, fc.boolean(), (voters, learners, alive, retiring, isNewCluster) => {
         const absent = Object.fromEntries(
@@ -407,7 +407,7 @@ describe('in any situation', () => {
     );
   });
 
-  it('comes to rest at an odd number', () => {
+  it('converges on an odd number of voters', () => {
     fc.assert(
       fc.property(names, fc.constantFrom(1, 3, 5, 7), (alive, votersWanted) => {
         const all = [...new Set([A, ...alive])];
@@ -420,13 +420,13 @@ describe('in any situation', () => {
   });
 });
 
-describe('learners that have failed', () => {
-  it('do not keep living nodes from becoming learners', () => {
+describe('failed learners', () => {
+  it('do not prevent live nodes from becoming learners', () => {
     const scene = { learners: [B, D], alive: [A, B, C], absent: { [D]: 1 } };
     assert.deepEqual(change(scene), { kind: 'addLearner', member: C });
   });
 
-  it('are removed early only when a living node needs their place', () => {
+  it('are removed early only if a live node needs their slot', () => {
     const scene = { learners: [B, C, D, E], absent: { [B]: 1, [C]: 1, [D]: 1, [E]: 1 } };
     assert.equal(change(scene), undefined);
     assert.deepEqual(change({ ...scene, alive: [A, F] }), { kind: 'remove', member: B });

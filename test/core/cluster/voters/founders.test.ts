@@ -1,4 +1,4 @@
-/** Clusters that begin with `--initial-cluster`. */
+/** Tests clusters that are created with `--initial-cluster`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type NodeId, nodeIdOf } from '../../../../src/model/ids.ts';
@@ -7,7 +7,7 @@ import { Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
 import { Trace } from '../../../sim/trace.ts';
 
-test('two of three founders begin, the third joins them, and a node that is not named gets no vote', () => {
+test('two of three founders create the cluster, the third joins them, and an unlisted node gets no vote', () => {
   const names = ['b1', 'b2', 'b3'];
   const founders = names as NodeId[];
   const simulation = new Simulation({ ...quietOptions(1, { voters: 4, nonVoters: 0 }), founders }, new Trace());
@@ -19,7 +19,7 @@ test('two of three founders begin, the third joins them, and a node that is not 
     };
     mustBecome(simulation, `voters ${wanted.join()}`, lacking, 30_000);
   };
-  // By its id, it would be the one to create the cluster.
+  // The unlisted node has the smallest ID, so it would otherwise create the cluster.
   const [stranger, first, second, third] = ['a', ...names].map((name) => simulation.addMachine('voter', name));
   assert(stranger !== undefined && first !== undefined && second !== undefined && third !== undefined);
   simulation.start(stranger);

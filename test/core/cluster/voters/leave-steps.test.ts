@@ -1,4 +1,4 @@
-/** The steps of a graceful stop, in order and in time. */
+/** Tests the order and timing of the steps of a graceful stop. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type LeaveInput, LeaveSteps } from '../../../../src/core/cluster/voters/leave-steps.ts';
@@ -24,7 +24,7 @@ function newLeave(): LeaveSteps {
 }
 
 describe('a graceful stop', () => {
-  it('that keeps its shards for its return stops serving before it gives up its vote, once another node leads', () => {
+  it('that keeps its shards for a restart stops serving before giving up its vote, once another node is leader', () => {
     const facts = { ...BUSY, mustDrain: false };
     const leaving = new LeaveSteps(1 as RequestId, 0, 500);
     assert.deepEqual(leaving.evaluate(facts, 0), ['askToRetire'], 'it leads');
@@ -33,7 +33,7 @@ describe('a graceful stop', () => {
     assert.deepEqual(leaving.evaluate({ ...facts, mustRetire: false }, 300), ['release', 'leaveGossip']);
   });
 
-  it('gives up on shards and vote within 1,050 ms when stand-ins can restore the quorum', () => {
+  it('stops waiting to hand over shards and the vote after 1,050 ms if stand-ins can restore the quorum', () => {
     const [leaving, hurried] = [newLeave(), { ...BUSY, isHurried: true }];
     assert.deepEqual(leaving.evaluate(hurried, 0), ['drain']);
     assert.equal(leaving.nextDeadline(), 650);
@@ -44,7 +44,7 @@ describe('a graceful stop', () => {
     assert.ok(leaving.nextDeadline() > 1_050);
   });
 
-  it('waits only briefly for a missing leader, and longer again once there is one', () => {
+  it('waits only briefly without a leader, and extends the wait once there is one', () => {
     const leaderless = { ...BUSY, leaderlessUntil: 750 };
     const [orphan, rescued] = [newLeave(), newLeave()];
     for (const leaving of [orphan, rescued]) assert.deepEqual(leaving.evaluate(leaderless, 0), ['drain']);
@@ -54,7 +54,7 @@ describe('a graceful stop', () => {
     assert.equal(rescued.nextDeadline(), 1_500);
   });
 
-  it('asks again before the regular retry when that is worthwhile, but only once', () => {
+  it('retries early if that is likely to help, but only once', () => {
     const [leaving, drained] = [newLeave(), { ...BUSY, mustDrain: false, askAgainAt: 100 }];
     assert.deepEqual(leaving.evaluate(drained, 0), ['askToRetire']);
     assert.deepEqual(leaving.evaluate(drained, 1), []);
@@ -64,7 +64,7 @@ describe('a graceful stop', () => {
     assert.equal(leaving.nextDeadline(), 350);
   });
 
-  it('gives shards away, then the vote, then the lease, then gossip', () => {
+  it('hands over the shards, gives up the vote, releases the lease, and then leaves gossip', () => {
     const leaving = newLeave();
     assert.deepEqual(leaving.evaluate(BUSY, 0), ['drain']);
     assert.deepEqual(leaving.evaluate(BUSY, 100), []);
@@ -79,7 +79,7 @@ describe('a graceful stop', () => {
     assert.equal(leaving.phase, 'gone');
   });
 
-  it('repeats the request to the leader every 250 ms', () => {
+  it('retries the request to the leader every 250 ms', () => {
     const leaving = newLeave();
     leaving.evaluate(BUSY, 0);
     const facts = { ...BUSY, isDrained: true };
@@ -90,11 +90,11 @@ describe('a graceful stop', () => {
     assert.equal(leaving.nextDeadline(), 1_010);
   });
 
-  it('neither drains nor asks a leader when it is alone', () => {
+  it('neither drains nor contacts a leader if the node is alone', () => {
     assert.deepEqual(newLeave().evaluate(FREE, 0), ['release', 'leaveGossip']);
   });
 
-  it('goes on draining after it has released its last shard, until others serve it', () => {
+  it('continues draining after releasing its last shard, until other nodes serve it', () => {
     const leaving = newLeave();
     leaving.evaluate(BUSY, 0);
     assert.deepEqual(leaving.evaluate({ ...BUSY, mustDrain: false }, 100), []);
@@ -102,12 +102,12 @@ describe('a graceful stop', () => {
     assert.deepEqual(leaving.evaluate({ ...BUSY, mustDrain: false, isDrained: true }, 400), ['askToRetire']);
   });
 
-  it('does not drain when it serves nothing at first, whatever it gets later', () => {
+  it('does not drain if the node initially serves no shards, even if it gets some later', () => {
     const leaving = newLeave();
     assert.deepEqual(leaving.evaluate({ ...BUSY, mustDrain: false }, 0), ['askToRetire']);
   });
 
-  it('skips each step when its time is over, and always ends', () => {
+  it('skips each step that times out, and always completes', () => {
     const leaving = newLeave();
     const steps: string[] = [];
     for (let now = 0; now < 13_000; now += 10)
@@ -121,7 +121,7 @@ describe('a graceful stop', () => {
     assert.ok(steps.includes('askToRetire@1500'));
   });
 
-  it('O-23: waits for shards as long as an application may take to release them, twice', () => {
+  it('O-23: waits for shards for twice the time that an application may take to release them', () => {
     const leaving = new LeaveSteps(1 as RequestId, 0, 30_000);
     leaving.evaluate(BUSY, 0);
     assert.deepEqual(leaving.evaluate(BUSY, 60_499), []);

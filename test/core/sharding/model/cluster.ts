@@ -1,6 +1,6 @@
 /**
- * Three voters and two non-voters under faults drawn from a seed; the invariants of docs/ownership.md are checked after every turn.
- * A run has a phase with faults, then one without, in which the cluster must recover.
+ * Runs three voters and two non-voters under seeded random faults, and checks the invariants of docs/ownership.md after
+ * every turn. Each run has a phase with faults, followed by a fault-free phase in which the cluster must recover.
  */
 import assert from 'node:assert/strict';
 import { randomBelow, randomBetween, SeededRandom, shuffle } from '../../../../src/base/random.ts';
@@ -22,9 +22,9 @@ export interface RunOptions {
   readonly seed: number;
   readonly rules?: OwnershipRules;
   readonly config?: Partial<ShardingConfig>;
-  /** True: the nodes do not check the wall clock. */
+  /** If true, the nodes do not check the wall clock. */
   readonly ignoresJumps?: boolean;
-  /** False: only what can be seen from outside counts, not the assertions of the machine itself. */
+  /** If false, only externally visible behavior is checked, and the state machine's own assertions are skipped. */
   readonly hasInsideChecks?: boolean;
   readonly stormMs?: number;
   readonly calmMs?: number;
@@ -37,7 +37,7 @@ export interface RunReport {
   readonly grants: number;
 }
 
-/** Runs one seed; throws what an invariant says when it does not hold. */
+/** Runs one seed, and throws if an invariant is violated. */
 export function runSeed(options: RunOptions): RunReport {
   const cluster = new Cluster(options);
   cluster.hasInsideChecks = options.hasInsideChecks ?? true;
@@ -56,7 +56,7 @@ export class Cluster implements Surroundings {
   readonly rules: OwnershipRules;
   hasInsideChecks = true;
   readonly #disks: Map<string, Disk> = new Map();
-  /** Swarm: every seed has its own mix of faults. */
+  /** Each seed has its own mix of faults (swarm testing). */
   readonly #mix: Map<string, number> = new Map();
   readonly #committed: Map<number, ShardMap> = new Map();
   #members: Member[] = [];
@@ -122,7 +122,10 @@ export class Cluster implements Surroundings {
     this.timeline.runUntil(end);
   }
 
-  /** Faults end; everything that is down starts again; within the time given, all must be served, evenly, by everybody. */
+  /**
+   * Stops the faults and restarts every node that is down. Within `ms`, all shards must be served and be evenly spread
+   * over all nodes.
+   */
   calm(ms: number): void {
     this.#isStormy = false;
     this.network.heal();
@@ -137,19 +140,19 @@ export class Cluster implements Surroundings {
     this.#checkHealed();
   }
 
-  /** No faults from here on but those that a test inflicts. */
+  /** Disables random faults, leaving only those that the test injects. */
   quiet(): void {
     this.#isStormy = false;
     this.network.weather = CALM;
   }
 
-  /** Shards that any node serves at this instant. */
+  /** Returns the shards that some node is currently serving. */
   served(): number[] {
     const shards = Array.from({ length: SHARDS }, (_, shard) => shard);
     return shards.filter((shard) => this.#members.some((member) => member.owns(shard as ShardId) !== undefined));
   }
 
-  /** Lets time pass until every shard is served; how long that took. */
+  /** Advances time until every shard is served, and returns how long this took. */
   untilServed(): number {
     const start = this.timeline.now;
     while (this.served().length < SHARDS && this.timeline.now < start + 10_000) {
@@ -176,7 +179,10 @@ export class Cluster implements Surroundings {
     );
   }
 
-  /** SO-1, SO-3. Only what has just turned can have begun to serve, so it is compared with all others. */
+  /**
+   * Checks SO-1 and SO-3. Only the member that has just run a turn can have started serving, so it is compared with all
+   * others.
+   */
   #checkOneOwner(member: Member): void {
     if (member.holdsLease()) {
       for (const other of this.#members) {
@@ -191,7 +197,7 @@ export class Cluster implements Surroundings {
     if (leases.length > 1) assert.fail(`SO-3: leader leases run at ${leases.map(label).join(' and ')}`);
   }
 
-  /** SO-7 and SH-2: one map for one commit, and an epoch rises exactly when the owner changes. */
+  /** Checks SO-7 and SH-2: each commit has exactly one map, and an epoch increases if and only if the owner changes. */
   #checkMap(member: Member): void {
     const map = member.machine.activeMap();
     if (map === undefined) return;
@@ -212,7 +218,10 @@ export class Cluster implements Surroundings {
     }
   }
 
-  /** SO-2: when a leader with a lease commits a map, the old owners no longer serve the shards that it takes from them. */
+  /**
+   * Checks SO-2: when a leader with a lease commits a map, the old owners no longer serve the shards that it takes from
+   * them.
+   */
   #checkCommit(member: Member, commit: ShardCommit): void {
     if (member.host.mono() >= member.consensus.leaseUntil) return;
     const command = member.consensus.disk.log[commit.version - 1]?.command;
@@ -326,7 +335,7 @@ export class Cluster implements Surroundings {
     if (this.#isStormy && !(isHere && VOTERS.includes(name))) this.startProcess(name);
   }
 
-  /** A second process of a non-voter's id. No lock keeps the two apart. */
+  /** Starts a second process with a non-voter's ID. No lock prevents both from running. */
   #startTwin(): void {
     const { random } = this.timeline;
     const name = NON_VOTERS[randomBelow(random, NON_VOTERS.length)] as string;

@@ -1,6 +1,7 @@
 /**
- * A small oracle in place of the Raft core: logs that replicate by messages, elections whose votes are counted in one instant, a
- * leader lease by the rules of raft.md 7.4. It is right by construction, so what fails on it fails in `sharding/`.
+ * A small oracle that replaces the Raft core. It replicates logs by messages, counts the votes of an election
+ * atomically, and implements the leader lease of raft.md 7.4. It is correct by construction, so any failure is a bug in
+ * `sharding/`.
  */
 import { randomBetween } from '../../../../src/base/random.ts';
 import type { LogIndex, NodeId, Term } from '../../../../src/model/ids.ts';
@@ -18,7 +19,7 @@ export interface LogEntry {
   readonly command: ShardCommand | undefined;
 }
 
-/** What a leader sends: the first `length` entries of a log that only grows while it leads. */
+/** A leader's message, which carries the first `length` entries of a log that is append-only during its leadership. */
 interface Append {
   readonly term: Term;
   readonly leader: string;
@@ -34,17 +35,20 @@ interface Leading {
   readonly noopIndex: number;
   readonly restedOnLease: NodeId | undefined;
   readonly predecessor: NodeId | undefined;
-  /** Per voter: when the newest answered round was sent, and how much of the log it has. */
+  /** For each voter, the send time of the newest round that it answered. `matched` holds how much of the log it has. */
   readonly answeredAt: Map<string, number>;
   readonly matched: Map<string, number>;
   isReady: boolean;
   isRoundDue: boolean;
   isTransferring: boolean;
-  /** Answers to rounds sent before count for nothing: a cancelled transfer (raft.md 8), a suspended guest. */
+  /**
+   * Responses to rounds sent before this time are ignored. It is set after a canceled transfer (raft.md 8) or a VM
+   * suspension.
+   */
   countsFrom: number;
 }
 
-/** What survives a restart of a voter. */
+/** The state that survives a voter's restart. */
 export interface Disk {
   term: Term;
   log: LogEntry[];
@@ -64,7 +68,7 @@ export class Consensus {
   leading: Leading | undefined;
   leaseUntil: number = Number.NEGATIVE_INFINITY;
   #heardAt: number;
-  /** The newest commit index heard from the leader of `term` (O-15). */
+  /** The newest commit index received from the leader of `term` (O-15). */
   #heard: { readonly term: Term; readonly commit: number } = { term: 0 as Term, commit: 0 };
   #leaders: Map<Term, string>;
 
@@ -94,7 +98,7 @@ export class Consensus {
     return this.applied === this.disk.log.length;
   }
 
-  /** An `append` of the machine: refused now and then, as a busy core may. */
+  /** Handles an `append` from the state machine. It occasionally refuses, as a busy core might. */
   append(command: ShardCommand): void {
     if (this.leading === undefined || this.leading.isTransferring || this.#timeline.random.next() < 0.03) return;
     this.disk.log.push({ term: this.leading.term, command });
@@ -102,7 +106,7 @@ export class Consensus {
     this.#round(this.leading, randomBetween(this.#timeline.random, 0.2, 3));
   }
 
-  /** A leader's entries, or what a voter passes on of them to a non-voter. */
+  /** Handles entries from a leader, or entries that a voter relays to a non-voter. */
   onAppend(append: Append): void {
     const { disk } = this;
     if (append.term < disk.term) {
@@ -127,7 +131,7 @@ export class Consensus {
     this.#send(append.leader, (peer) => peer.consensus.onAnswer(this.#member.name, term, sentAt, length));
   }
 
-  /** What a non-voter is given by the voter it follows. */
+  /** Returns the message that a voter relays to the non-voters that follow it. */
   pass(): Append {
     return {
       term: this.disk.term,
@@ -154,7 +158,7 @@ export class Consensus {
     if (term > this.disk.term) this.#stepDown(term);
   }
 
-  /** A forward jump of the wall clock shortens the leader lease too, and what rounds under way could still add to it. */
+  /** A forward jump of the wall clock also shortens the leader lease, including any extension from rounds in flight. */
   onJump(byMs: number): void {
     if (this.leading === undefined) return;
     this.leading.countsFrom = this.#member.host.mono();
@@ -162,7 +166,7 @@ export class Consensus {
     this.#setLease(this.leaseUntil - byMs);
   }
 
-  /** Transfers leadership: granting ends first (O-4). The transfer is aborted when no other node is elected. */
+  /** Transfers leadership. Granting stops first (O-4), and the transfer is aborted if no other node is elected. */
   transfer(): void {
     const { leading } = this;
     if (leading === undefined || !leading.isReady || leading.isTransferring) return;
@@ -171,7 +175,7 @@ export class Consensus {
     const heir = this.#peers().find((peer) => peer.isVoter && peer !== this.#member && this.#canAsk(peer));
     this.#timeline.after(randomBetween(this.#timeline.random, 0.5, 5), () =>
       heir?.run(() => {
-        // A `TimeoutNow` that comes after the cancellation is dropped (raft.md 8).
+        // A `TimeoutNow` that arrives after the cancellation is dropped (raft.md 8).
         if (this.leading === leading && leading.isTransferring) heir.consensus.campaign({ isTransfer: true });
       }),
     );
@@ -185,7 +189,9 @@ export class Consensus {
     );
   }
 
-  /** Votes are counted in one instant. A transfer overrides stickiness, since the old leader has given its lease up. */
+  /**
+   * Counts the votes atomically. A transfer overrides leader stickiness, because the old leader has given up its lease.
+   */
   campaign(options: { readonly isTransfer: boolean }): void {
     const { disk } = this;
     if (this.leading !== undefined) return;
@@ -254,7 +260,7 @@ export class Consensus {
     this.#armElection();
   }
 
-  /** The whole prefix is at hand: take it unless it is a part of what is here. */
+  /** The message carries the whole log prefix, which is adopted unless the local log already contains it. */
   #take({ log, length }: Append): void {
     const mine = this.disk.log;
     if (mine.length >= length && mine[length - 1] === log[length - 1]) return;
@@ -291,7 +297,7 @@ export class Consensus {
     this.#round(leading, 0);
   }
 
-  /** The highest value that a majority reaches, this leader's own counted as `own`. */
+  /** Returns the highest value that a majority has reached, using `own` as this leader's value. */
   #quorumOf(values: ReadonlyMap<string, number>, own: number): number {
     const all = this.#voters.map((name) =>
       name === this.#member.name ? own : (values.get(name) ?? Number.NEGATIVE_INFINITY),
@@ -310,7 +316,7 @@ export class Consensus {
       if (this.leading !== leading) return;
       const now = this.#member.host.mono();
       if (now - Math.max(leading.electedAt, this.#quorumOf(leading.answeredAt, now)) > ELECTION_MS) {
-        this.#stepDown(leading.term); // CheckQuorum
+        this.#stepDown(leading.term); // This implements CheckQuorum.
         return;
       }
       this.#sendRound(leading);

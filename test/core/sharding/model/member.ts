@@ -1,4 +1,7 @@
-/** One process of the model: a real Sharding, the consensus oracle, and the code of the node that connects them. */
+/**
+ * One process in the model, consisting of a real Sharding instance, the consensus oracle, and the node code that
+ * connects them.
+ */
 import { randomBetween, SeededRandom } from '../../../../src/base/random.ts';
 import type { Boot, LogIndex, NodeId, ShardId } from '../../../../src/model/ids.ts';
 import type { ShardingConfig } from '../../../../src/core/sharding/config.ts';
@@ -11,7 +14,7 @@ import { Host, type Network, type Timeline } from './world.ts';
 
 const VIA_PATIENCE_MS = 180;
 
-/** What a member shares with the cluster it is in. */
+/** The environment that a member shares with the rest of its cluster. */
 export interface Surroundings {
   readonly timeline: Timeline;
   readonly network: Network;
@@ -20,9 +23,9 @@ export interface Surroundings {
   readonly config: ShardingConfig;
   readonly rules: OwnershipRules;
   readonly ignoresJumps: boolean;
-  /** Chance that a turn ends in a pause before its effects are performed. */
+  /** The probability that the process pauses at the end of a turn, before the turn's effects are performed. */
   midTurnPause(): number;
-  /** Chance that the application is slow to release, or never does. */
+  /** The probability that the application releases shards slowly or never. */
   slowRelease(): number;
   members(): readonly Member[];
   /** Called after every turn. */
@@ -75,7 +78,7 @@ export class Member {
     this.host.isAlive = false;
   }
 
-  /** A turn: what the clocks say first, then the thunk, then all that is due. */
+  /** Runs a turn, which handles clock jumps first, then the thunk, and then everything that is due. */
   run(thunk: () => void): void {
     this.host.run(() => {
       const jump = this.host.takeJump();
@@ -96,7 +99,7 @@ export class Member {
     this.#perform(effects);
   }
 
-  /** O-1 with the lease: the answer of the node's `owns` at this true instant. */
+  /** Applies O-1, including the lease. Returns what the node's `owns` would return at the current true time. */
   owns(shard: ShardId): LogIndex | undefined {
     return this.holdsLease() ? this.machine.serving(shard) : undefined;
   }
@@ -105,12 +108,15 @@ export class Member {
     return this.host.isAlive && this.clock() < this.machine.leaseUntil;
   }
 
-  /** What a question asked now is held against: the monotonic clock, and what the wall clock has gained on it. */
+  /**
+   * Returns the time against which the lease is checked, which is the monotonic clock plus any amount that the wall
+   * clock has gained on it.
+   */
   clock(): number {
     return this.host.mono() + (this.#world.ignoresJumps ? 0 : Math.max(0, this.host.jump() - 5));
   }
 
-  /** A voter passes on what it has applied to the non-voters that follow it. */
+  /** Relays a voter's applied entries to the non-voters that follow it. */
   relay(leader: string): void {
     if (!this.isVoter) return;
     for (const peer of this.#world.members()) {
@@ -121,7 +127,7 @@ export class Member {
     }
   }
 
-  /** Now and then a snapshot of a node that has applied more, instead of many log entries. */
+  /** Occasionally installs a snapshot from a node that is further ahead, instead of applying many log entries. */
   trySnapshot(commit: number): void {
     const { random } = this.#world.timeline;
     if (random.next() < 0.5) return;
@@ -201,7 +207,7 @@ export class Member {
     this.#toName(this.name, first, (peer) => peer.#onLease(message, this.name));
   }
 
-  /** For the leader itself, or to be relayed to the one that this voter knows (O-16). */
+  /** Handles a lease message on the leader, or relays it to the leader that this voter knows (O-16). */
   #onLease(message: LeaseMessage, via: string): void {
     if (this.consensus.leading !== undefined) {
       this.#routes.set(message.node, via);
@@ -229,7 +235,7 @@ export class Member {
     });
   }
 
-  /** O-16: no answer for too long, so another voter. */
+  /** O-16: switches to another voter if the current one has not responded for too long. */
   #watchVia(): void {
     this.#world.timeline.after(60, () => {
       if (!this.host.isAlive) return;

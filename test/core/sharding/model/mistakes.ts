@@ -1,4 +1,4 @@
-/** Planted mistakes of docs/ownership.md section 8: each breaks one rule. The model must detect them. */
+/** The planted bugs from docs/ownership.md section 8. Each breaks one rule, and the model must detect it. */
 import type { LogIndex } from '../../../../src/model/ids.ts';
 import { OWNERSHIP_RULES, type OwnershipRules } from '../../../../src/core/sharding/rules.ts';
 import type { RunOptions } from './cluster.ts';
@@ -30,7 +30,7 @@ const SETTINGS: Readonly<Record<string, Partial<RunOptions>>> = {
 
 export const PLANTED: readonly string[] = [...Object.keys(MISTAKES), ...Object.keys(SETTINGS)];
 
-/** What a run with this mistake is started with. */
+/** Returns the run options that plant the given bug. */
 export function plant(mistake: string): Partial<RunOptions> {
   return { rules: { ...OWNERSHIP_RULES, ...MISTAKES[mistake] }, hasInsideChecks: false, ...SETTINGS[mistake] };
 }

@@ -1,6 +1,6 @@
 /**
- * True time, clocks that err, processes that pause or are suspended, and a network that loses, delays and doubles. Knows nothing of
- * leases: what runs on it is given as thunks.
+ * Simulates true time, drifting clocks, processes that pause or are suspended, and a network that drops, delays and
+ * duplicates messages. It knows nothing about leases, and runs its workload as thunks.
  */
 import { randomBetween, SeededRandom } from '../../../../src/base/random.ts';
 
@@ -10,7 +10,7 @@ interface Happening {
   readonly run: () => void;
 }
 
-/** A priority queue of happenings in true milliseconds; equal instants in a drawn order. */
+/** A priority queue of events in true time, in milliseconds. Simultaneous events run in random order. */
 export class Timeline {
   readonly random: SeededRandom;
   now = 0;
@@ -68,7 +68,9 @@ function before(a: Happening, b: Happening): boolean {
   return a.at < b.at || (a.at === b.at && a.order < b.order);
 }
 
-/** A process with a monotonic clock of its own rate. Nothing runs in it while it is stopped; what arrives waits. */
+/**
+ * A process whose monotonic clock runs at its own rate. While it is stopped, nothing runs and incoming work is queued.
+ */
 export class Host {
   readonly #timeline: Timeline;
   readonly rate: number;
@@ -86,13 +88,13 @@ export class Host {
     this.#origin = timeline.now - 10_000;
   }
 
-  /** The monotonic clock, which stands still while the guest is suspended. */
+  /** Reads the monotonic clock, which does not advance while the VM is suspended. */
   mono(): number {
     const until = this.#suspendedSince ?? this.#timeline.now;
     return (until - this.#origin - this.#frozen) * this.rate;
   }
 
-  /** What the wall clock has gained on the monotonic one and no turn has been told of yet. */
+  /** Returns how far the wall clock has gained on the monotonic clock since this was last reported to a turn. */
   jump(): number {
     const running = this.#suspendedSince === undefined ? 0 : this.#timeline.now - this.#suspendedSince;
     return (this.#unreported + running) * this.rate;
@@ -108,20 +110,23 @@ export class Host {
     return this.#timeline.now < this.#stoppedUntil;
   }
 
-  /** Runs when the process does. */
+  /** Runs `thunk` immediately, or when the process resumes if it is stopped. */
   run(thunk: () => void): void {
     if (!this.isAlive) return;
     if (this.isStopped()) this.#waiting.push(thunk);
     else thunk();
   }
 
-  /** SIGSTOP, a long collection, a host that stalls: the clock goes on. `first` runs ahead of what waits. */
+  /**
+   * Pauses the process while its clock keeps running, as with SIGSTOP, a long garbage collection or a stalled host.
+   * `first` runs before any queued work.
+   */
   pause(ms: number, first?: () => void): void {
     if (first !== undefined) this.#waiting.unshift(first);
     this.#stop(ms);
   }
 
-  /** The guest is suspended: its monotonic clock stands still. */
+  /** Suspends the VM, which also stops its monotonic clock. */
   suspend(ms: number): void {
     if (this.isStopped()) return;
     this.#suspendedSince = this.#timeline.now;
@@ -150,14 +155,14 @@ export class Host {
 export interface Weather {
   loss: number;
   duplicates: number;
-  /** Chance that a message takes up to `slowMs`. */
+  /** The probability that a message is delayed by up to `slowMs`. */
   slow: number;
   slowMs: number;
 }
 
 export const CALM: Weather = { loss: 0, duplicates: 0, slow: 0, slowMs: 0 };
 
-/** Links between names, each direction on its own. */
+/** Links between named hosts. Each direction is independent. */
 export class Network {
   readonly #timeline: Timeline;
   readonly #cuts: Set<string> = new Set();

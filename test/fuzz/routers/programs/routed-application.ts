@@ -1,6 +1,7 @@
 /**
- * A node with routers for HTTP, upgrades, fetch and gRPC, whose application does what each request's plan says. The argument: the node's options, as
- * JSON. Prints JSON lines, answers each line of input with its state, and ends with its standard input.
+ * A node with routers for HTTP, upgrades, fetch and gRPC, whose application follows the plan in each request. Its
+ * argument is the node's options as JSON. It prints JSON lines, responds to each input line with its state, and exits
+ * when standard input closes.
  */
 import { ServerCredentials } from '@grpc/grpc-js';
 import { once } from 'node:events';
@@ -57,7 +58,7 @@ function parseShard(text: unknown): number {
 }
 
 const router = new ShardRouter(node, { service: 'http', ...routerOptions });
-// The low limit shows a request that is never released.
+// The low limit exposes any request that is never released.
 const routing = new HttpRouting(router, { forwardedMax: 64 });
 const http = await listen(
   routing.handler(({ headers }) => parseShard(headers['x-shard']), followHttpPlan as RequestListener),
@@ -67,7 +68,7 @@ http.on(
   routing.upgrade(({ headers }) => parseShard(headers['x-shard']), followUpgradePlan),
 );
 
-/** What an adapter for servers in the style of fetch does. The owner serves the request by `http`. */
+/** Mimics an adapter for fetch-style servers. The owner serves the request through `http`. */
 const serveFetch = routing.fetch(
   ({ headers }) => parseShard(headers.get('x-shard')),
   () => new Response(null, { status: 421 }),
@@ -103,7 +104,9 @@ print({
   ca: tls?.ca,
 });
 
-/** Waits until both nodes serve and no request is left over, which would delay a hand-over. */
+/**
+ * Prints the state once both nodes are serving and no request is still in flight, since that would delay a handover.
+ */
 async function printState(): Promise<void> {
   const owned = (): ShardId[] => SHARDS.filter((shard) => node.owns(shard) !== undefined);
   await until(() => owned().length === 1 && ['http', 'words'].every((name) => node.endpoints(name).size === 2));

@@ -1,6 +1,7 @@
 /**
- * Fuzzes the services of a running cluster, a new one for each seed: plain for odd seeds, secured for even ones. The generated messages name
- * arbitrary addresses, so `test/e2e/fuzzed-services.test.ts` runs this program in a network namespace with no route out.
+ * Fuzzes the services of a running cluster. Each seed gets a new cluster, which is plain for odd seeds and secured for
+ * even ones. The generated messages contain arbitrary addresses, so `test/e2e/fuzzed-services.test.ts` runs this
+ * program in a network namespace with no route to the outside.
  */
 import assert from 'node:assert/strict';
 import { readlinkSync } from 'node:fs';
@@ -24,7 +25,7 @@ assert.ok(
 );
 
 const peers = new PeerFuzzer();
-/** Those that need a healthy cluster come first. */
+/** The fuzzers that need a healthy cluster run first. */
 const FUZZERS: Readonly<Record<string, (target: Target, values: AwkwardValues) => Promise<unknown>>> = {
   management: (target, values) => fuzzManagement(target, values, 5 * SCALE),
   http: (target, values) => fuzzHttp(target, values, 5 * SCALE),

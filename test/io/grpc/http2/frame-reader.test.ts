@@ -1,4 +1,4 @@
-/** Frames come out whole, wherever the network cuts them. */
+/** Tests that frames are reassembled wherever the network splits them. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -13,7 +13,7 @@ function readerOf(found: string[]): FrameReader {
 }
 
 describe('frames', () => {
-  it('are the same, however they are cut', () => {
+  it('are reassembled correctly however they are split', () => {
     const payloads = fc.array(fc.uint8Array({ maxLength: 30 }), { minLength: 1, maxLength: 6 });
     fc.assert(
       fc.property(payloads, fc.array(fc.nat(40), { maxLength: 30 }), (bodies, cuts) => {
@@ -32,7 +32,7 @@ describe('frames', () => {
     );
   });
 
-  it('that are too large are refused by their header', () => {
+  it('are rejected based on their header if they are too large', () => {
     assert.throws(
       () => readerOf([]).read(Buffer.from('004001000000000001', 'hex')),
       /invalid frame size of 16385 bytes/,

@@ -1,4 +1,4 @@
-/** Header blocks: the examples of RFC 7541, codes of every length, and blocks that are none. */
+/** Tests header block decoding with the examples from RFC 7541, Huffman codes of every length, and invalid blocks. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -42,7 +42,7 @@ describe('header blocks', () => {
       ],
     ],
   ] as const)
-    it(`are read by the examples of the RFC: ${name}`, () => {
+    it(`from the RFC's examples are decoded: ${name}`, () => {
       const decoder = new HpackDecoder(LIMIT);
       const rest = [':authority: www.example.com'];
       assert.deepEqual(decode(decoder, blocks[0]), [':method: GET', ':scheme: http', ':path: /', ...rest]);
@@ -52,19 +52,19 @@ describe('header blocks', () => {
       assert.deepEqual(decode(decoder, blocks[2]), third);
     });
 
-  it('lose the oldest fields of the table when it is full or made smaller', () => {
+  it('evict the oldest table entries when the table is full or shrinks', () => {
     const decoder = new HpackDecoder(LIMIT);
-    decode(decoder, '4001 6101 31'); // a: 1, kept
-    decode(decoder, '4001 6201 32'); // b: 2, kept
+    decode(decoder, '4001 6101 31'); // Adds `a: 1` to the table.
+    decode(decoder, '4001 6201 32'); // Adds `b: 2` to the table.
     assert.deepEqual(decode(decoder, 'be bf'), ['b: 2', 'a: 1']);
-    assert.deepEqual(decode(decoder, '3f09 be'), ['b: 2']); // room for 40 bytes: one field
+    assert.deepEqual(decode(decoder, '3f09 be'), ['b: 2']); // A 40-byte table holds one field.
     assert.throws(() => decode(decoder, 'bf'), /out of range/);
-    const large = `40 01 63 7f a1 1e ${'78'.repeat(4_000)}`; // c: 4,000 bytes, larger than the table
+    const large = `40 01 63 7f a1 1e ${'78'.repeat(4_000)}`; // `c` has 4,000 bytes, more than the table holds.
     decode(decoder, large);
     assert.throws(() => decode(decoder, 'be'), /out of range/);
   });
 
-  it('end the connection when they break the code', () => {
+  it('close the connection if their encoding is invalid', () => {
     assert.match(refused('80'), /^9 .*out of range/);
     assert.match(refused('ffff ffff ffff ff'), /^9 .*integer is truncated or too large/);
     assert.match(refused('ff'), /^9 .*integer is truncated or too large/);
@@ -76,13 +76,13 @@ describe('header blocks', () => {
     assert.match(refused('0001 6181 00'), /^9 .*invalid Huffman encoding/);
   });
 
-  it('end the connection when few bytes stand for many', () => {
-    const field = `40 01 61 7f a1 1e ${'78'.repeat(4_000)}`; // one field of 4,000 bytes in the table
+  it('close the connection if they expand to too many bytes', () => {
+    const field = `40 01 61 7f a1 1e ${'78'.repeat(4_000)}`; // Adds one 4,000-byte field to the table.
     assert.match(refused(`${field} ${'be'.repeat(10)}`), /^11 .*too large/);
   });
 
-  it('hold symbols with codes of every length', () => {
-    // From the table of the RFC, with the padding behind each.
+  it('can contain Huffman codes of every length', () => {
+    // These codes are from the table in the RFC, each followed by its padding.
     const codes: readonly (readonly [number, string])[] = [
       [0x26, 'f8'],
       [0x00, 'ffc7'],
@@ -98,7 +98,7 @@ describe('header blocks', () => {
     }
   });
 
-  it('of any bytes are read or refused', () => {
+  it('of arbitrary bytes are either decoded or rejected', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 5 }), (blocks) => {
         const decoder = new HpackDecoder(LIMIT);

@@ -1,4 +1,7 @@
-/** Takes and releases a lock (`<path> <rounds>`), and fails if another process is inside the lock at the same time. Prints how often it got the lock. */
+/**
+ * Repeatedly acquires and releases a lock, and fails if another process holds it at the same time. Its arguments are
+ * `<path> <rounds>`, and it prints how many times it acquired the lock.
+ */
 import { mkdirSync, rmdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DirectoryLock } from '../../../../src/io/storage/directory-lock.ts';

@@ -1,6 +1,7 @@
 /**
- * Drives a log on the file system of the folder that is named, for so many random steps, and opens it anew every few of them: it must hold
- * what arrays hold. Prints how many steps and openings that was. Arguments: folder, steps, seed.
+ * Runs random steps against a log in the given directory, reopens it every few steps, and checks it against the array
+ * model. Its arguments are the directory, the number of steps and the seed. It prints how many steps and reopens it
+ * performed.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * Opens a data directory (`<path>`) or takes a default slot (`--slot <base> <cluster>`), prints what it got as one line, holds it until its
- * standard input ends, and releases it. A new member makes itself the only voter of a cluster, as a creator does.
+ * Opens a data directory (`<path>`) or takes a default slot (`--slot <base> <cluster>`), prints the result as one line,
+ * and holds the directory until standard input closes. A new member makes itself the only voter of a cluster, as a node
+ * that creates a cluster does.
  */
 import type { LogIndex, Term } from '../../../../src/model/ids.ts';
 import { openDataDirectory } from '../../../../src/io/storage/data-directory.ts';

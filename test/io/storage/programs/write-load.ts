@@ -1,4 +1,7 @@
-/** Appends to the log in `<path>` as fast as it goes, several batches in flight, and prints the last durable index, until it is killed. */
+/**
+ * Appends to the log in `<path>` as fast as possible with several batches in flight, and prints the last durable index,
+ * until it is killed.
+ */
 import { writeSync } from 'node:fs';
 import type { LogIndex, Term } from '../../../../src/model/ids.ts';
 import { openDataDirectory } from '../../../../src/io/storage/data-directory.ts';
@@ -21,14 +24,14 @@ async function append(): Promise<void> {
   for (;;) {
     const index = next++;
     await log.persist({ batchSeq: batchSeq++, underTerm: term, entries: [entry(index, term, index % 700)] });
-    // Written at once: what the test has read, the log has acknowledged.
+    // Write synchronously. Every index that the test reads has been acknowledged by the log.
     say(`${index}\n`);
     if (index % SNAPSHOT_EVERY === 0)
       await log.saveSnapshot(snapshotMeta(index, term), new Uint8Array(100_000), (index - 50) as LogIndex);
   }
 }
 
-/** A pipe whose reader is slow takes nothing for a while; the line must not be lost. */
+/** Writes a line, retrying while the pipe is full because its reader is slow. The line must not be lost. */
 function say(line: string): void {
   for (;;) {
     try {

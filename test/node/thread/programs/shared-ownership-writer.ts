@@ -1,11 +1,11 @@
-/** The body of a worker thread: publishes lease and epochs that belong together, over and over, until it is told to stop. */
+/** A worker thread that repeatedly publishes a lease with matching epochs, until it is told to stop. */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import type { LogIndex } from '../../../../src/model/ids.ts';
 import { OwnershipWriter } from '../../../../src/node/thread/shared-ownership.ts';
 
 export interface WriterData {
   readonly memory: SharedArrayBuffer;
-  /** One word; not 0: stop. */
+  /** A single word that is set to a nonzero value to stop the worker. */
   readonly stop: SharedArrayBuffer;
   readonly shardCount: number;
 }
@@ -18,11 +18,11 @@ let pauses = 0;
 while (Atomics.load(stopped, 0) === 0) {
   writes += 1;
   const epoch = writes as LogIndex;
-  // A lease goes with odd epochs only.
+  // Only odd epochs have a valid lease.
   const mayServeUntil = writes % 2 === 1 ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
   const cluster = { servingEdition: { shardCount }, mayServeUntil, serving: () => epoch };
   writer.publish({ isStopped: false, watch: { ahead: 0 }, cluster });
-  // A reader finds a whole instant now and then.
+  // Pause briefly, so that a reader occasionally gets a consistent snapshot.
   for (let i = 0; i < 2_000; i++) pauses += Atomics.load(stopped, 0);
 }
 (parentPort as MessagePort).postMessage(writes + pauses * 0);

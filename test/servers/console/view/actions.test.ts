@@ -1,4 +1,4 @@
-/** Each action of the page does what the command that it shows does. */
+/** Tests that each console action has the same effect as the command that it displays. */
 // Command: npm run test:real
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -29,16 +29,17 @@ const [row] = rowsOf(pictureOf(view));
 const asker = { address: '127.0.0.1:5', certificate: undefined, sent: () => undefined };
 const READS = ['planShards', 'copy'];
 
-describe('the actions of the page', () => {
+describe('console actions', () => {
   let node: ServedNode;
   before(async () => {
     node = await serve(new FakeNodeHandle(view, { configureShards: () => DEFAULT_SHARD_SETTINGS }));
-    // What answers is loaded with the first question: on a busy machine that takes longer than funkctl waits for a connection.
+    // The handlers are loaded on the first request. On a busy machine, this takes longer than funkctl's connection
+    // timeout.
     await node.server.ask({ method: 'funk.v1.Node/GetStatus', request: {}, asker });
   });
   after(() => node.server.close());
 
-  /** What the node is asked to do meanwhile. */
+  /** Returns the calls that the node receives while `act` runs. */
   async function changesOf(act: () => Promise<unknown>): Promise<readonly FakeCall[]> {
     const from = node.handle.calls.length;
     node.handle.change(view);
@@ -46,7 +47,7 @@ describe('the actions of the page', () => {
     return node.handle.calls.slice(from).filter(({ name }) => !READS.includes(name));
   }
 
-  it('do what their commands do', async () => {
+  it('have the same effect as their commands', async () => {
     assert.ok(row !== undefined);
     const reason = "Ann's new switch; rack 2";
     const actions: readonly Action[] = [
@@ -64,7 +65,7 @@ describe('the actions of the page', () => {
       resumeAction('ann b'),
     ];
     for (const { name, command, method, request } of actions) {
-      // As a shell takes it apart.
+      // Split the command into arguments with a real shell.
       const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' });
       const [program, ...args] = words.trimEnd().split('\n');
       assert.equal(program, 'funkctl');
@@ -81,7 +82,7 @@ describe('the actions of the page', () => {
     }
   });
 
-  it('release a lock only while the same process has it', async () => {
+  it('release a lock only if the same process still holds it', async () => {
     const put = { key: Buffer.from('a/.lock/x/5-1'), value: Buffer.from('w1') };
     const change = (method: string, request: object) => node.server.ask({ method, request, asker });
     await change('funk.v1.Kv/Put', put);
@@ -96,13 +97,13 @@ describe('the actions of the page', () => {
     assert.deepEqual([await succeeded(late), await succeeded(now), await succeeded(now)], [false, true, false]);
   });
 
-  it('show where shards would go when a node is undrained', () => {
+  it('preview where shards would move when a node is undrained', () => {
     assert.ok(row !== undefined);
     const undrain = actionsFor({ ...row, shards: 0 }, undefined).find(({ name }) => name === 'Undrain');
     assert.deepEqual(undrain?.plan, { joined: ['n1'] });
   });
 
-  it('take shards as people write them, and names as a shell needs them', () => {
+  it('parse shard ranges as users type them, and quote names for the shell', () => {
     assert.deepEqual(spanIn(' 0 - 99', 100), { from: 0, to: 99 });
     assert.deepEqual(spanIn('7', 100), { from: 7, to: 7 });
     for (const wrong of ['', 'x', '9-7', '100', '5-100', '-1']) assert.equal(spanIn(wrong, 100), undefined, wrong);

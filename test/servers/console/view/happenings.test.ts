@@ -1,4 +1,4 @@
-/** The lines of the timeline. */
+/** Tests the entries of the timeline. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { happenedBetween } from '../../../../src/servers/console/view/happenings.ts';
@@ -12,20 +12,20 @@ function linesAfter(change: Partial<NodeView>): string[] {
   return happenedBetween(pictureOf(view), pictureOf({ ...view, ...change })).map(({ text }) => text);
 }
 
-describe('what happened between two pictures', () => {
-  it('says nothing when the page has just been opened, or nothing has changed', () => {
+describe('the timeline between two cluster states', () => {
+  it('is empty if the page has just been opened or nothing has changed', () => {
     assert.deepEqual(happenedBetween(undefined, pictureOf(view)), []);
     assert.deepEqual(linesAfter({}), []);
   });
 
-  it('tells of a new leader, and whose place it takes', () => {
+  it('reports a new leader and its predecessor', () => {
     assert.deepEqual(linesAfter({ leader: 'n3' as NodeView['leader'] }), [
       'n3 was elected leader in term 3, replacing n2',
     ]);
     assert.deepEqual(linesAfter({ leader: undefined }), ['n2 is no longer the leader']);
   });
 
-  it('tells who has lost all its shards, before gossip knows that it is dead', () => {
+  it('reports a node that has lost all its shards before gossip detects its failure', () => {
     assert.deepEqual(linesAfter({ shardMap: fakeShardMap(['n1', 'n3'], 100, 50) }), [
       '67 shards have a new owner: n2 no longer owns any',
     ]);
@@ -40,7 +40,7 @@ describe('what happened between two pictures', () => {
     );
   });
 
-  it('tells of members one by one, and of many in one line', () => {
+  it('reports members individually, but summarizes many in one line', () => {
     const failed = (names: readonly string[]): NodeView['members'] =>
       view.members.map((member) => (names.includes(member.name) ? { ...member, status: 'failed' } : member));
     assert.deepEqual(linesAfter({ members: failed(['n3']) }), ['n3 is down or unreachable']);

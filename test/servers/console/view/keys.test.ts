@@ -1,4 +1,4 @@
-/** Keys of the store as the page shows them. */
+/** Tests how the console displays the keys in the store. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { prefixRange } from '../../../../src/model/prefix-range.ts';
@@ -8,7 +8,7 @@ function pairs(...keys: readonly string[]): KeyPair[] {
   return keys.map((key, at) => ({ key, createRevision: at + 2, modRevision: at + 2, version: 1, lease: '0' }));
 }
 
-describe('the keys of the store', () => {
+describe('keys in the store', () => {
   it('are shown as folders, one level at a time', () => {
     const all = pairs('/registry/a', '/registry/b', 'plain', 'shop/carts/1', 'shop/carts/2');
     const { folders, keys } = levelOf(all, '');
@@ -23,7 +23,7 @@ describe('the keys of the store', () => {
     assert.deepEqual(levelOf(all.slice(3), 'shop/carts/').keys.length, 2);
   });
 
-  it('are read from their prefix up to the next one', () => {
+  it('are read as the range from their prefix to the next prefix', () => {
     const bytes = (text: string): number[] => [...prefixRange(new TextEncoder().encode(text)).rangeEnd];
     assert.deepEqual(bytes('shop/'), [...new TextEncoder().encode('shop0')]);
     assert.deepEqual(prefixRange(Uint8Array.of()), { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) });

@@ -1,4 +1,4 @@
-/** The filter above the members. */
+/** Tests filtering and sorting of the member list. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { filtered, rowsOf, sorted } from '../../../../src/servers/console/view/member-rows.ts';
@@ -17,8 +17,8 @@ const rows = rowsOf(
 );
 const named = (text: string): string[] => filtered(rows, text).map(({ name }) => name);
 
-describe('the rows of members', () => {
-  it('are found by words, columns and tags, and by what does not fit', () => {
+describe('member rows', () => {
+  it('can be filtered by text, column and tag, and by negation', () => {
     assert.deepEqual(named(''), ['n1', 'n2', 'web']);
     assert.deepEqual(named('zone:a'), ['n1', 'web']);
     assert.deepEqual(named('zone:a -status:alive'), ['web']);
@@ -28,7 +28,7 @@ describe('the rows of members', () => {
     assert.deepEqual(named('nothing'), []);
   });
 
-  it('are sorted by what members tell, those that tell nothing last', () => {
+  it('are sorted by the values that members report, with missing values last', () => {
     const known = new Map([
       ['n2', { version: '0.10.0', loopDelayMs: 1 }],
       ['web', { version: '0.9.0', loopDelayMs: 1 }],
@@ -41,7 +41,7 @@ describe('the rows of members', () => {
     assert.deepEqual(orders, ['web,n2,n1', 'n2,web,n1']);
   });
 
-  it('are sorted by a column, and by name where it is the same', () => {
+  it('are sorted by a column, with ties broken by name', () => {
     assert.deepEqual(
       sorted(rows, { column: 'shards', isDown: true }).map(({ name, shards }) => [name, shards]),
       [

@@ -1,4 +1,4 @@
-/** From a node's view to what the page knows, through the messages between them. */
+/** Tests the path from a node's view, through the messages to the console, to the console's cluster state. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { factsOf, shardAt, withMessage } from '../../../../src/servers/console/view/picture.ts';
@@ -6,8 +6,8 @@ import { findingsOf } from '../../../../src/model/verdict.ts';
 import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
 import { fakePicture, pictureOf } from './pictures.ts';
 
-describe('the picture of a cluster', () => {
-  it('has each shard with its owner, fencing token and standbys', () => {
+describe("the console's cluster state", () => {
+  it('contains each shard with its owner, fencing token and standbys', () => {
     const map = { ...fakeShardMap(['n1', 'n2', 'n3'], 300), standbys: [new Uint16Array(300).fill(2)] };
     map.epochs[4] = 9_000_000_000_000;
     const picture = pictureOf({ ...fakeView({ id: 'n1', leader: 'n1' }), shardMap: map });
@@ -18,7 +18,7 @@ describe('the picture of a cluster', () => {
     assert.equal(shardAt(shown, 300), undefined);
   });
 
-  it('gives the verdict its facts', () => {
+  it('provides the facts for the verdict', () => {
     const members = [{ name: 'n1' }, { name: 'n2', status: 'failed' as const }, { name: 'n3' }];
     const facts = factsOf(fakePicture({ id: 'n1', leader: 'n1', members, shardCount: 99 }));
     assert.equal(facts.unserved, 33);
@@ -33,7 +33,7 @@ describe('the picture of a cluster', () => {
     assert.equal(findingsOf(facts)[0].severity, 'fault');
   });
 
-  it('says that the leader is down before gossip does, and what that means', () => {
+  it('reports a leader failure and its impact before gossip detects it', () => {
     const before = fakePicture({ id: 'n1', leader: 'n2', shardCount: 99 });
     const between = withMessage(before, { now: 1, wall: 1, node: { ...before.node, leader: '' } });
     const after = withMessage(between, { now: 2, wall: 2, node: { ...before.node, leader: 'n3', silent: ['n2'] } });
@@ -43,7 +43,7 @@ describe('the picture of a cluster', () => {
     ]);
   });
 
-  it('counts a voter that gossip does not know as lost', () => {
+  it('counts a voter that is unknown to gossip as lost', () => {
     const view = fakeView({ id: 'n1', leader: 'n1' });
     const facts = factsOf(pictureOf({ ...view, members: view.members.filter(({ name }) => name !== 'n3') }));
     assert.deepEqual(facts.members.at(-1), { name: 'n3', status: '', isVoter: true, room: '', ailment: '' });

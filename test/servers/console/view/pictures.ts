@@ -1,4 +1,4 @@
-/** Pictures of clusters for tests: what the page would know of a node with this view. */
+/** Builds the cluster state that the console would have for a node with a given view. */
 import type { PictureMessage } from '../../../../src/servers/console/view/messages.ts';
 import { type Picture, withMessage } from '../../../../src/servers/console/view/picture.ts';
 import type { NodeView } from '../../../../src/model/node-view.ts';

@@ -1,9 +1,9 @@
-/** Who has a lock, and who waits, by keys of the store. */
+/** Tests how lock holders and waiters are derived from the keys in the store. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { roomsIn } from '../../../../src/servers/console/view/places.ts';
 
-/** In the order of their creation. */
+/** The keys are given in creation order. */
 function standingsOf(...keys: readonly string[]): readonly string[] {
   const leased = keys.map((key, at) => ({ key, createRevision: at + 2, lease: key.endsWith('last') ? '0' : '255' }));
   return roomsIn(leased.reverse()).map(
@@ -11,15 +11,15 @@ function standingsOf(...keys: readonly string[]): readonly string[] {
   );
 }
 
-describe('who has a lock', () => {
-  it('is the one who came first, and others wait', () => {
+describe('a lock holder', () => {
+  it('is the first to arrive, while the others wait', () => {
     assert.deepEqual(standingsOf('jobs/.lock/a%2Fb/2-1', 'jobs/.lock/a%2Fb/3-1', 'jobs/.election/m/2-2', 'jobs/x'), [
       'lock a/b: has,waits',
       'election m: has',
     ]);
   });
 
-  it('may be several readers, but none behind a writer', () => {
+  it('can be one of several readers, but not a reader that is queued behind a writer', () => {
     const [read, write] = ['s/.read-write-lock/c/read/', 's/.read-write-lock/c/write/'];
     assert.deepEqual(standingsOf(`${read}1-1`, `${read}2-1`, `${write}3-1`, `${read}4-1`), [
       'read-write-lock c: has,has,waits,waits',
@@ -27,11 +27,11 @@ describe('who has a lock', () => {
     assert.deepEqual(standingsOf(`${write}1-1`, `${read}2-1`), ['read-write-lock c: has,waits']);
   });
 
-  it('is not known of a semaphore, whose permits only its users count', () => {
+  it('is uncertain for a semaphore, because only its users know the number of permits', () => {
     assert.deepEqual(standingsOf('s/.semaphore/m/1-1', 's/.semaphore/m/2-1'), ['semaphore m: has,perhaps']);
   });
 
-  it('is told of planned jobs between their runs, and of locks of etcd clients', () => {
+  it('is also reported for scheduled jobs, even between runs, and for locks of etcd clients', () => {
     assert.deepEqual(standingsOf('s/.schedule/r/last', 'deploy/ff', 'deploy/fe'), ['schedule r: ', 'etcd deploy: has']);
     assert.deepEqual(standingsOf('s/.schedule/r/last', 's/.schedule/r/running'), ['schedule r: has']);
   });

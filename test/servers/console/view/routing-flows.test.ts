@@ -1,4 +1,4 @@
-/** Rates, waits and errors by destination. */
+/** Tests request rates, wait times and errors by destination. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { flowsBetween, type RoutingSample } from '../../../../src/servers/console/view/routing-flows.ts';
@@ -13,7 +13,7 @@ function sampleOf(at: number, count: number, errors: number): RoutingSample {
 }
 
 describe('flows of routed requests', () => {
-  it('begin with the destination that fails, even if no request has reached it', () => {
+  it('list a failing destination first, even if no request has reached it', () => {
     const flows = flowsBetween(sampleOf(0, 10, 1), sampleOf(2_000, 30, 7));
     assert.deepEqual(
       flows.map(({ destination, perSecond, errorsPerSecond }) => [destination, perSecond, errorsPerSecond]),
@@ -24,12 +24,12 @@ describe('flows of routed requests', () => {
     );
   });
 
-  it('have no rate at first, nor across a restart', () => {
+  it('have no rate for the first sample or across a restart', () => {
     for (const before of [undefined, sampleOf(0, 99, 0)])
       assert.equal(flowsBetween(before, sampleOf(2_000, 30, 0))[0]?.perSecond, undefined);
   });
 
-  it('are counted in a bounded number of rows, with true sums', () => {
+  it('are counted in a bounded number of rows, with accurate totals', () => {
     const troubles = new DestinationTroubles();
     for (let at = 0; at < 3_000; at++) troubles.add({ service: 'shop', destination: `n${at}`, errors: 1 });
     assert.deepEqual([troubles.rows().length, troubles.rows().at(-1)?.errors], [1_001, 2_000]);

@@ -1,4 +1,4 @@
-/** Requests and replies of the service KV, and events: their own code agrees with that for all messages. */
+/** Tests that the specialized codec for KV requests, replies and events agrees with the generic message codec. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EMPTY_BYTES, utf8 } from '../../../../src/base/bytes.ts';
@@ -25,7 +25,7 @@ const kv = (key: string, modRevision: number, more: Partial<KeyValue> = {}): Key
   version: 2,
   ...more,
 });
-/** The same as a message. */
+/** Converts a key-value pair to its message form. */
 const told = ({ key, value, createRevision, modRevision, version, lease = '0' }: KeyValue): object => ({
   key,
   createRevision,
@@ -35,7 +35,7 @@ const told = ({ key, value, createRevision, modRevision, version, lease = '0' }:
   lease,
 });
 
-test('puts, ranges and deletions', () => {
+test('decodes put, range and delete requests', () => {
   const put = { key: utf8('k'), value: utf8('v'), lease: LEASE, prevKv: true, ignoreValue: true, ignoreLease: true };
   assert.deepEqual(readPut(encodeMessage('etcdserverpb.PutRequest', put)), { kind: 'put', ...put });
   const remove = { key: utf8('k'), rangeEnd: utf8('l'), prevKv: true };
@@ -50,14 +50,14 @@ test('puts, ranges and deletions', () => {
   });
 });
 
-test('transactions, one inside another', () => {
+test('decodes nested transactions', () => {
   const { operation, consistency } = readTransaction(
     encodeMessage('etcdserverpb.TxnRequest', {
       compare: [
         { key: utf8('a'), target: 'CREATE', createRevision: 0 },
         { key: utf8('a'), rangeEnd: utf8('b'), target: 'LEASE', result: 'NOT_EQUAL', lease: LEASE },
         { key: utf8('a'), target: 'VALUE', result: 'LESS', value: utf8('x') },
-        // Not the target's number: compared with 0.
+        // The operand does not match the target, so the key is compared with 0.
         { key: utf8('a'), target: 'MOD', result: 'GREATER', version: 7 },
       ],
       success: [{ requestTxn: { failure: [{ requestRange: { key: utf8('r'), serializable: true } }] } }],
@@ -75,7 +75,7 @@ test('transactions, one inside another', () => {
   assert.equal(inner.failure[0]?.kind, 'range');
 });
 
-test('a transaction may be answered with old data only where the client asked for that', () => {
+test('a transaction may read stale data only if the client requested that', () => {
   const consistencyOf = (transaction: Given<TxnRequest>): string =>
     readTransaction(encodeMessage('etcdserverpb.TxnRequest', transaction)).consistency;
   const [fresh, stale] = [false, true].map((serializable) => ({ requestRange: { key: utf8('k'), serializable } }));
@@ -86,7 +86,7 @@ test('a transaction may be answered with old data only where the client asked fo
   assert.equal(consistencyOf({ compare }), 'linearizable');
 });
 
-test('a transaction that is nested without end, or has an operation that is none, is refused', () => {
+test('a transaction that is nested too deeply or contains an invalid operation is rejected', () => {
   let bytes: Uint8Array = new Uint8Array(0);
   for (let depth = 0; depth < 20_000; depth++) {
     const inside = out.size;
@@ -100,7 +100,7 @@ test('a transaction that is nested without end, or has an operation that is none
   assert.throws(() => readTransaction(encodeMessage('etcdserverpb.TxnRequest', { success: [{}] })), EtcdError);
 });
 
-test('replies', () => {
+test('encodes replies', () => {
   const leased = kv('a', 5, { lease: LEASE });
   const range = writeKvReply(out, header, 9, { kind: 'range', kvs: [leased, kv('b', 6)], more: true, count: 7 });
   assert.deepEqual(decodeMessage('etcdserverpb.RangeResponse', range), {
@@ -122,7 +122,7 @@ test('replies', () => {
   });
 });
 
-test('each reply inside a transaction tells the revision at its point, and one without writes that of the store', () => {
+test("each reply in a transaction has the revision at that point, or the store's revision if there are no writes", () => {
   const read = { kind: 'range', kvs: [], more: false, count: 0 } as const;
   const put = { kind: 'put', prev: undefined } as const;
   const inner = { kind: 'txn', succeeded: false, results: [put, read] } as const;
@@ -141,7 +141,7 @@ test('each reply inside a transaction tells the revision at its point, and one w
   assert.deepEqual(revisions([read]), [9]);
 });
 
-test('events', () => {
+test('encodes events', () => {
   const deleted = { key: utf8('a'), value: EMPTY_BYTES, createRevision: 0, modRevision: 7, version: 0 };
   const events = [
     { kind: 'put', kv: kv('a', 6) },

@@ -1,4 +1,6 @@
-/** The JSON gateway, as `curl` and scripts use it, with wrong input and with pages of browsers. */
+/**
+ * Tests the JSON gateway with requests from `curl` and scripts, with invalid input, and with requests from web pages.
+ */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { Server } from 'node:http';
@@ -15,7 +17,7 @@ const GRANT = '/etcdserverpb.Lease/LeaseGrant';
 const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive';
 const text = (value: string): string => Buffer.from(value).toString('base64');
 
-/** Answers each request on the stream with its ID, and fails at 13. */
+/** Responds to each request on the stream with its ID, and fails for ID 13. */
 const keepAlive: GrpcMethod = {
   kind: 'stream',
   open: (call) => {
@@ -64,16 +66,16 @@ async function post(path: string, body: unknown, headers: Record<string, string>
   return [answer.status, await answer.text()];
 }
 
-test('a message in JSON, with both kinds of names, numbers as texts, and nothing that has its default value', async () => {
+test('JSON messages accept both field name styles, use strings for numbers, and omit default values', async () => {
   const put = { key: text('a'), value: text('\0ü'), lease: '-9223372036854775808', ignoreLease: true, prev_kv: true };
   const [status, body] = await post('/v3/kv/put', put, { Authorization: 'secret' });
   assert.equal(status, 200);
   assert.deepEqual(JSON.parse(body), { prev_kv: { key: put.key, value: put.value, lease: put.lease, version: '7' } });
-  // `<` would end a script in a page that shows the answer.
+  // `<` is escaped because it could close a script element in a page that embeds the response.
   assert.deepEqual(await post('/v3/lease/grant', { TTL: 5 }), [200, '{"TTL":"5","error":"\\u003c/script\\u003e"}']);
 });
 
-test('wrong input is answered with what is wrong', async () => {
+test('invalid input is rejected with a description of the problem', async () => {
   const wrong: readonly (readonly [unknown, RegExp])[] = [
     [{ key: '' }, /key is not provided/],
     [{ key: 5 }, /key: 5 is not a base64 string/],
@@ -98,7 +100,7 @@ test('wrong input is answered with what is wrong', async () => {
   assert.equal(await (await fetch(`${url}/health?x=1`)).text(), 'well\n');
 });
 
-test('a request that is too large is refused before all of it has come', async () => {
+test('an oversized request is rejected before it has been fully received', async () => {
   const socket = connect(Number(new URL(url).port), '127.0.0.1');
   socket.write(`POST /v3/kv/put HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999\r\n\r\n`);
   socket.write(Buffer.alloc(3_200_000, ' '));
@@ -107,7 +109,7 @@ test('a request that is too large is refused before all of it has come', async (
   socket.destroy();
 });
 
-test('a page of a browser cannot write', async () => {
+test('a web page cannot write', async () => {
   const put = { key: text('a'), value: text('b') };
   for (const origin of ['http://example.com', 'null', url]) {
     const [status, answer] = await post('/v3/kv/put', put, { Origin: origin, 'Content-Type': 'text/plain' });
@@ -116,7 +118,7 @@ test('a page of a browser cannot write', async () => {
   }
 });
 
-test('a stream answers in lines, and an error is the last one', async () => {
+test('a stream sends one response per line, with an error as the last line', async () => {
   const [status, body] = await post('/v3/lease/keepalive', '{"ID":1}\n{"ID":2}\n{"ID":13}\n{"ID":3}');
   assert.equal(status, 200);
   assert.deepEqual(

@@ -1,4 +1,7 @@
-/** clusterpb ConfirmShardMap: the acknowledgement of a proposed shard map. Never forwarded: the sender knows the leader. */
+/**
+ * Implements clusterpb ConfirmShardMap, which acknowledges a proposed shard map. It is never forwarded, because the
+ * sender knows the leader.
+ */
 import type { ConfirmShardMapRequest__Output } from '../../../../gen/clusterpb/ConfirmShardMapRequest.ts';
 import type { ConfirmShardMapResponse } from '../../../../gen/clusterpb/ConfirmShardMapResponse.ts';
 import { RefusedError } from '../../../../api/handle-errors.ts';
@@ -10,7 +13,7 @@ export function confirmShardMap(
   call: UnaryCall<ConfirmShardMapRequest__Output>,
 ): ConfirmShardMapResponse {
   const view = context.handle.view();
-  // Both texts are those of clusterfunk.
+  // Both error messages match clusterfunk's.
   if (view.role !== 'Leader') throw new RefusedError('not a leader');
   if (view.pendingVersion === undefined) throw new RefusedError('not in resharding mode');
   return context.handle.confirmShardMap(requireNodeId(call.request.nodeId), call.request.logIndex);

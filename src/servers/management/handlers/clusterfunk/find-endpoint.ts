@@ -1,4 +1,7 @@
-/** managepb FindEndpoint (first generation): endpoints of alive members whose name contains the given text. */
+/**
+ * Implements managepb FindEndpoint (first generation), which returns the endpoints of live members whose endpoint name
+ * contains the given text.
+ */
 import type { EndpointRequest__Output } from '../../../../gen/managepb/EndpointRequest.ts';
 import type { EndpointResponse } from '../../../../gen/managepb/EndpointResponse.ts';
 import type { EndpointInfo } from '../../../../gen/managepb/EndpointInfo.ts';

@@ -1,4 +1,4 @@
-/** managepb GetStatus. A follower takes the node counts from the leader, whose view decides. */
+/** Implements managepb GetStatus. A follower fetches the node counts from the leader, whose view is authoritative. */
 import type { GetStatusRequest__Output } from '../../../../gen/managepb/GetStatusRequest.ts';
 import type { GetStatusResponse, GetStatusResponse__Output } from '../../../../gen/managepb/GetStatusResponse.ts';
 import type { NodeView } from '../../../../model/node-view.ts';
@@ -58,7 +58,7 @@ async function counts(
     const { leaderNodeId, raftNodeCount, serfNodeCount } = theirs;
     return { leaderNodeId, raftNodeCount, serfNodeCount };
   } catch (error) {
-    // The leader does not answer: this node's own counts are better than an error.
+    // If the leader does not respond, this node's own counts are more useful than an error.
     if (!isForeseen(error) || call.signal.aborted) throw error;
     context.logger?.log('debug', 'leaderSilent', { error: errorMessage(error) });
     return local;
@@ -69,7 +69,7 @@ function notReady(view: NodeView): NotOperationalError {
   return new NotOperationalError(`node ${view.id} is ${view.state}, so it is not currently part of the cluster`);
 }
 
-/** As text: a Unix time in nanoseconds exceeds the safe integers. */
+/** Returns a string, because a Unix time in nanoseconds exceeds the safe integer range. */
 function nanoseconds(unixMs: number | undefined): string {
   return unixMs === undefined ? '0' : (BigInt(Math.round(unixMs)) * 1_000_000n).toString();
 }

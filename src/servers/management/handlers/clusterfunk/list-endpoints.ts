@@ -1,4 +1,4 @@
-/** managepb ListEndpoints (first generation): every endpoint of every alive member. */
+/** Implements managepb ListEndpoints (first generation), which returns every endpoint of every live member. */
 import type { ListEndpointRequest__Output } from '../../../../gen/managepb/ListEndpointRequest.ts';
 import type { ListEndpointResponse } from '../../../../gen/managepb/ListEndpointResponse.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';

@@ -1,4 +1,7 @@
-/** managepb ListNodes: the nodes as the leader knows them; the answer names the node that was asked. */
+/**
+ * Implements managepb ListNodes, which returns the leader's list of nodes. The response identifies the node that
+ * received the request.
+ */
 import type { ListNodesRequest__Output } from '../../../../gen/managepb/ListNodesRequest.ts';
 import type { ListNodesResponse } from '../../../../gen/managepb/ListNodesResponse.ts';
 import { nodeInfos, requireOperational } from '../../clusterfunk-messages.ts';

@@ -1,4 +1,7 @@
-/** managepb ListShards: how many shards each node owns, by the shard map of this node. */
+/**
+ * Implements managepb ListShards, which returns the number of shards that each node owns according to this node's shard
+ * map.
+ */
 import type { ListShardsRequest__Output } from '../../../../gen/managepb/ListShardsRequest.ts';
 import type { ListShardsResponse } from '../../../../gen/managepb/ListShardsResponse.ts';
 import { NOT_OPERATIONAL, requireOperational, shardInfos } from '../../clusterfunk-messages.ts';

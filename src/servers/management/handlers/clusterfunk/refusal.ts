@@ -1,4 +1,4 @@
-/** clusterfunk's services report errors in a field of the answer, not as a gRPC status. */
+/** clusterfunk's services report errors in a field of the response, not as a gRPC status. */
 import type { Error as ManagepbError } from '../../../../gen/managepb/Error.ts';
 import { type HandlerContext, reportUnforeseen, type UnaryCall } from '../../rpc.ts';
 import { managepbError } from '../../../../api/management/status.ts';
@@ -8,7 +8,7 @@ export interface Refusal {
   readonly error: ManagepbError;
 }
 
-/** The result of `work`, or its error as an answer of this node. */
+/** Returns the result of `work`, or converts its error to an error response from this node. */
 export async function orRefusal<Answer>(
   context: HandlerContext,
   call: UnaryCall<unknown>,
@@ -17,7 +17,7 @@ export async function orRefusal<Answer>(
   try {
     return await work();
   } catch (error) {
-    // The caller has gone; `unary` counts the call.
+    // The caller has disconnected. Rethrow so that `unary` counts the call.
     if (call.signal.aborted) throw error;
     reportUnforeseen(context, 'managepb.ClusterManagement', error);
     return { nodeId: context.handle.view().id, error: managepbError(error) };

@@ -1,4 +1,6 @@
-/** managepb StepDown: the leader hands over; the answer names the node that led. */
+/**
+ * Implements managepb StepDown, which makes the leader transfer leadership. The response identifies the former leader.
+ */
 import type { StepDownRequest__Output } from '../../../../gen/managepb/StepDownRequest.ts';
 import type { StepDownResponse } from '../../../../gen/managepb/StepDownResponse.ts';
 import { requireOperational } from '../../clusterfunk-messages.ts';

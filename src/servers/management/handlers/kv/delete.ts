@@ -1,4 +1,4 @@
-/** funk.v1 Delete: deletes the keys of a range. */
+/** Implements funk.v1 Delete, which deletes the keys in a range. */
 import type { KvDeleteRequest__Output } from '../../../../gen/funk/v1/KvDeleteRequest.ts';
 import type { KvDeleteResponse } from '../../../../gen/funk/v1/KvDeleteResponse.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';

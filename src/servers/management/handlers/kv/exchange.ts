@@ -1,6 +1,6 @@
 /**
- * funk.v1 Exchange: many requests on one stream. Several requests, and several answers, share a message, since each message has a high fixed cost.
- * From a client that does not read its answers, no more requests are read.
+ * Implements funk.v1 Exchange, which carries many requests on one stream. Requests and responses are batched, because
+ * each message has a high fixed cost. If a client does not read its responses, the server stops reading its requests.
  */
 import { type handleBidiStreamingCall, type ServerDuplexStream, status } from '@grpc/grpc-js';
 import type { KvAsk__Output } from '../../../../gen/funk/v1/KvAsk.ts';
@@ -22,15 +22,18 @@ import type { KvOperationResult } from '../../../../gen/funk/v1/KvOperationResul
 import { REQUEST_BYTES_MAX } from '../../../../api/management/grpc-options.ts';
 
 const METHOD = 'funk.v1.Kv/Exchange';
-/** The most unanswered requests of one stream. */
+/** The maximum number of pending requests per stream. */
 const OPEN_MAX = 2_048;
-/** Real requests are larger than 16 bytes, so no more fit into a message. Refusing millions of empty ones one by one would stall the node. */
+/**
+ * Real requests are larger than 16 bytes, so a message cannot hold more than this. Rejecting millions of empty requests
+ * one by one would stall the node.
+ */
 const ASKS_PER_MESSAGE_MAX: number = REQUEST_BYTES_MAX / 16;
-/** Created once, since an error with its stack costs more than a request. */
+/** This response is created once, because an error with a stack trace costs more than a request. */
 const BUSY: KvTold = errorAnswer(new BusyError(`${OPEN_MAX} requests are already pending on this stream`));
 /** Responses share a message up to about this size. Messages are encoded one at a time, as the client reads them. */
 const SHARED_BYTES_MAX = 1024 * 1024;
-/** An estimate of the fields around a response, or around a key and its value. */
+/** The estimated size of the fields around a response, or around a key and its value. */
 const OVERHEAD_BYTES = 32;
 
 type Call = ServerDuplexStream<KvExchangeRequest__Output, KvExchangeResponse>;
@@ -58,9 +61,9 @@ class Exchange {
   #answers: KvTold[] = [];
   #open = 0;
   #isOver = false;
-  /** The client sends no more requests. */
+  /** Whether the client has finished sending requests. */
   #isHalfClosed = false;
-  /** The stream ends with this error once its open requests are answered. */
+  /** The error with which the stream ends once its pending requests have completed. */
   #cutBy: Error | undefined;
   readonly #flushSafely: () => void;
 
@@ -141,7 +144,10 @@ class Exchange {
     }
   }
 
-  /** Ends the stream with the status of an error. Clients take that status for a refusal, so writes in progress are answered first. */
+  /**
+   * Ends the stream with an error's status. Clients treat that status as a rejection, so writes in progress get their
+   * responses first.
+   */
   #cut(error: Error): void {
     this.#cutBy ??= error;
     this.#endWhenAnswered();
@@ -156,7 +162,10 @@ class Exchange {
   }
 }
 
-/** A large response gets a message of its own, so that responses that are each within the limit of a message cannot exceed it together. */
+/**
+ * Groups responses into messages. A large response gets its own message, so that responses that are each within the
+ * message size limit cannot exceed it together.
+ */
 function splitBySize(answers: readonly KvTold[]): KvTold[][] {
   const messages: KvTold[][] = [];
   let bytesLeft = 0;

@@ -1,4 +1,4 @@
-/** Performs a single request of `funk.v1.Kv`. */
+/** Performs a single `funk.v1.Kv` request. */
 import type { KvAsk__Output } from '../../../../gen/funk/v1/KvAsk.ts';
 import type { KvTold } from '../../../../gen/funk/v1/KvTold.ts';
 import { answerOf } from '../../../../api/management/kv-replies.ts';
@@ -7,7 +7,10 @@ import { leftMsUntil } from '../../../../io/deadlines.ts';
 import { askKv } from '../../guarded-kv.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
-/** The part of the caller's deadline in which the request may wait for a leader, so that a refusal arrives in time. */
+/**
+ * The fraction of the caller's remaining time that the request may spend waiting for a leader, so that a rejection
+ * still arrives before the deadline.
+ */
 const LEADER_WAIT_PART = 0.8;
 
 export async function perform(

@@ -1,4 +1,4 @@
-/** funk.v1 Put: writes a key. */
+/** Implements funk.v1 Put, which writes a key. */
 import type { KvPutRequest__Output } from '../../../../gen/funk/v1/KvPutRequest.ts';
 import type { KvPutResponse } from '../../../../gen/funk/v1/KvPutResponse.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';

@@ -1,4 +1,4 @@
-/** funk.v1 Range: the keys of a range. */
+/** Implements funk.v1 Range, which reads the keys in a range. */
 import type { KvRangeRequest__Output } from '../../../../gen/funk/v1/KvRangeRequest.ts';
 import type { KvRangeResponse } from '../../../../gen/funk/v1/KvRangeResponse.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';

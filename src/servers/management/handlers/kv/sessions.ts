@@ -1,4 +1,4 @@
-/** funk.v1 OpenSession and CloseSession. */
+/** Implements funk.v1 OpenSession and CloseSession. */
 import type { KvCloseSessionRequest__Output } from '../../../../gen/funk/v1/KvCloseSessionRequest.ts';
 import type { KvCloseSessionResponse } from '../../../../gen/funk/v1/KvCloseSessionResponse.ts';
 import type { KvOpenSessionRequest__Output } from '../../../../gen/funk/v1/KvOpenSessionRequest.ts';

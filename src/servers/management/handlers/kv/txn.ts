@@ -1,4 +1,6 @@
-/** funk.v1 Txn: performs one of two lists of operations atomically, depending on comparisons. */
+/**
+ * Implements funk.v1 Txn, which atomically performs one of two lists of operations, depending on a set of comparisons.
+ */
 import type { KvTxnRequest__Output } from '../../../../gen/funk/v1/KvTxnRequest.ts';
 import type { KvTxnResponse } from '../../../../gen/funk/v1/KvTxnResponse.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';

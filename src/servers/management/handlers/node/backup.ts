@@ -1,4 +1,7 @@
-/** funk.v1 Backup: the pieces of a backup file, as fast as the caller reads them. Any node answers, in any state. */
+/**
+ * Implements funk.v1 Backup, which streams a backup file in chunks at the caller's pace. Any node can serve it, in any
+ * state.
+ */
 import { once } from 'node:events';
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import type { BackupRequest__Output } from '../../../../gen/funk/v1/BackupRequest.ts';
@@ -7,7 +10,10 @@ import { encodeBackup } from '../../../../wire/raft/backup-file.ts';
 import { StreamLimitError } from '../../../../api/management/errors.ts';
 import type { HandlerContext } from '../../rpc.ts';
 
-/** A caller that reads nothing for this long is disconnected: its copy of the state stays in memory meanwhile. */
+/**
+ * A caller that reads nothing for this long is disconnected, because its copy of the state stays in memory in the
+ * meantime.
+ */
 const STALLED_MS_MAX = 30_000;
 
 type BackupCall = ServerWritableStream<BackupRequest__Output, BackupResponse>;

@@ -1,4 +1,4 @@
-/** funk.v1 ConfigureShards: changes settings of shard placement. */
+/** Implements funk.v1 ConfigureShards, which changes the shard placement settings. */
 import type { ConfigureShardsRequest__Output } from '../../../../gen/funk/v1/ConfigureShardsRequest.ts';
 import type { ConfigureShardsResponse } from '../../../../gen/funk/v1/ConfigureShardsResponse.ts';
 import { atLeader } from '../../leader-forwarder.ts';

@@ -1,4 +1,7 @@
-/** funk.v1 Drain and Undrain: moves the shards of a node away and answers when they are gone; and lets it have shards again. */
+/**
+ * Implements funk.v1 Drain and Undrain. Drain moves all shards off a node and responds when that is complete. Undrain
+ * lets the node own shards again.
+ */
 import type { DrainRequest__Output } from '../../../../gen/funk/v1/DrainRequest.ts';
 import type { DrainResponse } from '../../../../gen/funk/v1/DrainResponse.ts';
 import { atNode } from '../../leader-forwarder.ts';

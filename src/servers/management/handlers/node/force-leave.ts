@@ -1,4 +1,4 @@
-/** funk.v1 ForceLeave: a failed member is declared to have left. Any node answers, in any state. */
+/** Implements funk.v1 ForceLeave, which marks a failed member as having left. Any node can serve it, in any state. */
 import type { ForceLeaveRequest__Output } from '../../../../gen/funk/v1/ForceLeaveRequest.ts';
 import type { ForceLeaveResponse } from '../../../../gen/funk/v1/ForceLeaveResponse.ts';
 import { RefusedError } from '../../../../api/handle-errors.ts';

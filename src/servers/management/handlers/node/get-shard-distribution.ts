@@ -1,4 +1,4 @@
-/** funk.v1 GetShardDistribution: the active map in clusterfunk's format. */
+/** Implements funk.v1 GetShardDistribution, which returns the active map in clusterfunk's format. */
 import type { GetShardDistributionRequest__Output } from '../../../../gen/funk/v1/GetShardDistributionRequest.ts';
 import type { GetShardDistributionResponse } from '../../../../gen/funk/v1/GetShardDistributionResponse.ts';
 import { encodeShardDistribution } from '../../../../wire/sharding/clusterfunk-map.ts';

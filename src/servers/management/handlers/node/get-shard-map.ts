@@ -1,4 +1,4 @@
-/** funk.v1 GetShardMap: the active map as this node has applied it. */
+/** Implements funk.v1 GetShardMap, which returns the active map that this node has applied. */
 import type { GetShardMapRequest__Output } from '../../../../gen/funk/v1/GetShardMapRequest.ts';
 import type { GetShardMapResponse } from '../../../../gen/funk/v1/GetShardMapResponse.ts';
 import { shardMapMessage } from '../../node-messages.ts';

@@ -1,4 +1,4 @@
-/** funk.v1 GetStatus: the status of this node, in any state. */
+/** Implements funk.v1 GetStatus, which returns this node's status in any state. */
 import type { GetStatusRequest__Output } from '../../../../gen/funk/v1/GetStatusRequest.ts';
 import type { GetStatusResponse } from '../../../../gen/funk/v1/GetStatusResponse.ts';
 import { packageVersion } from '../../../../io/package-version.ts';

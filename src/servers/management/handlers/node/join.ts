@@ -1,4 +1,4 @@
-/** funk.v1 Join: this node gossips with the given addresses. */
+/** Implements funk.v1 Join, which makes this node join gossip at the given addresses. */
 import type { JoinRequest__Output } from '../../../../gen/funk/v1/JoinRequest.ts';
 import type { JoinResponse } from '../../../../gen/funk/v1/JoinResponse.ts';
 import { requireAddresses } from '../../arguments.ts';

@@ -1,4 +1,4 @@
-/** funk.v1 ListEndpoints: the published endpoints of members, and their aliases. */
+/** Implements funk.v1 ListEndpoints, which returns the members' published endpoints and their aliases. */
 import type { ListEndpointsRequest__Output } from '../../../../gen/funk/v1/ListEndpointsRequest.ts';
 import type { ListEndpointsResponse } from '../../../../gen/funk/v1/ListEndpointsResponse.ts';
 import { lookUpEndpoints } from '../../endpoint-directory.ts';

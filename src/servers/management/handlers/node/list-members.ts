@@ -1,4 +1,4 @@
-/** funk.v1 ListMembers: the members as this node sees them. */
+/** Implements funk.v1 ListMembers, which returns the members as this node sees them. */
 import type { ListMembersRequest__Output } from '../../../../gen/funk/v1/ListMembersRequest.ts';
 import type { ListMembersResponse } from '../../../../gen/funk/v1/ListMembersResponse.ts';
 import { memberFilter } from '../../member-filter.ts';

@@ -1,4 +1,7 @@
-/** funk.v1 ManageKeys: manages the gossip keys of all members at once. Any node answers, in any state. */
+/**
+ * Implements funk.v1 ManageKeys, which manages the gossip keys of all members in one operation. Any node can serve it,
+ * in any state.
+ */
 import type { ManageKeysRequest__Output } from '../../../../gen/funk/v1/ManageKeysRequest.ts';
 import type { ManageKeysResponse } from '../../../../gen/funk/v1/ManageKeysResponse.ts';
 import type { KeyOperation } from '../../../../model/gossip-request.ts';

@@ -1,4 +1,6 @@
-/** funk.v1 PlanShards: the plan that the leader would make under the given conditions. Nothing changes. */
+/**
+ * Implements funk.v1 PlanShards, a dry run that returns the plan that the leader would make under the given conditions.
+ */
 import type { PlanShardsRequest__Output } from '../../../../gen/funk/v1/PlanShardsRequest.ts';
 import type { PlanShardsResponse } from '../../../../gen/funk/v1/PlanShardsResponse.ts';
 import { requireNodeId } from '../../arguments.ts';

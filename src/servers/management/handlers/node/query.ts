@@ -1,4 +1,7 @@
-/** funk.v1 Query: a query of this node, its acks and answers as they come. It ends when its time is up, or when the caller hangs up. */
+/**
+ * Implements funk.v1 Query, which sends a query from this node and streams its acks and responses as they arrive. The
+ * stream ends when the query times out or the caller disconnects.
+ */
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import type { QueryRequest__Output } from '../../../../gen/funk/v1/QueryRequest.ts';
 import type { QueryResponse } from '../../../../gen/funk/v1/QueryResponse.ts';
@@ -6,7 +9,7 @@ import type { QueryParameters } from '../../../../model/gossip-request.ts';
 import { askQuery } from '../../../../api/query-call.ts';
 import type { HandlerContext } from '../../rpc.ts';
 
-/** A query has few answers, and each is small: they are written as they come, whether the client reads or not. */
+/** A query has only a few small responses, so they are written as they arrive, whether or not the client is reading. */
 export async function query(
   { handle }: HandlerContext,
   call: ServerWritableStream<QueryRequest__Output, QueryResponse>,

@@ -1,4 +1,4 @@
-/** funk.v1 TakeRestartPermit and GiveRestartPermit: one node at a time may be restarted. */
+/** Implements funk.v1 TakeRestartPermit and GiveRestartPermit, which ensure that only one node restarts at a time. */
 import type { GiveRestartPermitRequest__Output } from '../../../../gen/funk/v1/GiveRestartPermitRequest.ts';
 import type { GiveRestartPermitResponse } from '../../../../gen/funk/v1/GiveRestartPermitResponse.ts';
 import type { TakeRestartPermitRequest__Output } from '../../../../gen/funk/v1/TakeRestartPermitRequest.ts';
@@ -10,7 +10,9 @@ import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
 const LEASE_MS = 300_000;
 
-/** Defaults are filled in by the node that is asked first: without a node id, the permit is for that node. */
+/**
+ * The node that first receives the request fills in the defaults. If no node ID is given, the permit is for that node.
+ */
 export function takeRestartPermit(
   context: HandlerContext,
   call: UnaryCall<TakeRestartPermitRequest__Output>,
@@ -21,7 +23,7 @@ export function takeRestartPermit(
   const [holder, leaseMs] = [givenHolder === '' ? node : givenHolder, givenMs === 0 ? LEASE_MS : givenMs];
   const complete = { ...call, request: { nodeId: node, holder, leaseMs } };
   return atLeader(context, complete, protos.node.TakeRestartPermit, async (): Promise<TakeRestartPermitResponse> => {
-    // A permit for a node that does not exist would block all others until its lease ends.
+    // A permit for a nonexistent node would block all other restarts until its lease expires.
     if (!handle.view().members.some(({ name }) => name === node))
       throw new InvalidRequestError(`${node} is not a known gossip member`);
     await handle.ask('takePermit', { holder, node, leaseMs }, call);

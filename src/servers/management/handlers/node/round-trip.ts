@@ -1,4 +1,6 @@
-/** funk.v1 RoundTrip: the round-trip time between two members, estimated from their network coordinates. */
+/**
+ * Implements funk.v1 RoundTrip, which estimates the round-trip time between two members from their network coordinates.
+ */
 import type { RoundTripRequest__Output } from '../../../../gen/funk/v1/RoundTripRequest.ts';
 import type { RoundTripResponse } from '../../../../gen/funk/v1/RoundTripResponse.ts';
 import { RefusedError } from '../../../../api/handle-errors.ts';
@@ -10,7 +12,7 @@ export async function roundTrip(
   { request, signal }: UnaryCall<RoundTripRequest__Output>,
 ): Promise<RoundTripResponse> {
   const { from } = request;
-  // Not checked as a node id: Serf agents may have any name.
+  // The name is not validated as a node ID, because Serf agents can have any name.
   if (from === '') throw new InvalidRequestError('the request does not specify a member');
   const to = request.to === '' ? handle.view().id : request.to;
   const outcome = await handle.gossip({ kind: 'roundTrip', from, to }, { signal });

@@ -1,4 +1,4 @@
-/** funk.v1 SendEvent: a user event to every member. Any node answers, in any state. */
+/** Implements funk.v1 SendEvent, which sends a user event to every member. Any node can serve it, in any state. */
 import type { SendEventRequest__Output } from '../../../../gen/funk/v1/SendEventRequest.ts';
 import type { SendEventResponse } from '../../../../gen/funk/v1/SendEventResponse.ts';
 import { RefusedError } from '../../../../api/handle-errors.ts';

@@ -1,4 +1,7 @@
-/** funk.v1 StepDown: the leader hands leadership to another voter; the answer names both. */
+/**
+ * Implements funk.v1 StepDown, which transfers leadership to another voter. The response identifies both the former and
+ * the new leader.
+ */
 import type { StepDownRequest__Output } from '../../../../gen/funk/v1/StepDownRequest.ts';
 import type { StepDownResponse } from '../../../../gen/funk/v1/StepDownResponse.ts';
 import { atLeader } from '../../leader-forwarder.ts';

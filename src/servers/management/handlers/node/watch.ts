@@ -1,6 +1,6 @@
 /**
- * funk.v1 Watch: the whole state first, then changes. Flow control sets the pace: while the client has not read earlier messages nothing is written,
- * and later changes are merged (watch-state.ts).
+ * Implements funk.v1 Watch, which streams the full state followed by changes. The stream respects flow control. Nothing
+ * is written until the client has read the earlier messages, and changes are merged in the meantime (watch-state.ts).
  */
 import { type handleServerStreamingCall, type ServerWritableStream, status } from '@grpc/grpc-js';
 import type { WatchRequest__Output } from '../../../../gen/funk/v1/WatchRequest.ts';
@@ -16,9 +16,9 @@ import { WatchState, type MapFormat } from '../../watch-state.ts';
 import { contained } from '../../../../model/contained-failures.ts';
 
 const METHOD = 'funk.v1.Node/Watch';
-/** Some changes of the view come without an event: it is polled. */
+/** The view is also polled, because some changes to it do not emit an event. */
 const POLL_MS = 1_000;
-/** Shortest time between two updates, since events come in bursts and each update compares all members. */
+/** The minimum interval between two updates. Events arrive in bursts, and each update compares all members. */
 const UPDATE_MS_MIN = 50;
 /** A client that reads nothing for this long is disconnected. */
 export const STALLED_MS_MAX = 30_000;
@@ -26,7 +26,7 @@ export const STALLED_MS_MAX = 30_000;
 type WatchCall = ServerWritableStream<WatchRequest__Output, WatchResponse>;
 
 export interface WatchLimits {
-  /** {@link STALLED_MS_MAX} unless given. */
+  /** The timeout for a stalled client. The default is {@link STALLED_MS_MAX}. */
   readonly stalledMsMax?: number;
 }
 
@@ -52,7 +52,7 @@ export function watch(
   };
 }
 
-/** Versions of shard maps are only comparable within a cluster. */
+/** Shard map versions are comparable only within the same cluster. */
 function formatFor(context: HandlerContext, request: WatchRequest__Output): MapFormat {
   const { deltas, packed, sinceVersion, clusterId } = request;
   const isOurs = sinceVersion > 0 && clusterId === context.handle.view().clusterId;
@@ -68,7 +68,7 @@ class Watcher {
   #scheduled: NodeJS.Timeout | undefined;
   #flushedAt = Number.NEGATIVE_INFINITY;
   #hasEnded = false;
-  /** When the client stopped reading, in monotonic milliseconds; undefined while it reads. */
+  /** The time at which the client stopped reading, in monotonic milliseconds, or undefined while it is reading. */
   #blockedSince: number | undefined;
   #cleanUp: () => void = () => undefined;
 
@@ -113,7 +113,7 @@ class Watcher {
     this.#call.emit('error', response);
   }
 
-  /** Sends the last changes before the end, if the client reads. */
+  /** Sends the final changes if the client is reading, and then ends the stream. */
   #endWith(reason: string): void {
     this.#flush();
     this.end(new StoppedError(reason));

@@ -1,4 +1,4 @@
-/** funk.v1 Pause and Resume: voluntary moves of shards and votes are paused, and go on. */
+/** Implements funk.v1 Pause and Resume, which suspend and resume voluntary moves of shards and votes. */
 import type { PauseRequest__Output } from '../../../../gen/funk/v1/PauseRequest.ts';
 import type { PauseResponse } from '../../../../gen/funk/v1/PauseResponse.ts';
 import type { ResumeRequest__Output } from '../../../../gen/funk/v1/ResumeRequest.ts';

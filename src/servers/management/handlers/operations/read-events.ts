@@ -1,4 +1,4 @@
-/** funk.v1 ReadEvents: what this node has seen happen. */
+/** Implements funk.v1 ReadEvents, which returns this node's event history. */
 import type { ReadEventsRequest__Output } from '../../../../gen/funk/v1/ReadEventsRequest.ts';
 import type { ReadEventsResponse } from '../../../../gen/funk/v1/ReadEventsResponse.ts';
 import { toldEvents } from '../../../../api/told-events.ts';

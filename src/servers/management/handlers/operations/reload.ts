@@ -1,4 +1,4 @@
-/** funk.v1 Reload: a node reads its settings, keys and certificates again. */
+/** Implements funk.v1 Reload, which makes a node reread its settings, keys and certificates. */
 import type { ReloadRequest__Output } from '../../../../gen/funk/v1/ReloadRequest.ts';
 import type { ReloadResponse } from '../../../../gen/funk/v1/ReloadResponse.ts';
 import { RefusedError } from '../../../../api/handle-errors.ts';

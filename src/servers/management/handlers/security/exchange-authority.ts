@@ -1,4 +1,7 @@
-/** funk.v1 ExchangeAuthority: another certificate authority takes the place of the present one, phase after phase, while the cluster runs. */
+/**
+ * Implements funk.v1 ExchangeAuthority, which rotates the certificate authority in phases while the cluster keeps
+ * running.
+ */
 import type { ExchangeAuthorityRequest__Output } from '../../../../gen/funk/v1/ExchangeAuthorityRequest.ts';
 import type { ExchangeAuthorityResponse } from '../../../../gen/funk/v1/ExchangeAuthorityResponse.ts';
 import { changeAuth, readAuth } from '../../../../api/access/auth-store.ts';
@@ -52,7 +55,7 @@ async function step(
   const { store } = parts;
   if (exchange === undefined) {
     if (wanted === '') return answer(parts, await begin(parts));
-    // Also after a change of the leader between the two changes of the store.
+    // Revoke the tokens here too, in case the leader changed between the two store updates.
     await revokeTokensOfOthers(store, wanted);
     return { exchange: wanted, phase: 'ended', ...progress(parts, undefined) };
   }
@@ -71,7 +74,10 @@ async function step(
   return { exchange: fingerprintOf(next), phase: 'ended', ...progress(parts, undefined) };
 }
 
-/** The key of the next authority was with a voter that is gone: no other has taken it. */
+/**
+ * Returns whether the new CA's key is lost, because the only voter that had it is gone and no other voter has fetched
+ * it.
+ */
 function isLost(parts: Parts, exchange: AuthorityExchange): boolean {
   const { issuer, view } = parts;
   if (issuer.nextAuthority?.certificate === exchange.next) return false;
@@ -85,8 +91,8 @@ async function begin({ store, issuer, domain, view }: Parts): Promise<AuthorityE
   if (former === undefined || issuer.prepareAuthority === undefined)
     throw new RefusedError('the leader does not have the CA key');
   const next = createAuthority(domain, new SystemClock().wall(), former);
-  // Before the others hear of it: they ask for its key then.
-  // Agents of Serf could not read the next key for gossip.
+  // Prepare the new CA before announcing it, because the other nodes then request its key. The gossip key is not
+  // rotated if there are Serf agents, which could not read the new one.
   const hasAgents = view.members.some(({ status, tags }) => status === 'alive' && !tags.has(TAG_ROLE));
   const gossipKey = await issuer.prepareAuthority(next, { withGossipKey: !hasAgents });
   const exchange = { former: former.certificate, next: next.certificate, gossipKey };

@@ -1,4 +1,7 @@
-/** funk.v1 FinishSecuring: all nodes of a running cluster refuse connections without TLS from then on, and everybody needs a credential. */
+/**
+ * Implements funk.v1 FinishSecuring. Afterward, all nodes of the running cluster reject connections without TLS, and
+ * every caller needs a credential.
+ */
 import type { FinishSecuringRequest__Output } from '../../../../gen/funk/v1/FinishSecuringRequest.ts';
 import type { FinishSecuringResponse } from '../../../../gen/funk/v1/FinishSecuringResponse.ts';
 import { RefusedError } from '../../../../api/handle-errors.ts';

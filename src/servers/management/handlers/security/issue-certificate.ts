@@ -1,6 +1,6 @@
 /**
- * funk.v1 IssueCertificate: a certificate for the bearer of a token, or another one for the owner of a certificate. Voters answer; other nodes pass a request
- * with a token on to the leader.
+ * Implements funk.v1 IssueCertificate, which issues a certificate to the bearer of a token, or renews an existing
+ * certificate. Voters handle the request. Other nodes forward it to the leader if it contains a token.
  */
 import type { IssueCertificateRequest__Output } from '../../../../gen/funk/v1/IssueCertificateRequest.ts';
 import type { IssueCertificateResponse } from '../../../../gen/funk/v1/IssueCertificateResponse.ts';
@@ -60,7 +60,7 @@ async function issue(context: HandlerContext, call: UnaryCall<Request>): Promise
       ? await ownerOf(store, issuer, call.caller, domain)
       : identityFor(context, shown, domain, request);
   refuseOther(request, clusterName, handle.view().clusterId);
-  // Before the token is spent: it fails for a key or a host that is not valid.
+  // Sign before the token is used up, because signing fails for an invalid key or host.
   const certificate = sign(authority, {
     identity: named,
     publicKey: new Uint8Array(request.publicKey),
@@ -83,7 +83,7 @@ async function issue(context: HandlerContext, call: UnaryCall<Request>): Promise
   };
 }
 
-/** A node that was meant for another cluster would be alone with its certificate. */
+/** Rejects a node that is configured for another cluster, because it would be isolated even with the certificate. */
 function refuseOther(request: Request, clusterName: string, clusterId: ClusterId | undefined): void {
   if (request.clusterName !== '' && request.clusterName !== clusterName)
     throw new InvalidRequestError(
@@ -97,9 +97,9 @@ function refuseOther(request: Request, clusterName: string, clusterId: ClusterId
 
 interface Shown {
   readonly token: AccessToken;
-  /** Of a token for a person. */
+  /** The user, if this is a login token. */
   readonly user: AuthUser | undefined;
-  /** Of users, roles and tokens. */
+  /** The revision of the users, roles and tokens. */
   readonly revision: number;
 }
 
@@ -117,7 +117,7 @@ async function tokenOf(store: StoreAccess, text: string): Promise<Shown> {
   return { token, user: use.kind === 'login' ? users.find(({ name }) => name === use.user) : undefined, revision };
 }
 
-/** Whom the certificate of the connection names. A user who was deleted gets no other one. */
+/** Returns the identity in the connection's certificate. A deleted user cannot renew their certificate. */
 async function ownerOf(
   store: StoreAccess,
   issuer: CertificateIssuer,
@@ -153,7 +153,7 @@ function identityFor(
     throw new BadTokenError('this is a node token: create a user token with "funkctl token create NAME"');
   if (!isNodeId(nodeId))
     throw new InvalidRequestError('a node id must consist of 1 to 64 letters, digits, "-", "." and "_"');
-  // Else its bearer could take the place of a node that works.
+  // Without this check, the token's bearer could impersonate a running node.
   const namesake = handle.view().members.find(({ name }) => name === nodeId);
   if (namesake?.isRemoved === true)
     throw new RefusedError(`the removed node ${nodeId} is still running: stop it first`);
@@ -169,7 +169,7 @@ function identityFor(
   return { kind: 'node', domain, role, nodeId, since: revision };
 }
 
-/** Of two at the same time one is refused: the second deletes nothing. */
+/** Consumes a single-use token. If two requests race, the second deletes nothing and is rejected. */
 async function spend(store: StoreAccess, { id }: AccessToken): Promise<void> {
   try {
     await changeAuth(store, { kind: 'deleteToken', id });

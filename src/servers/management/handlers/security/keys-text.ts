@@ -1,4 +1,4 @@
-/** What a role allows, for people. */
+/** Formats a role's key permissions for display. */
 import { binaryText, compareBytes } from '../../../../base/bytes.ts';
 import type { KeyPermission } from '../../../../model/auth.ts';
 import { prefixRange } from '../../../../model/prefix-range.ts';
@@ -9,7 +9,10 @@ const ALLOWED: Readonly<Record<KeyPermission['allows'], string>> = {
   readWrite: 'read and write',
 };
 
-/** `read shop/*` for a prefix, `read a` for a key, `read a..c` for a range up to, but without, `c`. */
+/**
+ * Formats a permission as `read shop/*` for a prefix, `read a` for a key, or `read a..c` for a range up to but
+ * excluding `c`.
+ */
 export function keysText({ allows, key, rangeEnd }: KeyPermission): string {
   const from = textOf(key);
   if (rangeEnd.length === 0) return `${ALLOWED[allows]} ${from}`;
@@ -21,7 +24,7 @@ export function keysText({ allows, key, rangeEnd }: KeyPermission): string {
   return `${ALLOWED[allows]} ${isPrefix ? `${from}*` : `${from}..${textOf(rangeEnd)}`}`;
 }
 
-/** Bytes that are no printable text as `\xff`. */
+/** Formats a key, escaping non-printable bytes in the form `\xff`. */
 function textOf(key: Uint8Array): string {
   const text = Buffer.from(key).toString();
   if (/^[^\p{C}\ufffd]*$/u.test(text)) return text;

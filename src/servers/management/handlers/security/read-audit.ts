@@ -1,4 +1,4 @@
-/** funk.v1 ReadAudit: the newest requests that this node has allowed or refused. */
+/** Implements funk.v1 ReadAudit, which returns the most recent requests that this node has allowed or denied. */
 import type { ReadAuditRequest__Output } from '../../../../gen/funk/v1/ReadAuditRequest.ts';
 import type { ReadAuditResponse } from '../../../../gen/funk/v1/ReadAuditResponse.ts';
 import { SystemClock } from '../../../../io/system-clock.ts';

@@ -1,10 +1,13 @@
-/** The certificate of a node that was removed counts for nothing, on every port of the cluster; that of a node that is taken back counts again. */
+/**
+ * Revokes the certificate of a removed node on every port of the cluster, and reinstates it when the node is added
+ * back.
+ */
 import { changeAuth, readAuth } from '../../../../api/access/auth-store.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import type { Removal } from '../../../../model/removal.ts';
 import type { HandlerContext } from '../../rpc.ts';
 
-/** Certificates by an authority of the user's own are revoked there. */
+/** Returns undefined if the cluster uses an external CA, whose certificates have to be revoked at that CA. */
 function storeOf({ store, identity }: HandlerContext): HandlerContext['store'] {
   return identity?.material.domain === undefined ? undefined : store;
 }

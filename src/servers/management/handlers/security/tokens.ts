@@ -1,4 +1,7 @@
-/** funk.v1 CreateToken, ListTokens and RevokeTokens: texts that let their bearer join as a node, or log in as a user. */
+/**
+ * Implements funk.v1 CreateToken, ListTokens and RevokeTokens. A token lets its bearer join as a node or log in as a
+ * user.
+ */
 import type { CreateTokenRequest__Output } from '../../../../gen/funk/v1/CreateTokenRequest.ts';
 import type { CreateTokenResponse } from '../../../../gen/funk/v1/CreateTokenResponse.ts';
 import type { ListTokensRequest__Output } from '../../../../gen/funk/v1/ListTokensRequest.ts';
@@ -37,7 +40,7 @@ export async function createToken(
   const auth = await readAuth(store);
   if (use.kind === 'login') await prepareUser(store, auth, { user: use.user, roles: request.roles });
   const now = new SystemClock().wall();
-  // Nobody else deletes those that have ended.
+  // Delete expired tokens here, because nothing else does.
   for (const token of auth.tokens) if (token.endsAt <= now) await revoke(store, token.id);
   const { text, ...made } = newToken(authorityOf(identity));
   const token = { ...made, use, endsAt: now + lastsMs, isForOneUse: request.isForOneUse };
@@ -45,7 +48,7 @@ export async function createToken(
   return { token: text, created: messageOf(token, now) };
 }
 
-/** Those that have not ended. */
+/** Lists the tokens that have not expired. */
 export async function listTokens(
   context: HandlerContext,
   _call: UnaryCall<ListTokensRequest__Output>,
@@ -55,7 +58,7 @@ export async function listTokens(
   return { tokens: tokens.filter(({ endsAt }) => endsAt > now).map((token) => messageOf(token, now)) };
 }
 
-/** The authority that they name counts no more, so nobody can use them. */
+/** Revokes the tokens that refer to a different CA. They are unusable because that CA is no longer trusted. */
 export async function revokeTokensOfOthers(store: StoreAccess, authority: string): Promise<void> {
   const { tokens } = await readAuth(store);
   for (const token of tokens) if (token.authority !== authority) await revoke(store, token.id);
@@ -96,7 +99,7 @@ function useOf({ nodeRole, user, roles }: Request, { material }: TlsIdentity): A
   return { kind: 'join', role };
 }
 
-/** Adds the user if there is none, and grants it what it does not have of `roles`. */
+/** Creates the user if it does not exist, and grants it any of `roles` that it lacks. */
 async function prepareUser(
   store: StoreAccess,
   auth: AuthView,
@@ -110,14 +113,14 @@ async function prepareUser(
   await addUser(store, auth, { user, roles, passwordHash: '' });
 }
 
-/** Another request may have done it already. */
+/** Deletes a token, unless another request has already done so. */
 async function revoke(store: StoreAccess, id: string): Promise<void> {
   await changeAuth(store, { kind: 'deleteToken', id }).catch((error: unknown) => {
     if (!(error instanceof RefusedError)) throw error;
   });
 }
 
-/** The last certificate of the chain that the node shows: bearers of a token look for it there. */
+/** Returns the last certificate of the chain that the node presents, which is where token bearers look for the CA. */
 function authorityOf({ material }: TlsIdentity): string {
   const chain = material.certificate.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   return chain.at(-1) ?? '';

@@ -1,4 +1,6 @@
-/** funk.v1 ListUsers, ChangeUser and ChangeRole: who may do what, for management and for keys. */
+/**
+ * Implements funk.v1 ListUsers, ChangeUser and ChangeRole, which control the permissions for management and for keys.
+ */
 import { Buffer } from 'node:buffer';
 import type { ChangeRoleRequest__Output } from '../../../../gen/funk/v1/ChangeRoleRequest.ts';
 import type { ChangeUserRequest__Output } from '../../../../gen/funk/v1/ChangeUserRequest.ts';
@@ -88,7 +90,7 @@ export async function changeRole(
   return {};
 }
 
-/** Nothing changes if one of the roles is unknown. */
+/** Adds a user with the given roles. Nothing is changed if any of the roles is unknown. */
 export async function addUser(
   store: StoreAccess,
   auth: AuthView,
@@ -103,7 +105,7 @@ export async function addUser(
   await grantRoles(store, auth, { user, roles });
 }
 
-/** Those that the user does not have yet. */
+/** Grants the roles that the user does not have yet. */
 export async function grantRoles(
   store: StoreAccess,
   auth: AuthView,
@@ -114,7 +116,7 @@ export async function grantRoles(
   const has = auth.users.find(({ name }) => name === user)?.roles ?? [];
   for (const role of roles) {
     if (has.includes(role)) continue;
-    // Every user may have `root`, which need not be there.
+    // The `root` role can be granted to any user without being created first.
     if (!known.has(role) && role !== MANAGEMENT_ROLES.admin) await attempt(store, { kind: 'addRole', role });
     known.add(role);
     await attempt(store, { kind: 'grantRole', user, role });
@@ -162,7 +164,10 @@ async function attempt(store: StoreAccess, change: AuthChange): Promise<void> {
   }
 }
 
-/** Clients of etcd know refusals by their texts; people need to know whom they concern. */
+/**
+ * Rewrites an etcd error message to name the user or role concerned. etcd clients rely on the fixed messages, but
+ * people need the names.
+ */
 function wordsOf(text: string, user: string, role: string): string {
   const words: Readonly<Record<string, string>> = {
     [AUTH_ERRORS.userExists]: `user ${user} already exists`,

@@ -1,4 +1,7 @@
-/** funk.v1 WhoAmI: which user or node counts for the caller, why, and what it may do. */
+/**
+ * Implements funk.v1 WhoAmI, which returns the user or node that the caller is authenticated as, how it was
+ * authenticated, and its permissions.
+ */
 import type { WhoAmIRequest__Output } from '../../../../gen/funk/v1/WhoAmIRequest.ts';
 import type { WhoAmIResponse } from '../../../../gen/funk/v1/WhoAmIResponse.ts';
 import { SystemClock } from '../../../../io/system-clock.ts';
