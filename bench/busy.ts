@@ -7,12 +7,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { lastWords, startCluster, whenSettled } from './lib/cluster.ts';
+import { formatLastStates, startCluster, whenSettled } from './lib/cluster.ts';
 import type { Funknode } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { endAll } from './lib/program.ts';
+import { killAll } from './lib/program.ts';
 import { load, print, printHead } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const SETTLE_MS = 60_000;
 /** The time allowed for the initial elections and the first shard map. */
@@ -36,34 +36,34 @@ const work = () => {
 };
 work();`;
 
-const words = wordsOf({
+const flags = parseOptions({
   voters: { fallback: 3, least: 1, most: 7 },
   minutes: { fallback: 5, least: 1, most: 120 },
   busy: { fallback: 80, least: 0, most: 99 },
 });
 
 async function main(): Promise<void> {
-  const ms = words.minutes * 60_000;
+  const ms = flags.minutes * 60_000;
   printHead(
-    `busy: ${words.voters} voters, ${availableParallelism()} CPUs each ${words.busy} % busy, ${words.minutes} min`,
+    `busy: ${flags.voters} voters, ${availableParallelism()} CPUs each ${flags.busy} % busy, ${flags.minutes} min`,
   );
-  const hogs = words.busy === 0 ? [] : Array.from({ length: availableParallelism() }, () => hog(ms + SETTLE_MS));
+  const hogs = flags.busy === 0 ? [] : Array.from({ length: availableParallelism() }, () => hog(ms + SETTLE_MS));
   try {
-    const nodes = startCluster(`busy-${process.pid}`, { voters: words.voters });
-    const leader = await whenSettled(nodes, { owners: nodes, voters: words.voters, ms: SETTLE_MS });
-    if (leader === undefined) throw new Error(`did not settle\n${lastWords(nodes)}`);
+    const nodes = startCluster(`busy-${process.pid}`, { voters: flags.voters });
+    const leader = await whenSettled(nodes, { owners: nodes, voters: flags.voters, ms: SETTLE_MS });
+    if (leader === undefined) throw new Error(`did not settle\n${formatLastStates(nodes)}`);
     await sleep(QUIET_MS);
     const from = performance.now();
     await sleep(ms);
     report(nodes, from);
-    await endAll();
+    await killAll();
   } finally {
     for (const process of hogs) process.kill('SIGKILL');
   }
 }
 
 function hog(ms: number): ChildProcess {
-  return spawn(process.execPath, ['--eval', HOG, String(words.busy), String(ms)], { stdio: 'ignore' });
+  return spawn(process.execPath, ['--eval', HOG, String(flags.busy), String(ms)], { stdio: 'ignore' });
 }
 
 function report(nodes: readonly Funknode[], from: number): void {

@@ -7,14 +7,14 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Browser, type Page, startChromium } from '../test/e2e/chromium.ts';
-import { lastWords, startCluster, startNode, whenSettled } from './lib/cluster.ts';
+import { formatLastStates, startCluster, startNode, whenSettled } from './lib/cluster.ts';
 import type { Funknode } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { endAll } from './lib/program.ts';
+import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
-const words = wordsOf({
+const flags = parseOptions({
   trials: { fallback: 10, least: 1, most: 200 },
   page: { choices: ['follower', 'leader'] },
 });
@@ -22,7 +22,7 @@ const VOTERS = 5;
 const FORM_MS = 60_000;
 const QUIET_MS = 1_000;
 
-interface Said {
+interface VerdictSample {
   /** Unix time in milliseconds. */
   readonly at: number;
   readonly text: string;
@@ -37,7 +37,7 @@ async function open(browser: Browser, node: Funknode): Promise<Page> {
   return page;
 }
 
-async function timesToTell(page: Page, leader: Funknode): Promise<Times> {
+async function measureReporting(page: Page, leader: Funknode): Promise<Times> {
   const watching = page.evaluate(verdicts);
   await sleep(QUIET_MS);
   const killedAt = Date.now();
@@ -56,7 +56,7 @@ async function timesToTell(page: Page, leader: Funknode): Promise<Times> {
   ];
 }
 
-async function timesToGoOn(page: Page, own: Funknode): Promise<Times> {
+async function measureReconnect(page: Page, own: Funknode): Promise<Times> {
   await sleep(QUIET_MS);
   const killedAt = Date.now();
   await own.kill();
@@ -70,12 +70,12 @@ async function timesToGoOn(page: Page, own: Funknode): Promise<Times> {
 }
 
 /** Records the verdict in every frame for three seconds. Runs in the browser. */
-async function verdicts(): Promise<Said[]> {
+async function verdicts(): Promise<VerdictSample[]> {
   const { document, requestAnimationFrame } = globalThis as unknown as {
     readonly document: { querySelector(selector: string): { readonly textContent: string } | null };
     readonly requestAnimationFrame: (draw: (at: number) => void) => void;
   };
-  const said: Said[] = [];
+  const said: VerdictSample[] = [];
   for (const end = Date.now() + 3_000; Date.now() < end; ) {
     await new Promise<number>((resolve) => requestAnimationFrame(resolve));
     said.push({ at: Date.now(), text: document.querySelector('.verdict')?.textContent ?? '' });
@@ -84,18 +84,18 @@ async function verdicts(): Promise<Said[]> {
 }
 
 async function main(): Promise<void> {
-  printHead(`console: the leader of ${VOTERS} is killed, page of a ${words.page}, ${words.trials} trials`);
+  printHead(`console: the leader of ${VOTERS} is killed, page of a ${flags.page}, ${flags.trials} trials`);
   const cluster = `console-${process.pid}`;
   const nodes = startCluster(cluster, { voters: VOTERS });
   const browser = await startChromium();
   const all = new Map<string, number[]>();
-  for (let trial = 0; trial < words.trials; trial++) {
+  for (let trial = 0; trial < flags.trials; trial++) {
     const leaderId = await whenSettled(nodes, { owners: nodes, voters: VOTERS, ms: FORM_MS });
     const leader = nodes.find(({ id }) => id === leaderId);
-    const own = words.page === 'leader' ? leader : nodes.filter((node) => node !== leader)[trial % (VOTERS - 1)];
-    if (leader === undefined || own === undefined) throw new Error(`did not settle\n${lastWords(nodes)}`);
+    const own = flags.page === 'leader' ? leader : nodes.filter((node) => node !== leader)[trial % (VOTERS - 1)];
+    if (leader === undefined || own === undefined) throw new Error(`did not settle\n${formatLastStates(nodes)}`);
     const page = await open(browser, own);
-    const times = await (own === leader ? timesToGoOn : timesToTell)(page, leader);
+    const times = await (own === leader ? measureReconnect : measureReporting)(page, leader);
     await page.close();
     for (const [what, ms] of times) all.set(what, [...(all.get(what) ?? []), ms]);
     print(`trial ${trial + 1}: ${times.map(([, ms]) => ms).join(', ')} ms, load ${load()}`);
@@ -103,7 +103,7 @@ async function main(): Promise<void> {
   }
   await browser.close();
   for (const [what, times] of all) printSpread(what, times, 'ms');
-  await endAll();
+  await killAll();
 }
 
 await inOwnNetwork(main);

@@ -9,9 +9,9 @@ import { largeConsole } from '../test/e2e/large-console.ts';
 import { type Browser, type Page, startChromium } from '../test/e2e/chromium.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
-const words = wordsOf({
+const flags = parseOptions({
   members: { fallback: 3_000, least: 3, most: 10_000 },
   shards: { fallback: 10_000, least: 3, most: 65_535 },
   opens: { fallback: 10, least: 1, most: 1_000 },
@@ -27,12 +27,12 @@ async function open(browser: Browser, url: string): Promise<Page> {
 }
 
 async function main(): Promise<void> {
-  printHead(`console page: ${words.members} members, ${words.shards} shards`);
-  await using large = await largeConsole(words);
+  printHead(`console page: ${flags.members} members, ${flags.shards} shards`);
+  await using large = await largeConsole(flags);
   const browser = await startChromium();
   const paints: number[] = [];
   const wholes: number[] = [];
-  for (let round = 0; round < words.opens; round++) {
+  for (let round = 0; round < flags.opens; round++) {
     const page = await open(browser, large.url);
     await sleep(PAINT_MS);
     await page.getByText('Timeline').first().waitFor();

@@ -10,18 +10,18 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Browser, type Page, startChromium } from '../test/e2e/chromium.ts';
-import { lastWords, startCluster, whenOperational } from './lib/cluster.ts';
+import { formatLastStates, startCluster, whenOperational } from './lib/cluster.ts';
 import type { Funknode } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { endAll } from './lib/program.ts';
+import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const FORM_MS = 120_000;
 /** The time allowed for garbage from startup to be collected. */
 const QUIET_MS = 20_000;
 
-const words = wordsOf({
+const flags = parseOptions({
   pages: { fallback: 10, least: 1, most: 40 },
   view: { choices: ['overview', 'members'] },
   nodes: { fallback: 3, least: 3, most: 30 },
@@ -40,56 +40,56 @@ const COSTS: readonly (readonly [name: string, unit: string, value: (cost: Cost)
   ['memory (RSS)', 'MiB', ({ rssMiB }) => rssMiB],
 ];
 
-async function costOf(node: Funknode): Promise<Cost> {
+async function measureCost(node: Funknode): Promise<Cost> {
   const [from, at] = [node.use(), performance.now()];
-  await sleep(words.seconds * 1_000);
+  await sleep(flags.seconds * 1_000);
   const to = node.use();
   return { percent: ((to.cpuMs - from.cpuMs) / (performance.now() - at)) * 100, rssMiB: to.rssMiB };
 }
 
 async function main(): Promise<void> {
   printHead(
-    `console: ${words.pages} pages (${words.view}) on one of ${words.nodes} nodes, ${words.rounds} rounds of ${words.seconds} s with and without them`,
+    `console: ${flags.pages} pages (${flags.view}) on one of ${flags.nodes} nodes, ${flags.rounds} rounds of ${flags.seconds} s with and without them`,
   );
-  const nodes = startCluster(`console-${process.pid}`, { voters: 3, nonMembers: words.nodes - 3 });
+  const nodes = startCluster(`console-${process.pid}`, { voters: 3, nonMembers: flags.nodes - 3 });
   // Watch the logs, because a request to the management port would load code that the page may also need.
   const formed = await whenOperational(nodes.slice(0, 3), 3, FORM_MS);
   const node = nodes.findLast(({ id, standing }) => id !== standing.leader);
-  if (formed === undefined || node === undefined) throw new Error(`did not form\n${lastWords(nodes)}`);
+  if (formed === undefined || node === undefined) throw new Error(`did not form\n${formatLastStates(nodes)}`);
   const browser = await startChromium();
   await sleep(QUIET_MS);
   const [without, withPage]: [Cost[], Cost[]] = [[], []];
-  for (let round = 0; round < words.rounds; round++) {
-    without.push(await costOf(node));
+  for (let round = 0; round < flags.rounds; round++) {
+    without.push(await measureCost(node));
     const pages: Page[] = [];
     // Open the pages one at a time. On a busy machine, a browser that opens many at once exceeds the node's request
     // timeout.
-    while (pages.length < words.pages) pages.push(await openPage(browser, node));
-    withPage.push(await costOf(node));
+    while (pages.length < flags.pages) pages.push(await openPage(browser, node));
+    withPage.push(await measureCost(node));
     await Promise.all(pages.map((page) => page.close()));
     print(
-      `round ${round + 1}: ${told(without.at(-1))} without, ${told(withPage.at(-1))} with the pages, load ${load()}`,
+      `round ${round + 1}: ${formatCost(without.at(-1))} without, ${formatCost(withPage.at(-1))} with the pages, load ${load()}`,
     );
   }
   await browser.close();
   for (const [name, unit, value] of COSTS) {
     printSpread(`${name} without a page`, without.map(value), unit, 2);
-    const more = withPage.map((cost, round) => (value(cost) - value(without[round] as Cost)) / words.pages);
+    const more = withPage.map((cost, round) => (value(cost) - value(without[round] as Cost)) / flags.pages);
     printSpread('additional per page', more, unit, 2);
   }
-  await endAll();
+  await killAll();
 }
 
 async function openPage(browser: Browser, node: Funknode): Promise<Page> {
   const context = await browser.newContext({ viewport: { width: 1200, height: 800 } });
   context.setDefaultTimeout(FORM_MS);
   const page = await context.newPage();
-  await page.goto(`http://${node.endpoint('ep.http')}/#/${words.view}`);
+  await page.goto(`http://${node.endpoint('ep.http')}/#/${flags.view}`);
   await page.locator('canvas, .scroll').waitFor();
   return page;
 }
 
-function told(cost: Cost | undefined): string {
+function formatCost(cost: Cost | undefined): string {
   return `${cost?.percent.toFixed(2)} % ${cost?.rssMiB.toFixed(1)} MiB`;
 }
 

@@ -22,13 +22,13 @@ import {
 } from './lib/kv-servers.ts';
 import { LeanClient } from './lib/lean-client.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { endAll } from './lib/program.ts';
+import { killAll } from './lib/program.ts';
 import { medianOf, print, printHead } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const WARM_MS = 500;
 /** The retry delay after an error, such as a leader change. */
-const AGAIN_MS = 10;
+const RETRY_DELAY_MS = 10;
 const SHAPES: readonly (readonly [clients: number, connections: number])[] = [
   [1, 1],
   [64, 1],
@@ -41,7 +41,7 @@ const OPS = [
   { name: 'get', path: '/etcdserverpb.KV/Range', messages: getMessages },
 ] as const;
 
-const words = wordsOf({
+const flags = parseOptions({
   seconds: { fallback: 2, least: 1, most: 60 },
   rounds: { fallback: 3, least: 1, most: 20 },
   warm: { fallback: 20, least: 0, most: 300 },
@@ -69,7 +69,7 @@ interface Figures {
 async function measure(
   server: KvServer,
   { op, clients, connections }: Cell,
-  forSeconds: number = words.seconds,
+  forSeconds: number = flags.seconds,
 ): Promise<Figures> {
   const opened = Array.from({ length: connections }, (_, at) => {
     const address = server.address(connections === 1 ? server.leader : at % server.programs.length);
@@ -85,7 +85,7 @@ async function measure(
       if (!isOk) errors += 1;
       else if (isMeasured) latencies.push(performance.now() - at);
       if (isOk) ask(client);
-      else setTimeout(() => ask(client), AGAIN_MS);
+      else setTimeout(() => ask(client), RETRY_DELAY_MS);
     });
   };
   for (let i = 0; i < clients; i++) ask(opened[i % connections] as LeanClient);
@@ -109,20 +109,20 @@ function median(all: readonly Figures[], pick: (one: Figures) => number): number
 
 await inOwnNetwork(async () => {
   printHead(
-    `etcd API: values of ${VALUE_BYTES} bytes, ${KEYS} keys, ${words.seconds} s per cell, median of ${words.rounds} rounds, cpu is the total of three nodes per call`,
+    `etcd API: values of ${VALUE_BYTES} bytes, ${KEYS} keys, ${flags.seconds} s per cell, median of ${flags.rounds} rounds, cpu is the total of three nodes per call`,
   );
   const servers: KvServer[] = [];
-  if (words.only === 'both' || words.only === 'etcd') servers.push(await startEtcd());
-  if (words.only !== 'etcd') servers.push(await startFunknodes());
-  if (words.only === 'secured') servers.push(await startFunknodes(new TestAuthority()));
-  const ops = OPS.filter(({ name }) => words.ops === 'both' || words.ops === name);
-  for (const server of words.warm > 0 ? servers : [])
+  if (flags.only === 'both' || flags.only === 'etcd') servers.push(await startEtcd());
+  if (flags.only !== 'etcd') servers.push(await startFunknodes());
+  if (flags.only === 'secured') servers.push(await startFunknodes(new TestAuthority()));
+  const ops = OPS.filter(({ name }) => flags.ops === 'both' || flags.ops === name);
+  for (const server of flags.warm > 0 ? servers : [])
     for (const op of ops)
-      for (const clients of [64, 1]) await measure(server, { op, clients, connections: clients }, words.warm);
+      for (const clients of [64, 1]) await measure(server, { op, clients, connections: clients }, flags.warm);
   for (const op of ops)
-    for (const [clients, connections] of SHAPES.filter(([count]) => count >= words.least && count <= words.most)) {
+    for (const [clients, connections] of SHAPES.filter(([count]) => count >= flags.least && count <= flags.most)) {
       const figures = servers.map((): Figures[] => []);
-      for (let round = 0; round < words.rounds; round++)
+      for (let round = 0; round < flags.rounds; round++)
         for (const [at, server] of servers.entries())
           figures[at]?.push(await measure(server, { op, clients, connections }));
       const than = median(figures[0] ?? [], (one) => one.perSecond);
@@ -137,5 +137,5 @@ await inOwnNetwork(async () => {
         print(`${shape}${perSecond.toFixed(0).padStart(8)}/s  ${delays}  ${cpu}  errors ${errors}${ratio}`);
       }
     }
-  await endAll();
+  await killAll();
 });

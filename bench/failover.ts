@@ -5,12 +5,12 @@
  * Usage: `node dist/bench/failover.js --nodes 3 --victim leader --trials 10`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { lastWords, startCluster, startNode, whenOperational, whenSettled } from './lib/cluster.ts';
+import { formatLastStates, startCluster, startNode, whenOperational, whenSettled } from './lib/cluster.ts';
 import { type Funknode, whenAll } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { endAll } from './lib/program.ts';
+import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const SETTLE_MS = 30_000;
 const RECOVER_MS = 15_000;
@@ -22,7 +22,7 @@ const JITTER_MS = 1_000;
 /** How long the survivors are observed after recovery. The cluster should remain stable during this time. */
 const WATCH_MS = 1_000;
 
-const words = wordsOf({
+const flags = parseOptions({
   nodes: { fallback: 3, least: 3, most: 7 },
   victim: { choices: ['leader', 'follower', 'non-voter'] },
   trials: { fallback: 10, least: 1, most: 1_000 },
@@ -44,16 +44,16 @@ interface Recovery {
 const cluster = `failover-${process.pid}`;
 
 async function main(): Promise<void> {
-  const isNonVoter = words.victim === 'non-voter';
-  printHead(`failover: ${words.signal} of a ${words.victim}, ${words.nodes} voters, ${words.trials} trials`);
-  const nodes = startCluster(cluster, { voters: words.nodes, nonVoters: isNonVoter ? 1 : 0 });
+  const isNonVoter = flags.victim === 'non-voter';
+  printHead(`failover: ${flags.signal} of a ${flags.victim}, ${flags.nodes} voters, ${flags.trials} trials`);
+  const nodes = startCluster(cluster, { voters: flags.nodes, nonVoters: isNonVoter ? 1 : 0 });
   const recoveries: Recovery[] = [];
   let never = 0;
-  for (let trial = 1; trial <= words.trials; trial++) {
-    const leader = await whenSettled(nodes, { owners: nodes, voters: words.nodes, ms: SETTLE_MS });
+  for (let trial = 1; trial <= flags.trials; trial++) {
+    const leader = await whenSettled(nodes, { owners: nodes, voters: flags.nodes, ms: SETTLE_MS });
     if (leader === undefined) {
-      print(`trial ${trial}: not settled before the fault\n${lastWords(nodes)}`);
-      never += words.trials - trial + 1;
+      print(`trial ${trial}: not settled before the fault\n${formatLastStates(nodes)}`);
+      never += flags.trials - trial + 1;
       break;
     }
     await sleep(Math.random() * JITTER_MS);
@@ -62,7 +62,7 @@ async function main(): Promise<void> {
     else recoveries.push(recovery);
   }
   report(recoveries, never);
-  await endAll();
+  await killAll();
 }
 
 /** Injects one fault and then restarts the victim, replacing it in `nodes` with the new process. */
@@ -71,24 +71,24 @@ async function failOver(nodes: Funknode[], leader: string): Promise<Recovery | u
   const victim = nodes[at] as Funknode;
   const survivors = nodes.filter((node) => node !== victim);
   const faultAt = performance.now();
-  victim.signal(words.signal as NodeJS.Signals);
+  victim.signal(flags.signal as NodeJS.Signals);
   const hasNewLeader = whenAll(
     survivors,
     ({ standing }) => standing.leaderAt >= faultAt && standing.leader !== '' && standing.leader !== leader,
-    words.victim === 'leader' ? RECOVER_MS : 0,
+    flags.victim === 'leader' ? RECOVER_MS : 0,
   );
   const recoveredAt = await whenOperational(survivors, survivors.length, RECOVER_MS);
-  if (recoveredAt === undefined) print(`never recovered\n${lastWords(survivors)}`);
+  if (recoveredAt === undefined) print(`never recovered\n${formatLastStates(survivors)}`);
   else await sleep(WATCH_MS);
   const since = (from: number, event: string): number =>
     survivors.reduce((sum, node) => sum + node.count(event, from), 0);
   const leasesLost = since(faultAt, 'leaseLost');
   const wavered = since((recoveredAt ?? 0) + 1, 'stateChanged') > 0;
   const returnedAt = performance.now();
-  if (words.signal === 'SIGSTOP') victim.signal('SIGCONT');
+  if (flags.signal === 'SIGSTOP') victim.signal('SIGCONT');
   else {
     await victim.ended;
-    nodes[at] = startNode(cluster, victim.id, words.victim === 'non-voter' ? 'non-voter' : 'voter');
+    nodes[at] = startNode(cluster, victim.id, flags.victim === 'non-voter' ? 'non-voter' : 'voter');
   }
   const isBackAt = await whenOperational(nodes, nodes.length, RECOVER_MS);
   if (recoveredAt === undefined) return undefined;
@@ -98,22 +98,22 @@ async function failOver(nodes: Funknode[], leader: string): Promise<Recovery | u
 }
 
 function isVictim(node: Funknode, leader: string): boolean {
-  if (words.victim === 'leader') return node.id === leader;
-  if (words.victim === 'non-voter') return node.id === `n${words.nodes + 1}`;
+  if (flags.victim === 'leader') return node.id === leader;
+  if (flags.victim === 'non-voter') return node.id === `n${flags.nodes + 1}`;
   return node.id !== leader;
 }
 
 function report(recoveries: readonly Recovery[], never: number): void {
   const times = (of: keyof Recovery): number[] => recoveries.map((one) => Number(one[of])).filter(Number.isFinite);
-  const fault = words.signal;
-  if (words.victim === 'leader') printSpread(`${fault} -> all survivors know a new leader`, times('newLeaderMs'), 'ms');
+  const fault = flags.signal;
+  if (flags.victim === 'leader') printSpread(`${fault} -> all survivors know a new leader`, times('newLeaderMs'), 'ms');
   printSpread(`${fault} -> survivors Operational, map without the failed node`, times('operationalMs'), 'ms');
   const back = fault === 'SIGSTOP' ? 'SIGCONT' : 'started again';
   printSpread(`${back} -> all Operational, map includes it again`, times('returnMs'), 'ms');
   const leases = recoveries.reduce((sum, one) => sum + one.leasesLost, 0);
   const { length: wavered } = recoveries.filter((one) => one.wavered);
   print(
-    `never recovered: ${never} of ${words.trials}; leases that survivors lost: ${leases}; changed state again: ${wavered}`,
+    `never recovered: ${never} of ${flags.trials}; leases that survivors lost: ${leases}; changed state again: ${wavered}`,
   );
   print(`# load average at the end ${load()}`);
   if (never > 0) process.exitCode = 1;

@@ -5,11 +5,11 @@
  * Usage: `node dist/bench/form.js --nodes 3 --trials 10`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { lastWords, startCluster, whenOperational, whenSettled } from './lib/cluster.ts';
+import { formatLastStates, startCluster, whenOperational, whenSettled } from './lib/cluster.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { endAll } from './lib/program.ts';
+import { killAll } from './lib/program.ts';
 import { print, printHead, printSpread } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const FORM_MS = 30_000;
 /**
@@ -17,7 +17,7 @@ const FORM_MS = 30_000;
  */
 const WATCH_MS = 2_000;
 
-const words = wordsOf({
+const flags = parseOptions({
   nodes: { fallback: 3, least: 1, most: 25 },
   trials: { fallback: 10, least: 1, most: 1_000 },
 });
@@ -39,18 +39,18 @@ function votersAmong(nodes: number): number {
 }
 
 async function form(trial: number): Promise<Formed | undefined> {
-  const { nodes: count } = words;
+  const { nodes: count } = flags;
   const nodes = startCluster(`form-${process.pid}-${trial}`, { voters: count });
   const begunAt = nodes[0]?.startedAt ?? 0;
   const at = await whenOperational(nodes, count, FORM_MS);
   if (at === undefined) {
-    print(`trial ${trial}: did not form\n${lastWords(nodes)}`);
+    print(`trial ${trial}: did not form\n${formatLastStates(nodes)}`);
     return undefined;
   }
   await sleep(WATCH_MS);
   const wavered = nodes.some((node) => node.lines.some((line) => line.at > at && line.event === 'stateChanged'));
   if ((await whenSettled(nodes, { owners: nodes, voters: votersAmong(count), ms: FORM_MS })) === undefined) {
-    print(`trial ${trial}: formed, and did not settle\n${lastWords(nodes)}`);
+    print(`trial ${trial}: formed, and did not settle\n${formatLastStates(nodes)}`);
     return undefined;
   }
   const startedAt = nodes.map((node) => node.lines.find((line) => line.event === 'started')?.at ?? Number.NaN);
@@ -58,17 +58,17 @@ async function form(trial: number): Promise<Formed | undefined> {
 }
 
 await inOwnNetwork(async () => {
-  printHead(`formation: ${words.nodes} nodes at once, ${words.trials} trials`);
+  printHead(`formation: ${flags.nodes} nodes at once, ${flags.trials} trials`);
   const formed: Formed[] = [];
-  for (let trial = 1; trial <= words.trials; trial++) {
+  for (let trial = 1; trial <= flags.trials; trial++) {
     const one = await form(trial);
-    await endAll();
+    await killAll();
     if (one !== undefined) formed.push(one);
   }
   const times = (of: keyof Formed): number[] => formed.map((one) => Number(one[of]));
   printSpread('spawn -> last process has started', times('startedMs'), 'ms');
   printSpread('spawn -> all Operational under one map', times('operationalMs'), 'ms');
   const { length: wavered } = formed.filter((one) => one.wavered);
-  print(`failed: ${words.trials - formed.length} of ${words.trials}; changed state again within 2 s: ${wavered}`);
-  if (formed.length < words.trials) process.exitCode = 1;
+  print(`failed: ${flags.trials - formed.length} of ${flags.trials}; changed state again within 2 s: ${wavered}`);
+  if (formed.length < flags.trials) process.exitCode = 1;
 });

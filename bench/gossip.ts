@@ -6,11 +6,11 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GOSSIP_PORTS, Gossiper, type Side } from './lib/gossiper.ts';
-import { inOwnNetwork, isOwnNetwork, loopbackTraffic, loseShare } from './lib/own-network.ts';
+import { inOwnNetwork, isOwnNetwork, loopbackTraffic, setPacketLoss } from './lib/own-network.ts';
 import { AgentRpc, type Fields } from './lib/agent-rpc.ts';
-import { endAll } from './lib/program.ts';
-import { load, print, printHead, printSpread, spreadOf } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { killAll } from './lib/program.ts';
+import { load, print, printHead, printSpread, computeSpread } from './lib/report.ts';
+import { parseOptions } from './lib/words.ts';
 
 const FAIL_MS = 60_000;
 const QUIET_MS = 5_000;
@@ -30,7 +30,7 @@ const TALK_MS = 15_000;
 const QUERY_MS = 1_500;
 const LOSSES = [10, 25] as const;
 
-const words = wordsOf({
+const flags = parseOptions({
   nodes: { fallback: 10, least: 3, most: 50 },
   rounds: { fallback: 2, least: 1, most: 50 },
   kills: { fallback: 3, least: 1, most: 100 },
@@ -41,7 +41,7 @@ const words = wordsOf({
 });
 
 /** A Node.js process needs one second of CPU time to start. */
-const FORM_MS = Math.max(60_000, 4_000 * words.nodes);
+const FORM_MS = Math.max(60_000, 4_000 * flags.nodes);
 
 const FIGURES = {
   joined: 'last started -> all members see each other (ms)',
@@ -82,29 +82,29 @@ class Round {
     await this.#join();
     await sleep(QUIET_MS);
     await this.#idle();
-    if (words.events > 0) await this.#talk();
-    for (let kill = 0; kill < words.kills; kill++) await this.#kill(1 + (kill % (words.nodes - 1)));
-    for (let pause = 0; pause < words.pauses; pause++) await this.#pause(1 + (pause % (words.nodes - 1)));
-    if (!isOwnNetwork || words.lossSeconds === 0) return;
+    if (flags.events > 0) await this.#talk();
+    for (let kill = 0; kill < flags.kills; kill++) await this.#kill(1 + (kill % (flags.nodes - 1)));
+    for (let pause = 0; pause < flags.pauses; pause++) await this.#pause(1 + (pause % (flags.nodes - 1)));
+    if (!isOwnNetwork || flags.lossSeconds === 0) return;
     for (const percent of LOSSES) await this.#lose(percent);
   }
 
   async #form(): Promise<void> {
     this.#members = [this.#start(1)];
     await this.#when('the first member has started', FORM_MS, () => this.#members[0]?.alive === 1);
-    for (let number = 2; number < words.nodes; number++) this.#members.push(this.#start(number));
+    for (let number = 2; number < flags.nodes; number++) this.#members.push(this.#start(number));
     await this.#when('all but the last see each other', FORM_MS, () => this.#seeEachOther());
     await sleep(QUIET_MS);
   }
 
   async #join(): Promise<void> {
     const others = [...this.#members];
-    const newcomer = this.#start(words.nodes);
+    const newcomer = this.#start(flags.nodes);
     const { startedAt } = newcomer.program;
     this.#members.push(newcomer);
     await this.#when('all members see each other', FORM_MS, () => this.#seeEachOther());
     const seenAt = others.map((other) => other.saw('joined', newcomer.name, startedAt) ?? Number.NaN);
-    this.#note('joined', Math.max(...seenAt, newcomer.lastSight()) - startedAt);
+    this.#note('joined', Math.max(...seenAt, newcomer.lastObservationAt()) - startedAt);
     this.#note('spread', Math.max(...seenAt) - Math.min(...seenAt));
   }
 
@@ -112,7 +112,7 @@ class Round {
     const uses = this.#members.map((member) => member.program.use());
     const traffic = loopbackTraffic();
     const from = performance.now();
-    await sleep(words.seconds * 1_000);
+    await sleep(flags.seconds * 1_000);
     const now = loopbackTraffic();
     const ms = performance.now() - from;
     const { length } = this.#members;
@@ -156,7 +156,7 @@ class Round {
         agent.call('stream', { Type: 'user' }, (record, at) => onEvent(index, String(record['Name']), at)),
       ),
     );
-    for (let number = 0; number < words.events; number++) {
+    for (let number = 0; number < flags.events; number++) {
       const from = number % agents.length;
       const name = `event-${number}`;
       const heard = new Map<number, number>();
@@ -173,7 +173,7 @@ class Round {
       this.#note('eventFirst', Math.min(...others));
       this.#note('eventAll', Math.max(...others));
     }
-    for (let number = 0; number < words.events; number++) await this.#query(agents, number);
+    for (let number = 0; number < flags.events; number++) await this.#query(agents, number);
     for (const agent of agents) agent.close();
   }
 
@@ -218,9 +218,9 @@ class Round {
 
   async #lose(percent: (typeof LOSSES)[number]): Promise<void> {
     const from = performance.now();
-    loseShare(percent, GOSSIP_PORTS);
-    await sleep(words.lossSeconds * 1_000);
-    loseShare(0, GOSSIP_PORTS);
+    setPacketLoss(percent, GOSSIP_PORTS);
+    await sleep(flags.lossSeconds * 1_000);
+    setPacketLoss(0, GOSSIP_PORTS);
     const memberHours = ((performance.now() - from) * this.#members.length) / HOUR_MS;
     this.#note(`loss${percent}`, this.#failuresSince(from) / memberHours);
     await this.#when('all members see each other after packet loss', FORM_MS, () => this.#seeEachOther());
@@ -269,13 +269,13 @@ async function within(promise: Promise<void>, ms: number, what: string): Promise
 
 await inOwnNetwork(async () => {
   printHead(
-    `gossip: ${words.nodes} members, ${words.rounds} alternating rounds, ${words.kills} kills and ${words.seconds} s each`,
+    `gossip: ${flags.nodes} members, ${flags.rounds} alternating rounds, ${flags.kills} kills and ${flags.seconds} s each`,
   );
   const values = new Map<string, number[]>();
   const of = (side: Side, figure: Figure): number[] => values.get(`${side} ${figure}`) ?? [];
   let falseAlarms = { funknode: 0, serf: 0 };
   let incomplete = { funknode: 0, serf: 0 };
-  for (let round = 0; round < words.rounds; round++) {
+  for (let round = 0; round < flags.rounds; round++) {
     const sides: readonly Side[] = round % 2 === 0 ? ['funknode', 'serf'] : ['serf', 'funknode'];
     for (const side of sides) {
       const one = new Round(side, round, (figure, value) =>
@@ -284,7 +284,7 @@ await inOwnNetwork(async () => {
       await one.run();
       falseAlarms = { ...falseAlarms, [side]: falseAlarms[side] + one.falseAlarms };
       incomplete = { ...incomplete, [side]: incomplete[side] + one.queriesIncomplete };
-      await endAll();
+      await killAll();
     }
   }
   for (const [figure, name] of Object.entries(FIGURES) as [Figure, string][]) {
@@ -293,7 +293,7 @@ await inOwnNetwork(async () => {
     const digits = figure === 'cpu' || figure === 'packets' ? 2 : 0;
     printSpread(`funknode  ${name}`, ours, '', digits);
     printSpread(`serf      ${name}`, theirs, '', digits);
-    const [a, b] = [spreadOf(ours).median, spreadOf(theirs).median];
+    const [a, b] = [computeSpread(ours).median, computeSpread(theirs).median];
     print(`          ratio of medians ${b === 0 ? `${a} to 0` : (a / b).toFixed(3)}`);
   }
   print(`false alarms while all members were alive: funknode ${falseAlarms.funknode}, serf ${falseAlarms.serf}`);

@@ -6,18 +6,18 @@
  * Usage: `node dist/bench/idle.js --nodes 3 --after 180 --seconds 60`
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { lastWords, startCluster, whenSettled } from './lib/cluster.ts';
+import { formatLastStates, startCluster, whenSettled } from './lib/cluster.ts';
 import type { Funknode } from './lib/funknode.ts';
 import { startIdlePeers } from './lib/idle-peers.ts';
 import { inOwnNetwork, isOwnNetwork, loopbackTraffic } from './lib/own-network.ts';
-import { endAll, type Program, type Use } from './lib/program.ts';
+import { killAll, type Program, type ResourceUsage } from './lib/program.ts';
 import { load, medianOf, print, printHead } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
-const VOTERS_MOST = 5;
+const MAX_VOTERS = 5;
 const FORM_MS = 30_000;
 
-const words = wordsOf({
+const flags = parseOptions({
   nodes: { fallback: 3, least: 1, most: 25 },
   seconds: { fallback: 30, least: 5, most: 3_600 },
   // The time allowed for collecting startup garbage and completing the initial exchanges. V8 keeps compiling for
@@ -41,23 +41,23 @@ const RATES = [
 
 interface Sample {
   readonly at: number;
-  readonly use: Use;
+  readonly use: ResourceUsage;
   readonly metrics: ReadonlyMap<string, number>;
 }
 
 async function main(): Promise<void> {
-  const voters = Math.min(words.nodes, VOTERS_MOST);
-  const kinds = { voters, nonVoters: words.nodes - voters, nonMembers: words['gossip-only'] };
+  const voters = Math.min(flags.nodes, MAX_VOTERS);
+  const kinds = { voters, nonVoters: flags.nodes - voters, nonMembers: flags['gossip-only'] };
   const told = `${voters} voters, ${kinds.nonVoters} non-voters, ${kinds.nonMembers} gossip only`;
-  printHead(`idle: ${told}, ${words.seconds} s, ${words.after} s after the cluster has formed`);
-  const peers = words.peers === 'yes' ? await startIdlePeers() : [];
+  printHead(`idle: ${told}, ${flags.seconds} s, ${flags.after} s after the cluster has formed`);
+  const peers = flags.peers === 'yes' ? await startIdlePeers() : [];
   const nodes = startCluster(`idle-${process.pid}`, kinds);
-  const owners = nodes.slice(0, words.nodes);
+  const owners = nodes.slice(0, flags.nodes);
   const leader = await whenSettled(owners, { owners, voters, ms: FORM_MS });
-  if (leader === undefined) throw new Error(`did not settle\n${lastWords(nodes)}`);
-  await sleep(words.after * 1_000);
+  if (leader === undefined) throw new Error(`did not settle\n${formatLastStates(nodes)}`);
+  await sleep(flags.after * 1_000);
   const roleOf = (index: number): string => {
-    if (index >= words.nodes) return 'gossip only';
+    if (index >= flags.nodes) return 'gossip only';
     if (index >= voters) return 'non-voter';
     return nodes[index]?.id === leader ? 'leader' : 'voter';
   };
@@ -67,7 +67,7 @@ async function main(): Promise<void> {
   const before = await Promise.all(nodes.map(sampleAfterMetrics));
   const trafficBefore = loopbackTraffic();
   const peerLines = await Promise.all([...peers].map(([name, programs]) => measurePeer(name, programs)));
-  if (peerLines.length === 0) await sleep(words.seconds * 1_000);
+  if (peerLines.length === 0) await sleep(flags.seconds * 1_000);
   const traffic = loopbackTraffic();
   // Read the CPU time first, so that it excludes the cost of scraping the metrics.
   const uses = nodes.map((node) => ({ at: performance.now(), use: node.use() }));
@@ -79,21 +79,21 @@ async function main(): Promise<void> {
   }
   for (const line of peerLines) print(line);
   if (isOwnNetwork && peerLines.length === 0) {
-    const bytes = (traffic.bytes - trafficBefore.bytes) / words.seconds / nodes.length;
-    const packets = (traffic.packets - trafficBefore.packets) / words.seconds / nodes.length;
+    const bytes = (traffic.bytes - trafficBefore.bytes) / flags.seconds / nodes.length;
+    const packets = (traffic.packets - trafficBefore.packets) / flags.seconds / nodes.length;
     print(`on the wire, sent per node: ${bytes.toFixed(0)} bytes/s, ${packets.toFixed(1)} packets/s (all protocols)`);
   }
   print(`# load average at the end ${load()}`);
-  await endAll();
+  await killAll();
 }
 
 /** Lists the busiest process first, which is the leader if the program has one. */
 async function measurePeer(name: string, programs: readonly Program[]): Promise<string> {
   const before = programs.map((program) => program.use().cpuMs);
-  await sleep(words.seconds * 1_000);
+  await sleep(flags.seconds * 1_000);
   const uses = programs.map((program, index) => {
     const { cpuMs, rssMiB } = program.use();
-    return { percent: (cpuMs - (before[index] as number)) / words.seconds / 10, rssMiB };
+    return { percent: (cpuMs - (before[index] as number)) / flags.seconds / 10, rssMiB };
   });
   uses.sort((a, b) => b.percent - a.percent);
   return `${name}: ${uses.map(({ percent, rssMiB }) => `${percent.toFixed(2)} %, ${rssMiB.toFixed(0)} MiB`).join('; ')}`;

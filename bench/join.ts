@@ -8,18 +8,18 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { lastWords, startCluster, whenOperational, whenSettled } from './lib/cluster.ts';
+import { formatLastStates, startCluster, whenOperational, whenSettled } from './lib/cluster.ts';
 import { Funknode, whenAll } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { endAll } from './lib/program.ts';
+import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const SETTLE_MS = 60_000;
 /** The maximum random delay before a start, which makes its timing independent of the other nodes' ticks. */
 const JITTER_MS = 1_000;
 
-const words = wordsOf({
+const flags = parseOptions({
   nodes: { fallback: 3, least: 1, most: 25 },
   trials: { fallback: 10, least: 1, most: 1_000 },
   role: { choices: ['voter', 'non-voter', 'non-member'] },
@@ -45,18 +45,19 @@ async function join(nodes: readonly Funknode[], cluster: string, trial: number):
   await once(server, 'listening');
   const here = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const [first] = nodes;
-  const args = ['--join', here, '--join', first?.endpoint('ep.serf') ?? '', '--role', words.role];
+  const args = ['--join', here, '--join', first?.endpoint('ep.serf') ?? '', '--role', flags.role];
   const id = `newcomer-${trial}`;
   const newcomer = new Funknode({ id, cluster, args });
   const knows = ({ lines }: Funknode): boolean =>
     lines.some(({ event, fields }) => event === 'memberJoined' && fields['member'] === id);
-  const owners = nodes.length + (words.role === 'non-member' ? 0 : 1);
+  const owners = nodes.length + (flags.role === 'non-member' ? 0 : 1);
   const [knownAt, operationalAt] = await Promise.all([
     whenAll(nodes, knows, SETTLE_MS),
     whenOperational([newcomer], owners, SETTLE_MS),
   ]);
   server.close();
-  if (knownAt === undefined || operationalAt === undefined) print(`never joined\n${lastWords([...nodes, newcomer])}`);
+  if (knownAt === undefined || operationalAt === undefined)
+    print(`never joined\n${formatLastStates([...nodes, newcomer])}`);
   newcomer.signal('SIGTERM');
   await newcomer.ended;
   if (knownAt === undefined || operationalAt === undefined) return undefined;
@@ -68,14 +69,14 @@ async function join(nodes: readonly Funknode[], cluster: string, trial: number):
 }
 
 await inOwnNetwork(async () => {
-  printHead(`join of a ${words.role} to ${words.nodes} voters, ${words.trials} trials`);
+  printHead(`join of a ${flags.role} to ${flags.nodes} voters, ${flags.trials} trials`);
   const cluster = `join-${process.pid}`;
-  const nodes = startCluster(cluster, { voters: words.nodes });
+  const nodes = startCluster(cluster, { voters: flags.nodes });
   const joined: Joined[] = [];
-  const voters = Math.min(5, words.nodes % 2 === 1 ? words.nodes : words.nodes - 1);
-  for (let trial = 1; trial <= words.trials; trial++) {
+  const voters = Math.min(5, flags.nodes % 2 === 1 ? flags.nodes : flags.nodes - 1);
+  for (let trial = 1; trial <= flags.trials; trial++) {
     if ((await whenSettled(nodes, { owners: nodes, voters, ms: SETTLE_MS })) === undefined) {
-      print(`trial ${trial}: not settled before the join\n${lastWords(nodes)}`);
+      print(`trial ${trial}: not settled before the join\n${formatLastStates(nodes)}`);
       break;
     }
     await sleep(Math.random() * JITTER_MS);
@@ -86,8 +87,8 @@ await inOwnNetwork(async () => {
   printSpread('process start -> its first packet', times('firstPacketMs'), 'ms');
   printSpread('first packet -> all others know it', times('knownMs'), 'ms');
   printSpread('first packet -> Operational, owns its shards', times('operationalMs'), 'ms');
-  print(`failed: ${words.trials - joined.length} of ${words.trials}`);
+  print(`failed: ${flags.trials - joined.length} of ${flags.trials}`);
   print(`# load average at the end ${load()}`);
-  await endAll();
-  if (joined.length < words.trials) process.exitCode = 1;
+  await killAll();
+  if (joined.length < flags.trials) process.exitCode = 1;
 });

@@ -18,14 +18,14 @@ import {
   VALUE_BYTES,
 } from './lib/kv-servers.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { endAll } from './lib/program.ts';
+import { killAll } from './lib/program.ts';
 import { medianOf, print, printHead } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const WARM_MS = 500;
 const CLIENTS: readonly number[] = [1, 16, 64, 256];
 
-const words = wordsOf({
+const flags = parseOptions({
   seconds: { fallback: 2, least: 1, most: 60 },
   rounds: { fallback: 3, least: 1, most: 20 },
   only: { choices: ['both', 'funknode', 'etcd'] },
@@ -57,9 +57,12 @@ interface Figures {
 }
 
 /** Sends request number `i`. */
-type Ask = (i: number) => Promise<unknown>;
+type SendRequest = (i: number) => Promise<unknown>;
 
-function openClients({ server, way, op, clients, spread }: Cell): { readonly asks: readonly Ask[]; close(): void } {
+function openClients({ server, way, op, clients, spread }: Cell): {
+  readonly asks: readonly SendRequest[];
+  close(): void;
+} {
   const connections = spread === '1' ? 1 : clients;
   const messages = op === 'put' ? putMessages : getMessages;
   const opened = Array.from({ length: connections }, (_, at) => {
@@ -111,7 +114,7 @@ async function measure(cell: Cell): Promise<Figures> {
   const own = process.cpuUsage();
   const from = performance.now();
   isMeasured = true;
-  await sleep(words.seconds * 1_000);
+  await sleep(flags.seconds * 1_000);
   isOver = true;
   const seconds = (performance.now() - from) / 1_000;
   const ownUsed = process.cpuUsage(own);
@@ -158,23 +161,23 @@ function printFigures({ server, way, op, clients, spread }: Cell, figures: Figur
 
 await inOwnNetwork(async () => {
   printHead(
-    `keys: ${VALUE_BYTES} bytes, ${KEYS} keys, ${words.seconds} s per cell, ${words.rounds} rounds, cpu is leader/followers/generator per operation`,
+    `keys: ${VALUE_BYTES} bytes, ${KEYS} keys, ${flags.seconds} s per cell, ${flags.rounds} rounds, cpu is leader/followers/generator per operation`,
   );
-  const funknode = words.only === 'etcd' ? undefined : await startFunknodes();
-  const etcd = words.only === 'funknode' ? undefined : await startEtcd();
-  const ways = (['unary', 'stream'] as const).filter((way) => words.ways === 'all' || words.ways === way);
-  for (const op of (['put', 'get'] as const).filter((one) => words.ops === 'both' || words.ops === one))
-    for (const clients of CLIENTS.filter((count) => count >= words.least))
+  const funknode = flags.only === 'etcd' ? undefined : await startFunknodes();
+  const etcd = flags.only === 'funknode' ? undefined : await startEtcd();
+  const ways = (['unary', 'stream'] as const).filter((way) => flags.ways === 'all' || flags.ways === way);
+  for (const op of (['put', 'get'] as const).filter((one) => flags.ops === 'both' || flags.ops === one))
+    for (const clients of CLIENTS.filter((count) => count >= flags.least))
       for (const spread of ['1', 'many'] as const) {
         const shape = { op, clients, spread };
         const cells: Cell[] = etcd === undefined ? [] : [{ ...shape, server: etcd, way: 'unary' }];
         if (funknode !== undefined) for (const way of ways) cells.push({ ...shape, server: funknode, way });
         const figures = cells.map((): Figures[] => []);
-        for (let round = 0; round < words.rounds; round++)
+        for (let round = 0; round < flags.rounds; round++)
           for (const [at, cell] of cells.entries()) figures[at]?.push(await measure(cell));
         const than = etcd === undefined ? undefined : median(figures[0] as Figures[]);
         for (const [at, cell] of cells.entries())
           printFigures(cell, median(figures[at] as Figures[]), cell.server === etcd ? undefined : than);
       }
-  await endAll();
+  await killAll();
 });

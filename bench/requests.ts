@@ -15,11 +15,11 @@ import { type Client, credentials, makeClientConstructor, type ServiceError } fr
 import { type ClusterReader, openClusterReader, type ShardMap, shardCalls } from '../src/client.ts';
 import { ECHO, ECHO_ENDPOINT, SAY } from './lib/echo.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { endAll, Program, scratch } from './lib/program.ts';
+import { killAll, Program, scratch } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
-const words = wordsOf({
+const flags = parseOptions({
   scene: { choices: ['leader', 'rolling'] },
   nodes: { fallback: 5, least: 3, most: 9 },
   rate: { fallback: 1_000, least: 1, most: 10_000 },
@@ -68,7 +68,7 @@ class Load {
   /** Retries are counted per client, so the victim's shards use a separate client from all other shards. */
   readonly #clients: readonly [Sender, Sender];
   readonly #isOfVictim: (shard: number) => boolean;
-  #underWay = 0;
+  #inFlight = 0;
   #isStopped = false;
 
   constructor(reader: ClusterReader, isOfVictim: (shard: number) => boolean) {
@@ -90,7 +90,7 @@ class Load {
       // A prime step visits every shard once before repeating any, and never visits adjacent shards consecutively.
       for (; sent < due; sent++) this.#send((sent * 7_919) % shardCount);
     }
-    while (this.#underWay > 0) await sleep(TICK_MS);
+    while (this.#inFlight > 0) await sleep(TICK_MS);
     for (const client of this.#clients) client.close();
   }
 
@@ -100,9 +100,9 @@ class Load {
 
   #send(shard: number): void {
     const at = performance.now();
-    this.#underWay += 1;
+    this.#inFlight += 1;
     this.#clients[this.#isOfVictim(shard) ? 1 : 0].say(shard, (error) => {
-      this.#underWay -= 1;
+      this.#inFlight -= 1;
       this.samples.push({ shard, at, tookMs: performance.now() - at, error });
     });
   }
@@ -149,7 +149,7 @@ class Sender {
 }
 
 /** Waits for the first map whose owners are exactly these nodes. */
-async function mapOf(reader: ClusterReader, owners: readonly string[]): Promise<ShardMap> {
+async function waitForMap(reader: ClusterReader, owners: readonly string[]): Promise<ShardMap> {
   const wanted = [...owners].sort().join();
   const signal = AbortSignal.timeout(FORMED_WITHIN_MS);
   for await (const { shardMap } of reader.clusterStates({ signal })) {
@@ -161,25 +161,25 @@ async function mapOf(reader: ClusterReader, owners: readonly string[]): Promise<
 
 /** Waits until all the named nodes publish the service and own shards. */
 async function settled(reader: ClusterReader, names: readonly string[]): Promise<ShardMap> {
-  const map = await mapOf(reader, names);
+  const map = await waitForMap(reader, names);
   while (reader.endpoints(ECHO_ENDPOINT).size < names.length) await sleep(50);
   return map;
 }
 
 async function main(): Promise<void> {
-  printHead(`requests: ${words.rate} per second over ${words.nodes} nodes, scenario ${words.scene}`);
-  const names = Array.from({ length: words.nodes }, (_, at) => `n${at + 1}`);
+  printHead(`requests: ${flags.rate} per second over ${flags.nodes} nodes, scenario ${flags.scene}`);
+  const names = Array.from({ length: flags.nodes }, (_, at) => `n${at + 1}`);
   const services = new Map(names.map((name) => [name, new Service(name)]));
   const managements = await Promise.all([...services.values()].map((service) => service.ready));
   const reader = openClusterReader(managements);
   const map = await settled(reader, names);
   // A node that has just joined is still being promoted to a voter.
   await sleep(3_000);
-  if (words.scene === 'leader') await killLeader(reader, services, map);
+  if (flags.scene === 'leader') await killLeader(reader, services, map);
   else await restartAll(reader, services);
   print(`# load average at the end ${load()}`);
   await reader.close();
-  await endAll();
+  await killAll();
 }
 
 async function killLeader(reader: ClusterReader, services: Map<string, Service>, before: ShardMap): Promise<void> {
@@ -187,16 +187,16 @@ async function killLeader(reader: ClusterReader, services: Map<string, Service>,
   const index = before.owners.findIndex(({ node }) => node === victim);
   const isOfVictim = (shard: number): boolean => before.ownerOf[shard] === index;
   const requests = new Load(reader, isOfVictim);
-  const ended = requests.run(words.rate);
-  await sleep(words.seconds * 1_000);
+  const ended = requests.run(flags.rate);
+  await sleep(flags.seconds * 1_000);
   const killedAt = performance.now();
   services.get(victim)?.signal('SIGKILL');
-  const after = await mapOf(
+  const after = await waitForMap(
     reader,
     [...services.keys()].filter((name) => name !== victim),
   );
   const agreedAt = performance.now();
-  await sleep(words.seconds * 1_000);
+  await sleep(flags.seconds * 1_000);
   requests.stop();
   await ended;
   const { samples } = requests;
@@ -208,7 +208,7 @@ async function killLeader(reader: ClusterReader, services: Map<string, Service>,
   print(
     `${victim} is the leader and owns ${moving.length} of the ${met.length} requests around its failure; new map after ${(agreedAt - killedAt).toFixed(0)} ms`,
   );
-  print(`moved from one survivor to another: ${wandered(before, after, victim)} shards`);
+  print(`moved from one survivor to another: ${countNeedlessMoves(before, after, victim)} shards`);
   printTimes(
     'before: all',
     samples.filter(({ at, tookMs }) => at + tookMs < killedAt),
@@ -223,7 +223,7 @@ async function killLeader(reader: ClusterReader, services: Map<string, Service>,
 }
 
 /** Counts the shards that moved although their previous owner is alive. */
-function wandered(before: ShardMap, after: ShardMap, victim: string): number {
+function countNeedlessMoves(before: ShardMap, after: ShardMap, victim: string): number {
   const owner = (map: ShardMap, shard: number): string => map.owners[map.ownerOf[shard] ?? 0]?.node ?? '';
   return Array.from({ length: before.shardCount }, (_, shard) => shard).filter(
     (shard) => owner(before, shard) !== victim && owner(before, shard) !== owner(after, shard),
@@ -232,8 +232,8 @@ function wandered(before: ShardMap, after: ShardMap, victim: string): number {
 
 async function restartAll(reader: ClusterReader, services: Map<string, Service>): Promise<void> {
   const requests = new Load(reader, () => false);
-  const ended = requests.run(words.rate);
-  await sleep(words.seconds * 1_000);
+  const ended = requests.run(flags.rate);
+  await sleep(flags.seconds * 1_000);
   const stops: number[] = [];
   const returns: number[] = [];
   for (const [name, service] of services) {
@@ -248,7 +248,7 @@ async function restartAll(reader: ClusterReader, services: Map<string, Service>)
     await settled(reader, [...services.keys()]);
     returns.push(performance.now() - startedAt);
   }
-  await sleep(words.seconds * 1_000);
+  await sleep(flags.seconds * 1_000);
   requests.stop();
   await ended;
   printSpread('stopped gracefully', stops, 'ms');

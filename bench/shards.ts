@@ -88,7 +88,7 @@ function measureFunctions(): Row[] {
 function measure(shardCount: number, nodeCount: number): Row[] {
   const all = candidates(nodeCount);
   const others = all.slice(1);
-  const worn = wear(shardCount, all);
+  const worn = planAfterChurn(shardCount, all);
   const loads = countLoads(worn.ownerOf, worn.owners.length);
   const without = plan(shardCount, others, worn, loads);
   const loadsWithout = countLoads(without.ownerOf, without.owners.length);
@@ -167,7 +167,7 @@ function plan(shardCount: number, of: readonly Candidate[], previous?: Plan, loa
 }
 
 /** Returns a map that has been through many changes. Unlike a new, evenly filled map, it does not compress well. */
-function wear(shardCount: number, all: readonly Candidate[]): Plan {
+function planAfterChurn(shardCount: number, all: readonly Candidate[]): Plan {
   const random = new SeededRandom(1);
   let map = plan(shardCount, all);
   for (let i = 0; i < 200; i++) {

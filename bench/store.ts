@@ -13,23 +13,23 @@ import type { LogIndex, Term } from '../src/model/ids.ts';
 import type { KvMutation, RangeQuery } from '../src/model/kv.ts';
 import { writeReply } from '../src/wire/kv/reply.ts';
 import { print, printHead } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const ROUNDS = 9;
 const REQUESTS = 10_000;
 const NO_END = Uint8Array.of(0);
 
-const words = wordsOf({
+const flags = parseOptions({
   keys: { fallback: 200_000, least: 2_000, most: 2_000_000 },
   value: { fallback: 100, least: 0, most: 100_000 },
 });
 
 /** The store has no size limit, so it can hold more than a cluster would accept. */
 const kv = new Kv(Number.POSITIVE_INFINITY);
-const value = new Uint8Array(words.value).fill(65);
+const value = new Uint8Array(flags.value).fill(65);
 /** The keys are shuffled, so that adjacent keys are not adjacent in memory. */
-const keys = Array.from({ length: words.keys }, (_, i) =>
-  utf8(`/app/config/${String((i * 7_919) % words.keys).padStart(10, '0')}/setting`),
+const keys = Array.from({ length: flags.keys }, (_, i) =>
+  utf8(`/app/config/${String((i * 7_919) % flags.keys).padStart(10, '0')}/setting`),
 );
 const random = new SeededRandom(1);
 
@@ -82,7 +82,7 @@ function reportSteps(name: string, begin: () => Steps<unknown>): void {
   );
 }
 
-printHead(`store: ${words.keys} keys of 30 bytes, values of ${words.value} bytes`);
+printHead(`store: ${flags.keys} keys of 30 bytes, values of ${flags.value} bytes`);
 const before = process.memoryUsage();
 for (let from = 0; from < keys.length; from += 64) apply(keys.slice(from, from + 64).map(put));
 const after = process.memoryUsage();

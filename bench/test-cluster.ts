@@ -7,11 +7,11 @@
  */
 import { execFileSync } from 'node:child_process';
 import { printHead, printSpread } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const ENTRY = new URL('../lib/testing.mjs', import.meta.url).href;
 
-const words = wordsOf({
+const flags = parseOptions({
   trials: { fallback: 15, least: 1, most: 1_000 },
   nodes: { fallback: 3, least: 3, most: 100 },
 });
@@ -28,9 +28,9 @@ async function measure(name, work) {
   return result;
 }
 const { startCluster } = await measure('import', () => import(${JSON.stringify(ENTRY)}));
-const first = await measure('first start', () => startCluster({ size: ${words.nodes} }));
+const first = await measure('first start', () => startCluster({ size: ${flags.nodes} }));
 await measure('stop', () => first.stop());
-const cluster = await measure('second start', () => startCluster({ size: ${words.nodes} }));
+const cluster = await measure('second start', () => startCluster({ size: ${flags.nodes} }));
 const { leader } = cluster;
 await measure('kill the leader', () => cluster.kill(leader));
 await measure('restart it', () => cluster.restart(leader));
@@ -41,8 +41,8 @@ await cluster.stop();
 console.log(JSON.stringify(times));
 `;
 
-printHead(`a test cluster of ${words.nodes} nodes: ${words.trials} trials`);
-const trials = Array.from({ length: words.trials }, () => {
+printHead(`a test cluster of ${flags.nodes} nodes: ${flags.trials} trials`);
+const trials = Array.from({ length: flags.trials }, () => {
   const printed = execFileSync(process.execPath, ['--input-type=module', '-e', TRIAL], { encoding: 'utf8' });
   return JSON.parse(printed) as Record<string, number>;
 });

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { FunkNode, type NodeOptions } from '../src/index.ts';
 import { load, print, printHead } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const NODES = 3;
 const SETTLE_MS = 5_000;
@@ -74,7 +74,7 @@ function each(work: (call: number) => void): number {
 }
 
 async function compare(): Promise<void> {
-  const words = wordsOf({
+  const words = parseOptions({
     seconds: { fallback: 30, least: 1, most: 600 },
     shards: { fallback: 10_000, least: 1, most: 65_535 },
   });

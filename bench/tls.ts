@@ -13,7 +13,7 @@ import { getMessages, KEYS, putMessages } from './lib/kv-servers.ts';
 import { LeanClient } from './lib/lean-client.ts';
 import { scratch } from './lib/program.ts';
 import { medianOf, print, printHead } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const OPS = [
   { name: 'write', path: '/etcdserverpb.KV/Put', messages: putMessages },
@@ -25,7 +25,7 @@ const SHAPES = [
 ] as const;
 const free = '127.0.0.1:0';
 
-const words = wordsOf({ rounds: { fallback: 10, least: 3, most: 100 } });
+const flags = parseOptions({ rounds: { fallback: 10, least: 3, most: 100 } });
 const ours = new TestAuthority();
 
 async function started(name: string): Promise<FunkNode> {
@@ -64,7 +64,7 @@ function callAll(client: LeanClient, messages: readonly Buffer[], clients: numbe
   });
 }
 
-printHead(`CPU time of node and client per call, median of ${words.rounds} rounds`);
+printHead(`CPU time of node and client per call, median of ${flags.rounds} rounds`);
 secureData(join(scratch, 'secured'), 'secured', ours);
 const nodes = [await started('plain'), await started('secured')];
 for (const { name, path, messages } of OPS)
@@ -76,7 +76,7 @@ for (const { name, path, messages } of OPS)
     });
     let refused = 0;
     // The first two rounds warm up the V8 compiler.
-    for (let round = -2; round < words.rounds; round++)
+    for (let round = -2; round < flags.rounds; round++)
       for (const { client, us } of sides) {
         const before = process.cpuUsage();
         refused += await callAll(client, messages, clients, calls);

@@ -10,9 +10,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { SAY } from './lib/echo.ts';
 import { LeanClient } from './lib/lean-client.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { endAll, Program } from './lib/program.ts';
+import { killAll, Program } from './lib/program.ts';
 import { medianOf, print, printHead } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { parseOptions } from './lib/words.ts';
 
 const WARM_MS = 300;
 const REQUEST: Buffer = Buffer.alloc(280, 'q');
@@ -25,7 +25,7 @@ const SHAPES: readonly (readonly [clients: number, connections: number])[] = [
   [256, 256],
 ];
 
-const words = wordsOf({
+const flags = parseOptions({
   seconds: { fallback: 1, least: 1, most: 30 },
   rounds: { fallback: 3, least: 1, most: 20 },
 });
@@ -73,7 +73,7 @@ async function measure({ program, port }: Service, clients: number, connections:
   await sleep(WARM_MS);
   const [from, cpu] = [performance.now(), program.use().cpuMs];
   isMeasured = true;
-  await sleep(words.seconds * 1_000);
+  await sleep(flags.seconds * 1_000);
   isOver = true;
   const [seconds, used] = [(performance.now() - from) / 1_000, program.use().cpuMs - cpu];
   for (const client of opened) client.close();
@@ -88,11 +88,11 @@ function median(all: readonly Figures[], pick: (one: Figures) => number): number
 }
 
 await inOwnNetwork(async () => {
-  printHead(`unary calls, ${words.seconds} s per cell, median of ${words.rounds} rounds, cpu is the server's per call`);
+  printHead(`unary calls, ${flags.seconds} s per cell, median of ${flags.rounds} rounds, cpu is the server's per call`);
   const services = await Promise.all(NAMES.map(start));
   for (const [clients, connections] of SHAPES) {
     const figures = NAMES.map((): Figures[] => []);
-    for (let round = 0; round < words.rounds; round++)
+    for (let round = 0; round < flags.rounds; round++)
       for (const [at, service] of services.entries()) figures[at]?.push(await measure(service, clients, connections));
     const than = median(figures[0] ?? [], (one) => one.perSecond);
     for (const [at, name] of NAMES.entries()) {
@@ -107,5 +107,5 @@ await inOwnNetwork(async () => {
       );
     }
   }
-  await endAll();
+  await killAll();
 });

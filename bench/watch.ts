@@ -9,15 +9,15 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { join } from 'node:path';
-import { lastWords, whenSettled } from './lib/cluster.ts';
+import { formatLastStates, whenSettled } from './lib/cluster.ts';
 import { Funknode } from './lib/funknode.ts';
 import { LeanClient } from './lib/lean-client.ts';
 import { LeanWatchClient } from './lib/lean-watch-client.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
-import { endAll, Program, scratch } from './lib/program.ts';
+import { killAll, Program, scratch } from './lib/program.ts';
 import { ProtobufWriter } from './lib/protobuf.ts';
-import { medianOf, print, printHead, spreadOf } from './lib/report.ts';
-import { wordsOf } from './lib/words.ts';
+import { medianOf, print, printHead, computeSpread } from './lib/report.ts';
+import { parseOptions } from './lib/words.ts';
 
 const WATCHES = 1_000;
 const CONNECTIONS = 10;
@@ -31,7 +31,7 @@ const BURST: ReadonlyMap<number, number> = new Map([
 ]);
 const SINGLE = 200;
 
-const words = wordsOf({ rounds: { fallback: 3, least: 1, most: 20 } });
+const flags = parseOptions({ rounds: { fallback: 3, least: 1, most: 20 } });
 
 interface Server {
   readonly name: string;
@@ -51,7 +51,7 @@ async function startFunknode(): Promise<Server> {
   const args = ['--bootstrap', '--client-endpoint', '127.0.0.1:3379'];
   const node = new Funknode({ id: 'n1', cluster: `watch-${process.pid}`, args });
   if ((await whenSettled([node], { owners: [node], voters: 1, ms: SETTLE_MS })) === undefined)
-    throw new Error(`funknode has not settled\n${lastWords([node])}`);
+    throw new Error(`funknode has not settled\n${formatLastStates([node])}`);
   return { name: 'funknode', program: node, port: 3379 };
 }
 
@@ -137,15 +137,15 @@ async function measure(server: Server, keyCount: number, round: number): Promise
   fan.close();
   singles.sort((a, b) => a - b);
   const p99 = singles[Math.floor(SINGLE * 0.99)] as number;
-  return { eventsPerSecond: (events * 1_000) / tookMs, serverUs, p50: spreadOf(singles).median, p99 };
+  return { eventsPerSecond: (events * 1_000) / tookMs, serverUs, p50: computeSpread(singles).median, p99 };
 }
 
 await inOwnNetwork(async () => {
-  printHead(`events to ${WATCHES} watches, median of ${words.rounds} rounds`);
+  printHead(`events to ${WATCHES} watches, median of ${flags.rounds} rounds`);
   const servers = [await startEtcd(), await startFunknode()];
   for (const keyCount of BURST.keys()) {
     const figures = servers.map((): Figures[] => []);
-    for (let round = 0; round < words.rounds; round++)
+    for (let round = 0; round < flags.rounds; round++)
       for (const [at, server] of servers.entries()) figures[at]?.push(await measure(server, keyCount, round));
     const than = median(figures[0] ?? [], (one) => one.eventsPerSecond);
     for (const [at, { name }] of servers.entries()) {
@@ -158,7 +158,7 @@ await inOwnNetwork(async () => {
       );
     }
   }
-  await endAll();
+  await killAll();
 });
 
 function median(all: readonly Figures[], pick: (one: Figures) => number): number {

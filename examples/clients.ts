@@ -10,7 +10,7 @@ import { FunkNode, formatEndpoint, type NodeOptions } from '../src/index.ts';
 
 const KEYS = ['apple', 'banana', 'cherry', 'date', 'elder', 'fig'];
 /** The overall timeout. The example usually takes five seconds. */
-const patience = AbortSignal.timeout(120_000);
+const timeoutSignal = AbortSignal.timeout(120_000);
 
 const common: NodeOptions = { clusterName: `clients-${process.pid}`, interface: '127.0.0.1', inMemory: true };
 
@@ -66,25 +66,25 @@ if (gossip === undefined || management === undefined) throw new Error('a started
 
 // The client starts with one address and discovers the others.
 await using reader = openClusterReader(formatEndpoint(management));
-const first = await reader.waitForEndpoint('web', { signal: patience });
+const first = await reader.waitForEndpoint('web', { signal: timeoutSignal });
 say(`client: ${first.node} serves ep.web`);
-const endObserving = reader.observeEndpoints(({ change, node, name }) => say(`client: ${name} of ${node} ${change}`), {
+const stopObserving = reader.observeEndpoints(({ change, node, name }) => say(`client: ${name} of ${node} ${change}`), {
   name: 'web',
 });
 
 const b = new FunkNode({ ...common, nodeId: 'b', join: formatEndpoint(gossip) });
 await b.start();
 const serverOfB = await serve(b);
-for await (const map of reader.shardMaps({ signal: patience })) if (map?.owners.length === 2) break;
+for await (const map of reader.shardMaps({ signal: timeoutSignal })) if (map?.owners.length === 2) break;
 await new Promise((resolve) => setTimeout(resolve, 500));
 
 const web = shardFetch({ source: reader, endpoint: 'web' });
-async function askAll(): Promise<Set<string>> {
+async function requestAllKeys(): Promise<Set<string>> {
   const owners = new Set<string>();
   for (const key of KEYS) {
     const answer = await web.fetch(`/${encodeURIComponent(key)}`, {
       shardOf: (count) => shardOfString(key, count),
-      signal: patience,
+      signal: timeoutSignal,
     });
     const text = await answer.text();
     say(`client: ${text}`);
@@ -93,13 +93,13 @@ async function askAll(): Promise<Set<string>> {
   return owners;
 }
 
-say(`client: ${(await askAll()).size} nodes responded`);
+say(`client: ${(await requestAllKeys()).size} nodes responded`);
 // The watched node stops, and the client switches to the other one.
 await a.stop();
 serverOfA.close();
 serverOfA.closeAllConnections();
-say(`client: ${(await askAll()).size} node serves all requests`);
-endObserving();
+say(`client: ${(await requestAllKeys()).size} node serves all requests`);
+stopObserving();
 await reader.close();
 await b.stop();
 serverOfB.close();

@@ -8,7 +8,7 @@ import { FunkNode, formatEndpoint, type NodeOptions, type ShardMap } from '../sr
 
 const SHARD = 4711;
 /** The timeout for each step. */
-const PATIENCE_MS = 20_000;
+const STEP_TIMEOUT_MS = 20_000;
 
 const common: NodeOptions = {
   clusterName: `embed-${process.pid}`,
@@ -21,23 +21,23 @@ function say(line: string): void {
 }
 
 /** Formats the number of shards per owner, as in `a 5000, b 5000`. */
-function loads({ owners, ownerOf }: ShardMap): string {
+function formatShares({ owners, ownerOf }: ShardMap): string {
   const counts = new Uint32Array(owners.length);
   for (const index of ownerOf) counts[index] = (counts[index] ?? 0) + 1;
   return owners.map((owner, index) => `${owner.node} ${counts[index]}`).join(', ');
 }
 
 /** Starts a node, and resolves when it is Operational and the shard map has `nodes` owners. */
-async function started(node: FunkNode, nodes: number): Promise<void> {
+async function startAndWait(node: FunkNode, nodes: number): Promise<void> {
   await node.start();
   // With RxJS, an exception in a subscriber terminates the process, so catch errors inside the subscriber.
   node.streams.states.subscribe((state) => say(`${node.id}: ${state}`));
-  node.streams.shardMaps.subscribe((shards) => say(`${node.id}: map ${shards.version}, ${loads(shards)}`));
+  node.streams.shardMaps.subscribe((shards) => say(`${node.id}: map ${shards.version}, ${formatShares(shards)}`));
   const settled = node.streams.states.pipe(
     filter((state) => state === 'Operational' && node.view().shardMap?.owners.length === nodes),
     map(() => undefined),
   );
-  await firstValueFrom(settled.pipe(takeUntil(timer(PATIENCE_MS))));
+  await firstValueFrom(settled.pipe(takeUntil(timer(STEP_TIMEOUT_MS))));
 }
 
 /**
@@ -56,19 +56,19 @@ const a = new FunkNode(
   // resolve.
   { onRelease: async (shards) => say(`a: releasing ${shards.length} shards`) },
 );
-await started(a, 1);
+await startAndWait(a, 1);
 handle(a, SHARD);
 
 const gossip = a.view().endpoints.get('ep.serf');
 if (gossip === undefined) throw new Error('a started node must have this endpoint');
 const b = new FunkNode({ ...common, nodeId: 'b', join: formatEndpoint(gossip) });
-await started(b, 2);
+await startAndWait(b, 2);
 handle(a, SHARD);
 handle(b, SHARD);
 
 // Endpoints are published as gossip tags.
 const known = b.streams.members.pipe(filter(() => b.endpoints('shop').size > 0));
-const published = firstValueFrom(known.pipe(takeUntil(timer(PATIENCE_MS))));
+const published = firstValueFrom(known.pipe(takeUntil(timer(STEP_TIMEOUT_MS))));
 await a.setEndpoint('shop', { host: '127.0.0.1', port: 8080 });
 await published;
 for (const [node, endpoint] of b.endpoints('shop')) say(`b: ep.shop of ${node} is ${formatEndpoint(endpoint)}`);

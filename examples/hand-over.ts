@@ -11,7 +11,7 @@ import { FunkNode, type FunkNodeHooks, formatEndpoint, type NodeOptions } from '
 
 const SHARDS = 8;
 /** The timeout for each step. */
-const PATIENCE_MS = 20_000;
+const STEP_TIMEOUT_MS = 20_000;
 
 interface Counter {
   epoch: number;
@@ -92,7 +92,7 @@ function countAll(services: readonly Service[]): string {
 async function allServed(services: readonly Service[]): Promise<void> {
   const isServed = (shard: number): boolean => services.some(({ node }) => node.owns(shard) !== undefined);
   const served = timer(0, 20).pipe(filter(() => Array.from({ length: SHARDS }, (_, shard) => shard).every(isServed)));
-  await firstValueFrom(served.pipe(takeUntil(timer(PATIENCE_MS))));
+  await firstValueFrom(served.pipe(takeUntil(timer(STEP_TIMEOUT_MS))));
 }
 
 const common: NodeOptions = {
@@ -111,7 +111,7 @@ if (gossip === undefined) throw new Error('a started node must have this endpoin
 const b = new Service('b', { ...common, join: formatEndpoint(gossip) });
 await b.node.start();
 const hasHalf = b.node.streams.shardMaps.pipe(filter((map) => map.owners.length === 2));
-await firstValueFrom(hasHalf.pipe(takeUntil(timer(PATIENCE_MS))));
+await firstValueFrom(hasHalf.pipe(takeUntil(timer(STEP_TIMEOUT_MS))));
 await allServed([a, b]);
 say(`counted: ${countAll([a, b])}`);
 

@@ -11,7 +11,7 @@ import { FunkNode, formatEndpoint, type NodeOptions } from '../src/index.ts';
 import { HttpRouting, ShardRouter, shardOfString } from '../src/routing.ts';
 
 /** The timeout for each step. */
-const PATIENCE_MS = 20_000;
+const STEP_TIMEOUT_MS = 20_000;
 const NAMES = ['ada', 'grace', 'edsger', 'barbara'];
 
 const common: NodeOptions = { clusterName: `routing-${process.pid}`, interface: '127.0.0.1', inMemory: true };
@@ -66,7 +66,7 @@ class CounterNode {
     const settled = this.node.streams.states.pipe(
       filter((state) => state === 'Operational' && this.node.view().shardMap?.owners.length === nodes),
     );
-    await firstValueFrom(settled.pipe(takeUntil(timer(PATIENCE_MS))));
+    await firstValueFrom(settled.pipe(takeUntil(timer(STEP_TIMEOUT_MS))));
   }
 
   /** Moves the shards first, while the server still accepts requests, and then closes the server. */
@@ -78,7 +78,7 @@ class CounterNode {
   }
 }
 
-async function ask(through: CounterNode): Promise<void> {
+async function requestAllNames(through: CounterNode): Promise<void> {
   for (const name of NAMES) {
     const response = await fetch(`http://127.0.0.1:${through.port}/${encodeURIComponent(name)}`);
     say(`through ${through.node.id}: ${response.status} ${await response.text()}`);
@@ -87,16 +87,16 @@ async function ask(through: CounterNode): Promise<void> {
 
 const a = new CounterNode({ nodeId: 'a', bootstrap: true });
 await a.start(1);
-await ask(a);
+await requestAllNames(a);
 
 const gossip = a.node.view().endpoints.get('ep.serf');
 if (gossip === undefined) throw new Error('a started node must have this endpoint');
 const b = new CounterNode({ nodeId: 'b', join: formatEndpoint(gossip) });
 await b.start(2);
-await ask(a);
-await ask(b);
+await requestAllNames(a);
+await requestAllNames(b);
 
 await a.stop();
-await ask(b);
+await requestAllNames(b);
 await b.stop();
 say('done');

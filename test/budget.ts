@@ -8,14 +8,14 @@
 const SELECTIONS = { quick: 'quick', proofs: 'full', real: 'full', all: 'full', long: 'long' } as const;
 export type Selection = keyof typeof SELECTIONS;
 
-export const SELECTION: Selection = selectionOf(process.env['FUNKNODE_TESTS'] ?? 'quick');
+export const SELECTION: Selection = parseSelection(process.env['FUNKNODE_TESTS'] ?? 'quick');
 
 /** Returns the value for the current budget. `quick` and `long` default to the value of `full`. */
 export function budget<T>(numbers: { readonly quick?: T; readonly full: T; readonly long?: T }): T {
   return numbers[SELECTIONS[SELECTION]] ?? numbers.full;
 }
 
-function selectionOf(text: string): Selection {
+function parseSelection(text: string): Selection {
   if (text in SELECTIONS) return text as Selection;
   throw new Error(`FUNKNODE_TESTS is ${text}; it may be ${Object.keys(SELECTIONS).join(', ')}`);
 }

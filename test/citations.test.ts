@@ -43,7 +43,7 @@ describe('citations', () => {
     const anchors = new Map(
       documents.map(({ path, text }) => [
         path,
-        new Set([...text.matchAll(/^#+ (.*)$/gm)].map(([, heading]) => anchorOf(heading as string))),
+        new Set([...text.matchAll(/^#+ (.*)$/gm)].map(([, heading]) => toAnchor(heading as string))),
       ]),
     );
     const known = new Set(paths.flatMap((path) => [path, ...foldersOf(path)]));
@@ -77,7 +77,7 @@ function foldersOf(path: string): string[] {
 }
 
 /** Converts a heading to an anchor in the same way as GitHub. */
-function anchorOf(heading: string): string {
+function toAnchor(heading: string): string {
   const text = heading.replaceAll('`', '').replace(/\[([^\]]*)\]\([^)]*\)/g, '$1');
   return text
     .trim()

@@ -28,7 +28,7 @@ const filters: readonly string[] = PATH_ARGUMENTS.map((part) => part.replaceAll(
 const IS_MIXED: boolean = SELECTION === 'all' || SELECTION === 'long';
 const CONCURRENCY: number = IS_MIXED ? 4 : 3;
 /** Matches the file that runs alongside all others, in low-priority processes. */
-const BESIDE = /^test\/sim\/many-seeds/;
+const BACKGROUND_FILES = /^test\/sim\/many-seeds/;
 /**
  * The timeout after which a hung file fails. Most files take a minute or two, but the many-seeds file runs at a low
  * priority and takes as long as the whole run.
@@ -95,7 +95,7 @@ async function runFile(file: TestFile): Promise<FileResult> {
   const result = { file, processorSeconds, events, counts };
   if (filters.length > 0) process.stdout.write((await report(events)).tests);
   const seconds = ((performance.now() - begun) / 1_000).toFixed(1);
-  console.log(`${hasFailed(result) ? '✖' : '✔'} ${file.name}  ${summaryOf(result)}  ${seconds} s`);
+  console.log(`${hasFailed(result) ? '✖' : '✔'} ${file.name}  ${formatSummary(result)}  ${seconds} s`);
   return result;
 }
 
@@ -113,7 +113,7 @@ function isTooSlow({ file, processorSeconds }: FileResult): boolean {
 }
 
 /** Formats a summary such as `17 pass, 1 skipped (serf is not installed)`. */
-function summaryOf({ counts, events }: FileResult): string {
+function formatSummary({ counts, events }: FileResult): string {
   const counted = (['pass', 'fail', 'cancelled', 'todo'] as const).filter((what) => counts[what] > 0);
   const reasons = new Set(events.map(({ data }) => data.skip).filter((skip) => typeof skip === 'string'));
   const skipped = counts.skipped > 0 || reasons.size > 0 ? [`${counts.skipped || 'all'} skipped`] : [];
@@ -160,8 +160,8 @@ const files: readonly TestFile[] = matching
 if (matching.length === 0) console.error(`no test file has ${filters.join(' or ')} in its path`);
 const begun: number = performance.now();
 const results: FileResult[] = [];
-const beside: readonly TestFile[] = files.filter(({ name }) => BESIDE.test(name));
-const queue: TestFile[] = files.filter(({ name }) => !BESIDE.test(name));
+const beside: readonly TestFile[] = files.filter(({ name }) => BACKGROUND_FILES.test(name));
+const queue: TestFile[] = files.filter(({ name }) => !BACKGROUND_FILES.test(name));
 
 /** Takes the next file from the queue. In a mixed run, only the first slot takes proofs until nothing else is left. */
 function takeNext(place: number): TestFile | undefined {

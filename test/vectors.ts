@@ -15,7 +15,7 @@ export function vectors<T>(file: string): T {
  * Prints one row of the summary table in the test output, showing how many of a file's vectors were decoded and how
  * many were encoded byte for byte.
  */
-export function tellVectors(t: TestContext, file: string, row: string): void {
+export function reportVectors(t: TestContext, file: string, row: string): void {
   t.diagnostic(`${file.padEnd(24)} ${row}`);
 }
 

@@ -9,18 +9,18 @@ import { setTimeout as sleep } from 'node:timers/promises';
 type Value = undefined | boolean | number | string | readonly Value[] | { readonly [name: string]: Value };
 export type Fields = Readonly<Record<string, Value>>;
 
-interface Waiting {
+interface PendingCall {
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
 }
 
 /** A member that has just started may not be listening yet. */
 const CONNECT_MS = 15_000;
-const AGAIN_MS = 100;
+const RETRY_DELAY_MS = 100;
 
 export class AgentRpc {
   readonly #socket: Socket;
-  readonly #waiting: Map<number, Waiting> = new Map();
+  readonly #waiting: Map<number, PendingCall> = new Map();
   readonly #streams: Map<number, (record: Fields, at: number) => void> = new Map();
   #received: Buffer = Buffer.alloc(0);
   #header: Fields | undefined;
@@ -55,7 +55,7 @@ export class AgentRpc {
         return rpc;
       }
       if (performance.now() > deadline) throw new Error(`no agent RPC responds on port ${port}`);
-      await sleep(AGAIN_MS);
+      await sleep(RETRY_DELAY_MS);
     }
   }
 

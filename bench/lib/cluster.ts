@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Funknode, whenAll } from './funknode.ts';
 
-export interface Kinds {
+export interface RoleCounts {
   readonly voters: number;
   readonly nonVoters?: number;
   readonly nonMembers?: number;
@@ -16,10 +16,10 @@ const ROLES = [
   ['nonVoters', 'non-voter'],
   ['nonMembers', 'non-member'],
 ] as const;
-const ASK_AGAIN_MS = 50;
+const POLL_INTERVAL_MS = 50;
 
 /** Starts all nodes without waiting for them, in ID order. */
-export function startCluster(cluster: string, kinds: Kinds): Funknode[] {
+export function startCluster(cluster: string, kinds: RoleCounts): Funknode[] {
   const roles = ROLES.flatMap(([kind, role]) => new Array<string>(kinds[kind] ?? 0).fill(role));
   return roles.map((role, index) => startNode(cluster, `n${index + 1}`, role));
 }
@@ -63,13 +63,13 @@ export async function whenSettled(
         JSON.stringify(Object.keys(answer.shares).sort()) === JSON.stringify(named),
     );
     if (isSame && first?.status.voterCount === voters && first.status.leaderId !== '') return first.status.leaderId;
-    await sleep(ASK_AGAIN_MS);
+    await sleep(POLL_INTERVAL_MS);
   }
   return undefined;
 }
 
 /** Formats the last known state and the errors of every node for a failure message. */
-export function lastWords(nodes: readonly Funknode[]): string {
+export function formatLastStates(nodes: readonly Funknode[]): string {
   return nodes
     .map((node) => {
       const { state, leader, mapOwners, mapVersion } = node.standing;

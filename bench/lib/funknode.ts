@@ -25,7 +25,7 @@ export interface FunknodeOptions {
 }
 
 /** The state of a node according to its log lines. */
-export interface Standing {
+export interface LoggedState {
   readonly state: string;
   readonly stateAt: number;
   readonly leader: string;
@@ -35,7 +35,7 @@ export interface Standing {
   readonly mapAt: number;
 }
 
-const NOWHERE: Standing = {
+const INITIAL_STATE: LoggedState = {
   state: 'Starting',
   stateAt: 0,
   leader: '',
@@ -45,7 +45,7 @@ const NOWHERE: Standing = {
   mapAt: 0,
 };
 
-export function dataOf(cluster: string, id: string): string {
+export function dataDirectoryFor(cluster: string, id: string): string {
   return join(scratch, cluster, id);
 }
 
@@ -60,17 +60,17 @@ export class Funknode extends Program {
    * the same node.
    */
   constructor({ id, cluster, args, credentials }: FunknodeOptions) {
-    const watch: Watch = { lines: [], standing: NOWHERE, errors: [], onLine: new Set() };
-    const identity = ['--node-id', id, '--cluster-name', cluster, '--data-dir', dataOf(cluster, id)];
+    const watch: Watch = { lines: [], standing: INITIAL_STATE, errors: [], onLine: new Set() };
+    const identity = ['--node-id', id, '--cluster-name', cluster, '--data-dir', dataDirectoryFor(cluster, id)];
     const words = [process.execPath, MAIN, '--log-format', 'json', '--interface', '127.0.0.1', ...identity, ...args];
-    super(words, (text, at) => takeLine(watch, text, at));
+    super(words, (text, at) => handleLine(watch, text, at));
     this.id = id;
     this.#connect = { timeoutMs: CALL_MS, ...(credentials && { credentials }) };
     this.lines = watch.lines;
     this.#watch = watch;
   }
 
-  get standing(): Standing {
+  get standing(): LoggedState {
     return this.#watch.standing;
   }
 
@@ -120,12 +120,12 @@ interface Watch {
   readonly lines: Line[];
   readonly errors: string[];
   readonly onLine: Set<() => void>;
-  standing: Standing;
+  standing: LoggedState;
 }
 
 const LINES_MAX = 100_000;
 
-function takeLine(watch: Watch, text: string, at: number): void {
+function handleLine(watch: Watch, text: string, at: number): void {
   if (!text.startsWith('{')) {
     if (text !== '' && watch.errors.length < LINES_MAX) watch.errors.push(text);
     return;
@@ -137,7 +137,7 @@ function takeLine(watch: Watch, text: string, at: number): void {
   for (const listener of watch.onLine) listener();
 }
 
-function after(standing: Standing, { at, event, fields }: Line): Standing {
+function after(standing: LoggedState, { at, event, fields }: Line): LoggedState {
   switch (event) {
     case 'stateChanged':
       return { ...standing, state: String(fields['to']), stateAt: at };

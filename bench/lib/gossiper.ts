@@ -13,7 +13,7 @@ const FIRST_PORT: number = GOSSIP_PORTS.first;
 const RPC_OFFSET = 1_000;
 
 /** A member's status change, as observed by another member. */
-export interface Sight {
+export interface Observation {
   readonly kind: 'joined' | 'failed' | 'left';
   readonly who: string;
   readonly at: number;
@@ -22,7 +22,7 @@ export interface Sight {
 export class Gossiper {
   readonly name: string;
   readonly program: Program;
-  readonly #sights: Sight[] = [];
+  readonly #observations: Observation[] = [];
   readonly #present: Set<string> = new Set();
   readonly #onSight: () => void;
 
@@ -49,17 +49,17 @@ export class Gossiper {
    * Returns the time at which this member first observed the change after `from`, or undefined if it has not observed
    * it yet.
    */
-  saw(kind: Sight['kind'], who: string, from: number): number | undefined {
-    return this.#sights.find((sight) => sight.kind === kind && sight.who === who && sight.at >= from)?.at;
+  saw(kind: Observation['kind'], who: string, from: number): number | undefined {
+    return this.#observations.find((sight) => sight.kind === kind && sight.who === who && sight.at >= from)?.at;
   }
 
-  lastSight(): number {
-    return this.#sights.at(-1)?.at ?? Number.NaN;
+  lastObservationAt(): number {
+    return this.#observations.at(-1)?.at ?? Number.NaN;
   }
 
   /** Returns the number of failures that this member has reported since `from`. */
   failures(from: number): number {
-    return this.#sights.filter((sight) => sight.kind === 'failed' && sight.at >= from).length;
+    return this.#observations.filter((sight) => sight.kind === 'failed' && sight.at >= from).length;
   }
 
   #serf(at: string, join: string | undefined): Program {
@@ -83,8 +83,8 @@ export class Gossiper {
     return node;
   }
 
-  #see(kind: Sight['kind'], who: string, at: number): void {
-    this.#sights.push({ kind, who, at });
+  #see(kind: Observation['kind'], who: string, at: number): void {
+    this.#observations.push({ kind, who, at });
     if (kind === 'joined') this.#present.add(who);
     else this.#present.delete(who);
     this.#onSight();

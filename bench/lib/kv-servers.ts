@@ -2,9 +2,9 @@
 import type { ConnectionOptions } from 'node:tls';
 import { rootTls, secureData } from '../../test/io/tls/secured-data.ts';
 import type { TestAuthority } from '../../test/io/tls/test-authority.ts';
-import { lastWords, whenSettled } from './cluster.ts';
+import { formatLastStates, whenSettled } from './cluster.ts';
 import { Etcd } from './etcd.ts';
-import { dataOf, Funknode } from './funknode.ts';
+import { dataDirectoryFor, Funknode } from './funknode.ts';
 import type { Program } from './program.ts';
 import { ProtobufWriter } from './protobuf.ts';
 
@@ -46,12 +46,12 @@ export async function startFunknodes(ours?: TestAuthority): Promise<KvServer> {
   const join = [1, 2, 3].map((at) => `${network}.${at}:7946`).join();
   const nodes = [1, 2, 3].map((at) => {
     const interfaceWords = ['--interface', `${network}.${at}`, '--client-endpoint', `${network}.${at}:2479`];
-    if (ours) secureData(dataOf(cluster, `n${at}`), `n${at}`, ours);
+    if (ours) secureData(dataDirectoryFor(cluster, `n${at}`), `n${at}`, ours);
     const args = [...interfaceWords, '--bootstrap-expect', '3', '--join', join, '--log-format', 'json'];
     return new Funknode({ id: `n${at}`, cluster, args, credentials: root });
   });
   const leader = await whenSettled(nodes, { owners: nodes, voters: 3, ms: SETTLE_MS });
-  if (leader === undefined) throw new Error(`funknode has not settled\n${lastWords(nodes)}`);
+  if (leader === undefined) throw new Error(`funknode has not settled\n${formatLastStates(nodes)}`);
   return {
     name: ours ? 'secured' : 'funknode',
     ...(ours && { secured: { ...rootTls(ours), ALPNProtocols: ['h2'] } }),

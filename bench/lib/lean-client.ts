@@ -15,7 +15,7 @@ export const PING = 6;
 const GOAWAY = 7;
 const END_STREAM = 1;
 const END_HEADERS = 4;
-const MOST = 0x7fff_0000;
+const MAX_WINDOW = 0x7fff_0000;
 
 /**
  * Encodes the header fields of a call. Those other than `:method POST` and `:scheme http` appear in the order in which
@@ -23,7 +23,12 @@ const MOST = 0x7fff_0000;
  */
 export const firstBlock = (path: string): Buffer =>
   Buffer.concat([
-    ...[Buffer.from([0x83, 0x86]), kept(0x44, path), kept(0x41, 'localhost'), kept(0x5f, 'application/grpc')],
+    ...[
+      Buffer.from([0x83, 0x86]),
+      indexedField(0x44, path),
+      indexedField(0x41, 'localhost'),
+      indexedField(0x5f, 'application/grpc'),
+    ],
     ...[Buffer.from([0x40]), text('te'), text('trailers')],
   ]);
 const LATER_BLOCK: Buffer = Buffer.from([0x83, 0x86, 0xc1, 0xc0, 0xbf, 0xbe]);
@@ -117,7 +122,7 @@ export function frame(type: number, flags: number, id: number, ...payload: reado
 }
 
 /** Encodes a header field whose name is in the static table, and marks it for insertion into the dynamic table. */
-function kept(name: number, value: string): Buffer {
+function indexedField(name: number, value: string): Buffer {
   return Buffer.concat([Buffer.from([name]), text(value)]);
 }
 
@@ -131,8 +136,8 @@ export const OPENING: Buffer = opening();
 function opening(): Buffer {
   const window = Buffer.alloc(6);
   window.writeUInt16BE(4, 0);
-  window.writeUInt32BE(MOST, 2);
+  window.writeUInt32BE(MAX_WINDOW, 2);
   const more = Buffer.alloc(4);
-  more.writeUInt32BE(MOST, 0);
+  more.writeUInt32BE(MAX_WINDOW, 0);
   return Buffer.concat([Buffer.from(PREFACE), frame(4, 0, 0, window), frame(8, 0, 0, more)]);
 }

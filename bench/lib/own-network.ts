@@ -50,7 +50,7 @@ export function loopbackTraffic(): Traffic {
  * This works only in the benchmark's own network namespace. Packets are dropped on input because, unlike real packet
  * loss, a drop on output would be reported to the sender.
  */
-export function loseShare(percent: number, ports: { readonly first: number; readonly last: number }): void {
+export function setPacketLoss(percent: number, ports: { readonly first: number; readonly last: number }): void {
   if (!isOwnNetwork) throw new Error('packet loss requires a private network namespace');
   execFileSync('nft', ['flush', 'ruleset']);
   if (percent === 0) return;

@@ -21,13 +21,13 @@ process.on('exit', () => {
 });
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1));
 
-export async function endAll(): Promise<void> {
+export async function killAll(): Promise<void> {
   const last = [...running];
   for (const program of last) program.signal('SIGKILL');
   await Promise.all(last.map((program) => program.ended));
 }
 
-export interface Use {
+export interface ResourceUsage {
   /** The CPU time used so far by all threads, in milliseconds. */
   readonly cpuMs: number;
   readonly rssMiB: number;
@@ -76,17 +76,17 @@ export class Program {
     await this.ended;
   }
 
-  use(): Use {
+  use(): ResourceUsage {
     const folder = `/proc/${this.pid}`;
     const rollup = readFileSync(`${folder}/smaps_rollup`, 'latin1');
     const kib = (name: string): number =>
       Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(rollup)?.[1] ?? Number.NaN);
-    return { cpuMs: cpuMsOf(folder), rssMiB: kib('Rss') / 1024, pssMiB: kib('Pss') / 1024 };
+    return { cpuMs: readCpuMs(folder), rssMiB: kib('Rss') / 1024, pssMiB: kib('Pss') / 1024 };
   }
 }
 
 /** Reads the scheduler's nanosecond counter, because the ticks in `stat` are too coarse for mostly idle programs. */
-function cpuMsOf(folder: string): number {
+function readCpuMs(folder: string): number {
   const threads = readdirSync(`${folder}/task`);
   const nanoseconds = threads.map((thread) =>
     Number(readFileSync(`${folder}/task/${thread}/schedstat`, 'latin1').split(' ')[0]),

@@ -4,12 +4,12 @@ export class ProtobufWriter {
   readonly #pieces: Uint8Array[] = [];
 
   varint(field: number, value: number): this {
-    this.#pieces.push(varintOf(field * 8), varintOf(value));
+    this.#pieces.push(encodeVarint(field * 8), encodeVarint(value));
     return this;
   }
 
   bytes(field: number, value: Uint8Array): this {
-    this.#pieces.push(varintOf(field * 8 + 2), varintOf(value.length), value);
+    this.#pieces.push(encodeVarint(field * 8 + 2), encodeVarint(value.length), value);
     return this;
   }
 
@@ -54,7 +54,7 @@ export class ProtobufReader implements Iterable<ProtobufField> {
   }
 }
 
-function varintOf(value: number): Uint8Array {
+function encodeVarint(value: number): Uint8Array {
   const bytes: number[] = [];
   let rest = value;
   for (; rest >= 128; rest = Math.floor(rest / 128)) bytes.push((rest % 128) + 128);

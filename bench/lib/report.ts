@@ -29,7 +29,7 @@ export interface Spread {
   readonly most: number;
 }
 
-export function spreadOf(values: readonly number[]): Spread {
+export function computeSpread(values: readonly number[]): Spread {
   const sorted = [...values].sort((a, b) => a - b);
   const at = (part: number): number =>
     sorted[Math.min(sorted.length - 1, Math.floor(part * sorted.length))] ?? Number.NaN;
@@ -44,7 +44,7 @@ export function medianOf(sorted: readonly number[]): number {
 
 /** Prints a line such as `name   n 10  min 1.0  median 2.0  p90 3.0  max 3.1 unit`. */
 export function printSpread(name: string, values: readonly number[], unit: string, digits = 0): void {
-  const { count, least, median, p90, most } = spreadOf(values);
+  const { count, least, median, p90, most } = computeSpread(values);
   const shown = [least, median, p90, most].map((value) => (count === 0 ? '-' : value.toFixed(digits)).padStart(7));
   const [min, mid, high, max] = shown;
   print(`${name.padEnd(58)} n ${String(count).padStart(3)}  min${min}  median${mid}  p90${high}  max${max} ${unit}`);

@@ -4,34 +4,38 @@
  */
 import { parseArgs } from 'node:util';
 
-export interface NumberWord {
+export interface NumberOption {
   readonly fallback: number;
   readonly least: number;
   readonly most: number;
 }
 
-export interface ChoiceWord {
+export interface ChoiceOption {
   readonly choices: readonly [string, ...string[]];
 }
 
-type Wanted = Readonly<Record<string, NumberWord | ChoiceWord>>;
-type Given<W extends Wanted> = { readonly [K in keyof W]: W[K] extends NumberWord ? number : string };
+type OptionSpecs = Readonly<Record<string, NumberOption | ChoiceOption>>;
+type ParsedOptions<W extends OptionSpecs> = { readonly [K in keyof W]: W[K] extends NumberOption ? number : string };
 
 /** The first choice is the default. */
-export function wordsOf<W extends Wanted>(wanted: W): Given<W> {
+export function parseOptions<W extends OptionSpecs>(wanted: W): ParsedOptions<W> {
   const options = Object.fromEntries(Object.keys(wanted).map((name) => [name, { type: 'string' as const }]));
   try {
     const { values } = parseArgs({ options, allowPositionals: false });
-    const given = Object.entries(wanted).map(([name, want]) => [name, valueOf(name, want, values[name])]);
-    return Object.fromEntries(given) as Given<W>;
+    const given = Object.entries(wanted).map(([name, want]) => [name, parseValue(name, want, values[name])]);
+    return Object.fromEntries(given) as ParsedOptions<W>;
   } catch (error) {
-    const known = Object.entries(wanted).map(([name, want]) => `--${name} ${shapeOf(want)}`);
+    const known = Object.entries(wanted).map(([name, want]) => `--${name} ${describeOption(want)}`);
     process.stderr.write(`${(error as Error).message}\nthis benchmark accepts: ${known.join(', ')}\n`);
     return process.exit(2);
   }
 }
 
-function valueOf(name: string, want: NumberWord | ChoiceWord, text: string | boolean | undefined): number | string {
+function parseValue(
+  name: string,
+  want: NumberOption | ChoiceOption,
+  text: string | boolean | undefined,
+): number | string {
   if ('choices' in want) {
     const choice = text ?? want.choices[0];
     if (typeof choice === 'string' && want.choices.includes(choice)) return choice;
@@ -42,6 +46,6 @@ function valueOf(name: string, want: NumberWord | ChoiceWord, text: string | boo
   throw new Error(`--${name} must be a whole number from ${want.least} to ${want.most}`);
 }
 
-function shapeOf(want: NumberWord | ChoiceWord): string {
+function describeOption(want: NumberOption | ChoiceOption): string {
   return 'choices' in want ? want.choices.join('|') : `${want.least}..${want.most} (${want.fallback})`;
 }

@@ -44,29 +44,29 @@ export interface Finding {
   readonly value?: number;
 }
 
-export function findingsIn(reading: ClusterReading, thresholds: Thresholds): readonly Finding[] {
+export function runChecks(reading: ClusterReading, thresholds: Thresholds): readonly Finding[] {
   const nodes = [...reading.nodes.values()];
   const members = memberFacts(reading);
   return [
-    votersOf(nodes, members, thresholds.spareVoters),
-    shardsOf(reading, thresholds.unserved),
-    nodesOf(reading, members),
-    diskOf(members),
-    clocksOf(nodes, thresholds.clock),
-    loopOf(nodes, members, thresholds.loopDelay),
-    certificatesOf(nodes, thresholds.certificate),
-    versionsOf(nodes),
-    applicationsOf(members),
+    checkVoters(nodes, members, thresholds.spareVoters),
+    checkShards(reading, thresholds.unserved),
+    checkNodes(reading, members),
+    checkDisks(members),
+    checkClocks(nodes, thresholds.clock),
+    checkLoopDelay(nodes, members, thresholds.loopDelay),
+    checkCertificates(nodes, thresholds.certificate),
+    checkVersions(nodes),
+    checkApplications(members),
   ];
 }
 
 /** The input of the health rules that `top` and the console also use. A node's own status is newer than its tags. */
-function memberFacts({ members, nodes }: ClusterReading): rules.FactsOfMember[] {
+function memberFacts({ members, nodes }: ClusterReading): rules.MemberFacts[] {
   return members.map(({ name, serfState, raftState, tags }) => ({
     name,
     status: serfState as MemberStatus | '',
     isVoter: raftState === 'Voter',
-    ...rules.factsOfTags((tag) => tags[tag]),
+    ...rules.factsFromTags((tag) => tags[tag]),
     room: nodes.get(name)?.status.room ?? '',
     ailment: nodes.get(name)?.status.ailment ?? '',
   }));
@@ -87,7 +87,7 @@ function joinSentences(sentences: readonly (string | rules.Finding)[]): string {
 }
 
 /** Returns the worst grade. `unknown` ranks below `warning` and `critical`, so that it cannot hide them. */
-export function worstOf(findings: readonly Finding[]): Grade {
+export function worstGrade(findings: readonly Finding[]): Grade {
   const order: readonly Grade[] = ['ok', 'unknown', 'warning', 'critical'];
   return findings.reduce<Grade>(
     (worst, { grade }) => (order.indexOf(grade) > order.indexOf(worst) ? grade : worst),
@@ -107,7 +107,7 @@ function below(value: number, { warning, critical }: Limits): Grade {
  * Uses the leader's view of the voters. Without a leader, it uses the view of the node that reports the most voters
  * down.
  */
-function votersOf(nodes: readonly NodeReading[], members: readonly rules.FactsOfMember[], limits: Limits): Finding {
+function checkVoters(nodes: readonly NodeReading[], members: readonly rules.MemberFacts[], limits: Limits): Finding {
   const all = nodes.map(({ status }) => status).filter(({ voterCount }) => voterCount > 0);
   const [first] = all.toSorted(
     (a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown,
@@ -130,7 +130,7 @@ function votersOf(nodes: readonly NodeReading[], members: readonly rules.FactsOf
   return { name: 'voters', grade: hasLeader ? below(spare, limits) : 'critical', text, value: spare };
 }
 
-function shardsOf({ owners, nodes }: ClusterReading, limits: Limits): Finding {
+function checkShards({ owners, nodes }: ClusterReading, limits: Limits): Finding {
   if (owners.length === 0) return { name: 'shards', grade: 'ok', text: 'there is no shard map yet', value: 0 };
   const idle = owners.filter(({ nodeId, boot, shardCount }) => {
     const status = nodes.get(nodeId)?.status;
@@ -145,7 +145,7 @@ function shardsOf({ owners, nodes }: ClusterReading, limits: Limits): Finding {
   return { name: 'shards', grade: above(unserved, limits), text, value: unserved };
 }
 
-function nodesOf({ members, nodes }: ClusterReading, facts: readonly rules.FactsOfMember[]): Finding {
+function checkNodes({ members, nodes }: ClusterReading, facts: readonly rules.MemberFacts[]): Finding {
   const failed = rules.failedMemberFindings(facts);
   const silent = members
     .filter(
@@ -163,13 +163,13 @@ function nodesOf({ members, nodes }: ClusterReading, facts: readonly rules.Facts
   };
 }
 
-function diskOf(members: readonly rules.FactsOfMember[]): Finding {
+function checkDisks(members: readonly rules.MemberFacts[]): Finding {
   const found = rules.diskFindings(members);
   const value = members.flatMap((member) => rules.diskFindings([member])).length;
   return { name: 'disk', grade: gradeFor(found), text: joinSentences(found) || 'all disks have free space', value };
 }
 
-function clocksOf(nodes: readonly NodeReading[], limits: Limits): Finding {
+function checkClocks(nodes: readonly NodeReading[], limits: Limits): Finding {
   const ahead = nodes.toSorted((a, b) => a.aheadMs - b.aheadMs);
   const [slow, fast] = [ahead[0], ahead.at(-1)];
   if (slow === undefined || fast === undefined || slow === fast)
@@ -183,7 +183,7 @@ function clocksOf(nodes: readonly NodeReading[], limits: Limits): Finding {
   return { name: 'clocks', grade: above(apart, limits), text, value: apart };
 }
 
-function loopOf(nodes: readonly NodeReading[], members: readonly rules.FactsOfMember[], limits: Limits): Finding {
+function checkLoopDelay(nodes: readonly NodeReading[], members: readonly rules.MemberFacts[], limits: Limits): Finding {
   const worst = nodes.toSorted((a, b) => b.status.loopDelayMs - a.status.loopDelayMs)[0];
   const delay = Math.round(worst?.status.loopDelayMs ?? 0);
   const where = worst === undefined ? '' : `, on ${worst.status.nodeId}`;
@@ -193,7 +193,7 @@ function loopOf(nodes: readonly NodeReading[], members: readonly rules.FactsOfMe
   return { name: 'loop', grade: above(delay, limits), text, value: delay };
 }
 
-function certificatesOf(nodes: readonly NodeReading[], limits: Limits): Finding {
+function checkCertificates(nodes: readonly NodeReading[], limits: Limits): Finding {
   const secured = nodes.filter(({ status }) => status.certificateEndsInMs !== 0);
   const first = secured.toSorted((a, b) => a.status.certificateEndsInMs - b.status.certificateEndsInMs)[0]?.status;
   if (first === undefined) return { name: 'certificates', grade: 'ok', text: 'the nodes do not use certificates' };
@@ -210,13 +210,13 @@ function certificatesOf(nodes: readonly NodeReading[], limits: Limits): Finding 
   };
 }
 
-function versionsOf(nodes: readonly NodeReading[]): Finding {
+function checkVersions(nodes: readonly NodeReading[]): Finding {
   const versions = [...new Set(nodes.map(({ status }) => status.version || 'an older version'))].sort();
   const grade = versions.length > 1 ? 'warning' : 'ok';
   return { name: 'versions', grade, text: `nodes run ${versions.join(', ')}`, value: versions.length };
 }
 
-function applicationsOf(members: readonly rules.FactsOfMember[]): Finding {
+function checkApplications(members: readonly rules.MemberFacts[]): Finding {
   const found = rules.applicationFindings(members);
   const text = joinSentences(found) || 'no application check is failing';
   const value = members.flatMap((member) => rules.applicationFindings([member])).length;

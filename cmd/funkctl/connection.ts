@@ -29,7 +29,7 @@ export const DEFAULT_CLUSTER_NAME = 'clusterfunk';
  */
 const LOCAL_MS = 5_000;
 /** The duration of an mDNS search, which is the same as in clusterfunk. */
-const LOOK_MS = 1_000;
+const MDNS_SEARCH_MS = 1_000;
 /** The maximum number of nodes found by mDNS to try concurrently. */
 const CANDIDATES_MAX = 8;
 
@@ -47,8 +47,8 @@ export async function withNode<T>(options: GlobalOptions, work: (client: Managem
     return result;
   } catch (error) {
     // A node's other gRPC ports accept connections, but do not implement these calls.
-    if (isUnknownCall(error)) throw (await otherPort(client.address, error)) ?? error;
-    throw (await withoutLeader(client, error)) ?? error;
+    if (isUnknownCall(error)) throw (await explainWrongPort(client.address, error)) ?? error;
+    throw (await explainNoLeader(client, error)) ?? error;
   } finally {
     client.close();
   }
@@ -58,7 +58,7 @@ export async function withNode<T>(options: GlobalOptions, work: (client: Managem
  * Returns an error that explains, from the node's status, why there is no leader. Calls that need a leader can fail
  * with several different errors.
  */
-async function withoutLeader(client: ManagementClient, error: unknown): Promise<ExitError | undefined> {
+async function explainNoLeader(client: ManagementClient, error: unknown): Promise<ExitError | undefined> {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   if (code !== 'FUNK_TIMED_OUT' && code !== 'FUNK_NO_LEADER') return undefined;
   const answer = await client.status({ timeoutMs: 1_000 }).catch(() => undefined);
@@ -75,28 +75,30 @@ function isUnknownCall(error: unknown): boolean {
 }
 
 async function connect(options: GlobalOptions): Promise<ManagementClient> {
-  if (options.endpoint !== undefined) return await named(options.endpoint, options);
-  const local = await onThisMachine(options);
+  if (options.endpoint !== undefined) return await connectToEndpoint(options.endpoint, options);
+  const local = await connectLocal(options);
   if (typeof local !== 'string' && !(local instanceof NoCredentialError)) return local;
-  const logged = await firstAnswering(endpointsOfLogin(options.clusterName), options);
+  const logged = await connectToFirst(endpointsOfLogin(options.clusterName), options);
   if (logged !== undefined) return logged;
   if (local instanceof NoCredentialError) throw local;
-  if (!options.zeroconf) throw noNode(local);
+  if (!options.zeroconf) throw noNodeError(local);
   // The first node found is usually sufficient. If it does not respond, search for the full duration.
   for (const until of ['first', 'timeout'] as const) {
-    const { look } = await import('./mdns.ts');
+    const { searchMdns: look } = await import('./mdns.ts');
     const clusterName = options.clusterName ?? DEFAULT_CLUSTER_NAME;
-    const found = await look(options, { forMs: LOOK_MS, wanted: { clusterName }, until }).catch((error: unknown) => {
-      if (!(error instanceof ExitError) || error.exitCode === EXIT_USAGE) throw error;
-      throw noNode(`${local}, and ${error.message}`, error);
-    });
+    const found = await look(options, { forMs: MDNS_SEARCH_MS, wanted: { clusterName }, until }).catch(
+      (error: unknown) => {
+        if (!(error instanceof ExitError) || error.exitCode === EXIT_USAGE) throw error;
+        throw noNodeError(`${local}, and ${error.message}`, error);
+      },
+    );
     const candidates = found.slice(0, CANDIDATES_MAX).map(({ endpoint }) => endpoint);
-    const client = await firstAnswering(candidates, options);
+    const client = await connectToFirst(candidates, options);
     if (client !== undefined) return client;
     if (found.length === 0) break;
   }
   const name = options.clusterName ?? DEFAULT_CLUSTER_NAME;
-  throw noNode(`${local}, and mDNS found no reachable node of cluster "${name}"`);
+  throw noNodeError(`${local}, and mDNS found no reachable node of cluster "${name}"`);
 }
 
 /**
@@ -105,9 +107,9 @@ async function connect(options: GlobalOptions): Promise<ManagementClient> {
  * command reaches the same node. On failure, it returns a string that describes what was tried, or an error if it found
  * a node that requires a credential.
  */
-async function onThisMachine(options: GlobalOptions): Promise<ManagementClient | NoCredentialError | string> {
+async function connectLocal(options: GlobalOptions): Promise<ManagementClient | NoCredentialError | string> {
   const endpoints = ownAddresses(options.interface).map((host) => ({ host, port: MANAGEMENT_PORT }));
-  const tries = endpoints.map((endpoint) => answering(endpoint, options, { timeoutMs: LOCAL_MS }));
+  const tries = endpoints.map((endpoint) => connectAndVerify(endpoint, options, { timeoutMs: LOCAL_MS }));
   const results = await Promise.allSettled(tries);
   const found = results.find((result) => result.status === 'fulfilled')?.value;
   if (found !== undefined) {
@@ -141,17 +143,17 @@ export function ownAddresses(option: string | undefined): readonly string[] {
  * Connects to the node given by `--endpoint`. With `--cluster-name`, the node must belong to that cluster, so that no
  * command is sent to the wrong cluster.
  */
-async function named(endpoint: string, options: GlobalOptions): Promise<ManagementClient> {
+async function connectToEndpoint(endpoint: string, options: GlobalOptions): Promise<ManagementClient> {
   const { clusterName, timeoutMs } = options;
   const client = await connectAt(endpoint, options, { timeoutMs }).catch(async (error: unknown) => {
     // Check for a wrong port first, because logging in works only on the management port.
-    if (error instanceof NoCredentialError) throw (await otherPort(endpoint, error)) ?? error;
+    if (error instanceof NoCredentialError) throw (await explainWrongPort(endpoint, error)) ?? error;
     if (!(error instanceof UnreachableError)) throw error;
-    throw (await noHost(endpoint, error)) ?? (await otherPort(endpoint, error)) ?? error;
+    throw (await explainUnknownHost(endpoint, error)) ?? (await explainWrongPort(endpoint, error)) ?? error;
   });
   if (clusterName === undefined) return client;
   try {
-    const { clusterName: theirs } = await clusterOf(client);
+    const { clusterName: theirs } = await identifyCluster(client);
     if (theirs === clusterName) return client;
     const what = `${client.address} is a node of cluster "${printable(theirs)}", but --cluster-name is "${clusterName}"`;
     throw new ExitError(EXIT_REFUSED, `${what}: nothing was sent`);
@@ -162,7 +164,7 @@ async function named(endpoint: string, options: GlobalOptions): Promise<Manageme
 }
 
 /** Detects the mistake of passing a node ID as the address. Returns undefined if the host name resolves. */
-async function noHost(endpoint: string, cause: unknown): Promise<ExitError | undefined> {
+async function explainUnknownHost(endpoint: string, cause: unknown): Promise<ExitError | undefined> {
   const host = parseEndpoint(endpoint, MANAGEMENT_PORT)?.host ?? '';
   const isThere = await lookup(host).then(
     () => true,
@@ -174,7 +176,7 @@ async function noHost(endpoint: string, cause: unknown): Promise<ExitError | und
 }
 
 /** Detects the mistake of passing one of a node's other ports. Returns undefined if the port is not one of them. */
-async function otherPort(endpoint: string, cause: unknown): Promise<ExitError | undefined> {
+async function explainWrongPort(endpoint: string, cause: unknown): Promise<ExitError | undefined> {
   const at = parseEndpoint(endpoint, MANAGEMENT_PORT);
   const kind = at && (await portKindAt(at));
   if (kind === undefined || kind === 'management') return undefined;
@@ -192,13 +194,15 @@ function endpointsOfLogin(clusterName: string | undefined): readonly string[] {
   return credentials.filter((one) => one.clusterName === name).flatMap(({ endpoints }) => endpoints);
 }
 
-async function firstAnswering(
+async function connectToFirst(
   candidates: readonly (string | Endpoint)[],
   options: GlobalOptions,
 ): Promise<ManagementClient | undefined> {
   const aborter = new AbortController();
   const { timeoutMs } = options;
-  const tries = candidates.map((candidate) => answering(candidate, options, { timeoutMs, signal: aborter.signal }));
+  const tries = candidates.map((candidate) =>
+    connectAndVerify(candidate, options, { timeoutMs, signal: aborter.signal }),
+  );
   try {
     const first = await Promise.any(tries);
     closeOthers(tries, first);
@@ -222,7 +226,7 @@ interface CallLimits {
  * Connects and requests the status, because another program or a node of another cluster may be listening at the
  * address.
  */
-async function answering(
+async function connectAndVerify(
   address: string | Endpoint,
   options: GlobalOptions,
   limits: CallLimits,
@@ -233,7 +237,7 @@ async function answering(
     connectTimeoutMs: Math.min(limits.timeoutMs, 3_000),
   });
   try {
-    const { clusterName, isRemoved = false } = await clusterOf(client, limits);
+    const { clusterName, isRemoved = false } = await identifyCluster(client, limits);
     if (isRemoved) throw new RemovedNodeError(`the node at ${client.address} was removed from its cluster`);
     if (options.clusterName !== undefined && clusterName !== options.clusterName)
       throw new WrongClusterError(`${client.address} is a node of cluster "${printable(clusterName)}"`);
@@ -245,7 +249,7 @@ async function answering(
 }
 
 /** Returns the cluster name from the node's status, or from the credential if the user may not read the status. */
-async function clusterOf(
+async function identifyCluster(
   client: ManagementClient,
   limits?: CallLimits,
 ): Promise<{ readonly clusterName: string; readonly isRemoved?: boolean }> {
@@ -270,7 +274,7 @@ function closeOthers(tries: readonly Promise<ManagementClient>[], chosen: Manage
   }
 }
 
-function noNode(what: string, cause?: unknown): ExitError {
+function noNodeError(what: string, cause?: unknown): ExitError {
   const advice =
     'set --endpoint host:port (or FUNKCTL_ENDPOINT) to the management address that the node printed at startup';
   const isNew = readCredentials().credentials.length === 0;

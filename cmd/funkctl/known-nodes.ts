@@ -7,10 +7,10 @@ import type { ManagementClient } from '../../src/client.ts';
 import { type StoredCredential, writeCredential } from '../../src/io/tls/credential-file.ts';
 
 /** Once this many addresses are known, they are refreshed only once a day. */
-const ENOUGH = 3;
+const ENOUGH_ENDPOINTS = 3;
 const KEPT_MAX = 8;
 const DAY_MS = 24 * 3_600_000;
-const LOOK_MS = 1_000;
+const LOOKUP_TIMEOUT_MS = 1_000;
 
 /**
  * Updates the stored addresses, and never rejects. A user who may not list the members keeps the addresses that are
@@ -21,8 +21,8 @@ export async function rememberNodes(client: ManagementClient): Promise<void> {
   if (credential === undefined || !isStored(credential)) return;
   const { path, endpoints } = credential;
   try {
-    if (endpoints.length >= ENOUGH && Date.now() - statSync(path).mtimeMs < DAY_MS) return;
-    const { members } = await client.members({ status: 'alive' }, { timeoutMs: LOOK_MS });
+    if (endpoints.length >= ENOUGH_ENDPOINTS && Date.now() - statSync(path).mtimeMs < DAY_MS) return;
+    const { members } = await client.members({ status: 'alive' }, { timeoutMs: LOOKUP_TIMEOUT_MS });
     const found = members.map(({ managementAddress }) => managementAddress).filter((address) => address !== '');
     // Known addresses stay in front, so the one that the user specified is tried first.
     const all = [...new Set([...endpoints.filter((one) => found.includes(one)), ...found])].slice(0, KEPT_MAX);

@@ -5,12 +5,12 @@ import { errorMessage } from '../../src/model/text/error-text.ts';
 import type { PlanFlags, ResizeFlags, SetFlags, UnsetFlags } from './commands/shard-changes.ts';
 import { Argument, Command, CommanderError, Option } from 'commander';
 import { EXIT_DONE, EXIT_UNKNOWN, EXIT_USAGE, exitCodeOf } from './exit-codes.ts';
-import { loginOf, parseRequestTimeout, parseSwitch, parseTimeout, withPlainSwitches } from './options.ts';
+import { parseLogin, parseRequestTimeout, parseSwitch, parseTimeout, normalizeSwitches } from './options.ts';
 import { addOperationsVerbs } from './operations-verbs.ts';
 import { addSecurityVerbs } from './security-verbs.ts';
 import { fullHelp, HELP_CONFIGURATION } from './help.ts';
 import { addKvVerbs } from './kv-verbs.ts';
-import { addUsageHints, gathered, globals, identified, idOf, verb } from './verbs.ts';
+import { addUsageHints, collectValues, globals, withNodeId, requireNodeId, verb } from './verbs.ts';
 import { packageVersion } from '../../src/io/package-version.ts';
 import { printJson, printLine, printProblem } from '../terminal.ts';
 
@@ -53,7 +53,7 @@ function program(): Command {
     .addOption(
       new Option('--user <name:password>', 'user name and password, as in etcdctl')
         .env('FUNKCTL_USER')
-        .argParser(loginOf),
+        .argParser(parseLogin),
     )
     .addOption(new Option('--help-all', 'print the help of every command'))
     .helpOption('-h, --help', 'print help')
@@ -68,7 +68,7 @@ function program(): Command {
     else printLine(packageVersion());
   });
   addReadingVerbs(funkctl);
-  addSteeringVerbs(funkctl);
+  addControlVerbs(funkctl);
   addGossipVerbs(funkctl);
   addMeasuringVerbs(funkctl);
   addKeyVerbs(funkctl);
@@ -96,7 +96,7 @@ function addReadingVerbs(funkctl: Command): void {
     .option('--tags', 'also show gossip addresses and tags')
     .option('--name <regex>', 'only members whose whole name matches')
     .option('--status <regex>', 'only members in this state: alive, leaving, left, failed')
-    .option('--tag <tag=regex>', 'only members whose whole tag value matches; repeatable', gathered, [])
+    .option('--tag <tag=regex>', 'only members whose whole tag value matches; repeatable', collectValues, [])
     .action(async (flags: MemberFlags, command) => {
       const { showMembers } = await import('./commands/members.ts');
       await showMembers({ ...globals(command), ...flags });
@@ -178,8 +178,8 @@ function addShardVerbs(funkctl: Command): void {
       await showShard(parseCount(shard, 'the shard (of a key: funkctl owner KEY)'), count, globals(command));
     });
   withSettings(verb(shards, 'plan', 'show which shards would move, where and why, without changing anything'), 'with-')
-    .option('--without <node>', 'assume that this node has failed; repeatable', gathered, [])
-    .option('--with <node>', 'assume that this node has joined; repeatable', gathered, [])
+    .option('--without <node>', 'assume that this node has failed; repeatable', collectValues, [])
+    .option('--with <node>', 'assume that this node has joined; repeatable', collectValues, [])
     .action(async (flags: PlanFlags, command) => {
       const [{ planShards }, { plannedChange }] = await Promise.all([
         import('./commands/shards-plan.ts'),
@@ -200,11 +200,11 @@ function addShardVerbs(funkctl: Command): void {
     .option('--replicas', 'keep no standbys')
     .option('--move-cap', 'remove the limit on moves per shard map')
     .option('--worker-quarantine', 'use the default quarantine')
-    .option('--weight <node>', "use the node's own --shard-weight; repeatable", gathered, [])
-    .option('--cost <shards>', 'reset the cost of these shards to 1; repeatable', gathered, [])
-    .option('--pin <shards>', 'unpin these shards; repeatable', gathered, [])
-    .option('--avoid <shards=node>', 'allow these shards on the node again; repeatable', gathered, [])
-    .option('--exclude <node>', 'assign shards to the node again; repeatable', gathered, [])
+    .option('--weight <node>', "use the node's own --shard-weight; repeatable", collectValues, [])
+    .option('--cost <shards>', 'reset the cost of these shards to 1; repeatable', collectValues, [])
+    .option('--pin <shards>', 'unpin these shards; repeatable', collectValues, [])
+    .option('--avoid <shards=node>', 'allow these shards on the node again; repeatable', collectValues, [])
+    .option('--exclude <node>', 'assign shards to the node again; repeatable', collectValues, [])
     .action(async (flags: UnsetFlags, command) => {
       await configure(command, async () => (await import('./commands/shard-changes.ts')).unsetChange(flags));
     });
@@ -217,9 +217,9 @@ function addShardVerbs(funkctl: Command): void {
     });
 }
 
-async function configure(command: Command, changeOf: () => Promise<ShardSettingsChange>): Promise<void> {
+async function configure(command: Command, loadChange: () => Promise<ShardSettingsChange>): Promise<void> {
   const { configureShards } = await import('./commands/shards-configure.ts');
-  await configureShards(await changeOf(), globals(command));
+  await configureShards(await loadChange(), globals(command));
 }
 
 /** Adds the options for the settings that `set` changes and `plan` previews. */
@@ -233,23 +233,23 @@ function withSettings(command: Command, prefix: string): Command {
     .option(
       `--${prefix}weight <node=number>`,
       "the node's share of the shards, relative to other nodes; repeatable",
-      gathered,
+      collectValues,
       [],
     )
     .option(
       `--${prefix}cost <shards=number>`,
       'load of these shards (7 or 0-99) relative to others; repeatable',
-      gathered,
+      collectValues,
       [],
     )
-    .option(`--${prefix}pin <shards=node>`, 'keep these shards on the node; repeatable', gathered, [])
+    .option(`--${prefix}pin <shards=node>`, 'keep these shards on the node; repeatable', collectValues, [])
     .option(
       `--${prefix}avoid <shards=node>`,
       'keep these shards and their standbys off a node, or off nodes that match a tag, as in 0-99=disk!=ssd; repeatable',
-      gathered,
+      collectValues,
       [],
     )
-    .option(`--${prefix}exclude <node>`, 'assign no shards to the node; repeatable', gathered, []);
+    .option(`--${prefix}exclude <node>`, 'assign no shards to the node; repeatable', collectValues, []);
 }
 
 interface MemberFlags {
@@ -266,20 +266,20 @@ interface EndpointFlags {
   readonly format: string;
 }
 
-function addSteeringVerbs(funkctl: Command): void {
+function addControlVerbs(funkctl: Command): void {
   const node = verb(funkctl, 'node', 'list nodes, add a voter or remove a node');
   verb(node, 'list', LIST_NODES).alias('ls').action(listNodes);
-  identified(verb(node, 'add', 'promote a node to voter')).action(
+  withNodeId(verb(node, 'add', 'promote a node to voter')).action(
     async (positional, { id }: { id?: string }, command) => {
       const { addNode } = await import('./commands/node-add.ts');
-      await addNode(idOf(command, positional ?? id), globals(command));
+      await addNode(requireNodeId(command, positional ?? id), globals(command));
     },
   );
-  identified(verb(node, 'rm', 'remove a node from the cluster, even if it is down'))
+  withNodeId(verb(node, 'rm', 'remove a node from the cluster, even if it is down'))
     .alias('remove')
     .action(async (positional, { id }: { id?: string }, command) => {
       const { removeNode } = await import('./commands/node-rm.ts');
-      await removeNode(idOf(command, positional ?? id), globals(command));
+      await removeNode(requireNodeId(command, positional ?? id), globals(command));
     });
   verb(funkctl, 'step-down', 'make the leader transfer leadership to another voter').action(
     async (_options, command) => {
@@ -355,7 +355,7 @@ function addPermitVerbs(funkctl: Command): void {
   verb(permit, 'release', 'release the permit')
     .option('--holder <name>', 'name of the holder (default: the ID of the node that funkctl is connected to)')
     .action(async ({ holder }: PermitVerbFlags, command) => {
-      const { givePermit } = await import('./commands/restart-permit.ts');
+      const { releasePermit: givePermit } = await import('./commands/restart-permit.ts');
       await givePermit(holder, globals(command));
     });
 }
@@ -379,8 +379,8 @@ function addGossipVerbs(funkctl: Command): void {
   verb(funkctl, 'query', 'send a Serf query to the members, and print acknowledgements and responses')
     .argument('<name>', 'name of the query')
     .argument('[payload]', 'text to send with it', '')
-    .option('--node <name>', 'only this member; repeatable', gathered, [])
-    .option('--tag <tag=regex>', 'only members whose tag matches; repeatable', gathered, [])
+    .option('--node <name>', 'only this member; repeatable', collectValues, [])
+    .option('--tag <tag=regex>', 'only members whose tag matches; repeatable', collectValues, [])
     .option('--no-ack', 'do not request acknowledgements')
     .addOption(
       new Option('--relay-factor <n>', 'also send responses through this many other members: 0 to 5').default('0'),
@@ -392,7 +392,7 @@ function addGossipVerbs(funkctl: Command): void {
       ).argParser(parseTimeout),
     )
     .action(async (name: string, payload: string, flags: QueryFlags, command) => {
-      const { askMembers } = await import('./commands/query.ts');
+      const { queryMembers: askMembers } = await import('./commands/query.ts');
       await askMembers({ name, payload, ...flags }, globals(command));
     });
   verb(funkctl, 'force-leave', 'mark a failed member as left')
@@ -442,7 +442,7 @@ async function main(): Promise<void> {
 /** Resolves with the exit code. */
 async function run(): Promise<number> {
   try {
-    await program().parseAsync(withPlainSwitches(process.argv.slice(2)), { from: 'user' });
+    await program().parseAsync(normalizeSwitches(process.argv.slice(2)), { from: 'user' });
     return EXIT_DONE;
   } catch (error) {
     if (error instanceof CommanderError) {

@@ -6,7 +6,7 @@ import { chooseInterface, type HostInterface, thisHost } from '../../src/config/
 import { EXIT_REFUSED, EXIT_USAGE, ExitError } from './exit-codes.ts';
 import type { GlobalOptions } from './options.ts';
 
-export interface Look {
+export interface SearchOptions {
   readonly forMs: number;
   /** What to search for: the management endpoints of one cluster, or all services. */
   readonly wanted: { readonly clusterName: string } | 'everything';
@@ -15,9 +15,12 @@ export interface Look {
 }
 
 /** Returns the services found, sorted by instance name. Rejects only if mDNS fails on every interface. */
-export async function look(options: GlobalOptions, { forMs, wanted, until }: Look): Promise<readonly FoundService[]> {
+export async function searchMdns(
+  options: GlobalOptions,
+  { forMs, wanted, until }: SearchOptions,
+): Promise<readonly FoundService[]> {
   const enough = new AbortController();
-  const looks = interfacesFor(options).map((on) =>
+  const searches = interfacesFor(options).map((on) =>
     browse({
       interface: on,
       // Unlike a node, this program does not need to be reachable at one address, so it can use nodes on any link.
@@ -32,7 +35,7 @@ export async function look(options: GlobalOptions, { forMs, wanted, until }: Loo
       },
     }),
   );
-  const results = await Promise.allSettled(looks);
+  const results = await Promise.allSettled(searches);
   const found = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []));
   const failure = results.find((result) => result.status === 'rejected');
   if (failure !== undefined && results.every((result) => result.status === 'rejected')) {

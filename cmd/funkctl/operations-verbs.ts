@@ -3,7 +3,7 @@ import { type Command, CommanderError, InvalidArgumentError, Option } from 'comm
 import type { Limits } from './checks.ts';
 import { EXIT_UNKNOWN } from './exit-codes.ts';
 import { parseCount, parseTimeout } from './options.ts';
-import { gathered, globals, verb } from './verbs.ts';
+import { collectValues, globals, verb } from './verbs.ts';
 
 interface EventFlags {
   readonly since?: number;
@@ -45,7 +45,7 @@ export function addOperationsVerbs(funkctl: Command): void {
     .option(
       '--kind <kind>',
       'only events of this kind: member, leader, map, command, refusal, voters, node or warning; repeatable',
-      gathered,
+      collectValues,
       [],
     )
     .option('--limit <n>', 'show at most this many of the newest events (default: 1000)', parseCount)

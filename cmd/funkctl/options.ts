@@ -21,7 +21,7 @@ export interface GlobalOptions {
 }
 
 /** Splits `name:password`. */
-export function loginOf(text: string): { readonly user: string; readonly password: string } {
+export function parseLogin(text: string): { readonly user: string; readonly password: string } {
   const colon = text.indexOf(':');
   if (colon <= 0) throw new InvalidArgumentError('Expected name:password.');
   return { user: text.slice(0, colon), password: text.slice(colon + 1) };
@@ -47,7 +47,7 @@ export function parseSwitch(text: string): boolean {
 }
 
 /** Normalizes `--zeroconf`, whose value is optional. The next argument counts as its value only if it is a boolean. */
-export function withPlainSwitches(args: readonly string[]): string[] {
+export function normalizeSwitches(args: readonly string[]): string[] {
   return args.map((arg, at) => {
     const name = /^(-z|--zeroconf|--zero-conf)(?:=(.*))?$/.exec(arg);
     if (name === null) return arg;

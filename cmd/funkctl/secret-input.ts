@@ -8,10 +8,10 @@ import { readUserStream, SECRET_BYTES_MAX } from '../../src/io/user-file.ts';
 import { EXIT_USAGE, ExitError } from './exit-codes.ts';
 
 /** Prompts for a secret without echoing the input. */
-export async function askedFor(label: string): Promise<string> {
-  const unseen = new Writable({ write: (_chunk, _encoding, done) => done() });
+export async function promptSecret(label: string): Promise<string> {
+  const muted = new Writable({ write: (_chunk, _encoding, done) => done() });
   process.stderr.write(`${label}: `);
-  const reader = createInterface({ input: process.stdin, output: unseen, terminal: true });
+  const reader = createInterface({ input: process.stdin, output: muted, terminal: true });
   try {
     return await reader.question('');
   } finally {
@@ -30,9 +30,11 @@ export async function readSecretInput(): Promise<string> {
 /** Reads a new password by prompting twice, or from the first line of stdin. */
 export async function newPassword(user: string): Promise<string> {
   const isTyped = process.stdin.isTTY;
-  const password = isTyped ? await askedFor(`Password of ${user}`) : ((await readSecretInput()).split('\n')[0] ?? '');
+  const password = isTyped
+    ? await promptSecret(`Password of ${user}`)
+    : ((await readSecretInput()).split('\n')[0] ?? '');
   if (password === '') throw new ExitError(EXIT_USAGE, 'the password is empty; nothing was changed');
-  if (isTyped && (await askedFor('Again')) !== password)
+  if (isTyped && (await promptSecret('Again')) !== password)
     throw new ExitError(EXIT_USAGE, 'the passwords do not match; nothing was changed');
   return password;
 }

@@ -11,7 +11,7 @@ import {
   type ManagementClient,
   UnreachableError,
 } from '../../src/client.ts';
-import { endOf, findCredential, renewLogin, type SeenCluster } from '../../src/client/login.ts';
+import { credentialExpiry, findCredential, renewLogin, type SeenCluster } from '../../src/client/login.ts';
 import {
   CredentialFileError,
   readCredentials,
@@ -29,11 +29,11 @@ import { shellWord } from '../../src/model/text/printed-text.ts';
 
 type SecuredCluster = Extract<SeenCluster, { kind: 'secured' }>;
 
-const LOOK_MS = 3_000;
+const PROBE_TIMEOUT_MS = 3_000;
 const RENEWAL_MS = 2_000;
 /** A certificate with less than this time left is long overdue for renewal, so a failed renewal prints a warning. */
 const WARN_MS: number = 14 * 24 * 3_600_000;
-const WAY_BACK = 'if all credentials are lost, run "funknode recover admin DATA_DIR" on a voter\'s host';
+const RECOVERY_ADVICE = 'if all credentials are lost, run "funknode recover admin DATA_DIR" on a voter\'s host';
 
 /**
  * The node belongs to a secured cluster, and either no local credential is valid for it or it does not respond. funkctl
@@ -49,15 +49,16 @@ export class NoCredentialError extends ExitError {
 export async function connectAt(
   address: string | Endpoint,
   options: GlobalOptions,
-  terms: ConnectOptions,
+  connectOptions: ConnectOptions,
 ): Promise<ManagementClient> {
   const at = typeof address === 'string' ? parseEndpoint(address, MANAGEMENT_PORT) : address;
-  if (at === undefined) return await connectManagement(address, terms);
+  if (at === undefined) return await connectManagement(address, connectOptions);
   const { files, login } = options;
   const asUser = login && { login };
-  const plain = asUser === undefined ? terms : { ...terms, credentials: { authorities: [], ...asUser } };
+  const plain =
+    asUser === undefined ? connectOptions : { ...connectOptions, credentials: { authorities: [], ...asUser } };
   if (files !== undefined)
-    return await connectManagement(at, { ...terms, credentials: { ...credentialsIn(files), ...asUser } });
+    return await connectManagement(at, { ...connectOptions, credentials: { ...readTlsFiles(files), ...asUser } });
   const { credentials, damaged } = readCredentials();
   for (const problem of damaged) printNotice(`funkctl: ${printable(problem)}`);
   // A user without credentials most likely has an unsecured cluster, so connect directly instead of probing for TLS
@@ -65,36 +66,36 @@ export async function connectAt(
   if (credentials.length === 0) {
     return await connectManagement(at, plain).catch(async (error: unknown) => {
       const isRefused = error instanceof UnreachableError || error instanceof CallRefusedError;
-      const seen = isRefused ? await seenAt(at) : undefined;
+      const seen = isRefused ? await probeCluster(at) : undefined;
       throw seen?.kind === 'secured' ? noCredential(at, seen, error) : error;
     });
   }
-  const seen = await seenAt(at);
+  const seen = await probeCluster(at);
   if (seen.kind === 'notSecured') {
     refuseDowngrade(at, credentials, seen.silence);
     return await connectManagement(at, plain);
   }
   const { credential } = seen;
   if (credential === undefined) throw noCredential(at, seen);
-  if (seen.authority === 'exchanged') throw exchangedAuthority(credential, at);
-  const { endsAt } = endOf(credential);
-  if (endsAt < Date.now()) throw endedCredential(credential, at);
-  const client = await connectManagement(at, { ...terms, credentials: { ...credential, ...asUser } }).catch(
+  if (seen.authority === 'exchanged') throw rotatedCaError(credential, at);
+  const { endsAt } = credentialExpiry(credential);
+  if (endsAt < Date.now()) throw expiredCredentialError(credential, at);
+  const client = await connectManagement(at, { ...connectOptions, credentials: { ...credential, ...asUser } }).catch(
     (error: unknown) => {
       // Other nodes would reject the credential too, and the message explains what to do.
       throw error instanceof CallRefusedError ? new NoCredentialError(error.message, { cause: error }) : error;
     },
   );
-  await renewed(credential, at, seen.authority);
+  await renewIfDue(credential, at, seen.authority);
   return client;
 }
 
-function seenAt(at: Endpoint): ReturnType<typeof findCredential> {
-  return findCredential(at, { signal: AbortSignal.timeout(LOOK_MS) }).catch((error: unknown) => {
+function probeCluster(at: Endpoint): ReturnType<typeof findCredential> {
+  return findCredential(at, { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) }).catch((error: unknown) => {
     if (error instanceof Error && error.name === 'TimeoutError')
       return {
         kind: 'notSecured',
-        silence: `${formatEndpoint(at)}: no response within ${formatExactDuration(LOOK_MS)}`,
+        silence: `${formatEndpoint(at)}: no response within ${formatExactDuration(PROBE_TIMEOUT_MS)}`,
       };
     throw error;
   });
@@ -121,54 +122,54 @@ function noCredential(at: Endpoint, { hasOwnAuthority }: SecuredCluster, cause?:
   const what = `${address} is a node of a secured cluster for which you have no credential`;
   const advice = hasOwnAuthority
     ? "specify --ca-file, --cert-file and --key-file, with a certificate signed by the nodes' CA"
-    : `log in with "funkctl --endpoint ${shellWord(address)} login" and a token, which an administrator can create with "funkctl token create NAME"; ${WAY_BACK}`;
+    : `log in with "funkctl --endpoint ${shellWord(address)} login" and a token, which an administrator can create with "funkctl token create NAME"; ${RECOVERY_ADVICE}`;
   return new NoCredentialError(`${what}: ${advice}`, { cause });
 }
 
-function endedCredential({ path, user }: StoredCredential, at: Endpoint): NoCredentialError {
+function expiredCredentialError({ path, user }: StoredCredential, at: Endpoint): NoCredentialError {
   const again = `log in again with "funkctl --endpoint ${shellWord(formatEndpoint(at))} login" and a new token`;
   const what = `the certificate of ${printable(user)} in ${path} has expired`;
-  return new NoCredentialError(`${what}: ${again} from an administrator; ${WAY_BACK}`);
+  return new NoCredentialError(`${what}: ${again} from an administrator; ${RECOVERY_ADVICE}`);
 }
 
-function exchangedAuthority({ path, clusterName }: StoredCredential, at: Endpoint): NoCredentialError {
+function rotatedCaError({ path, clusterName }: StoredCredential, at: Endpoint): NoCredentialError {
   const what = `cluster ${printable(clusterName)} has rotated its CA, and your credential in ${path} was issued by the old one`;
   const again = `log in again with "funkctl --endpoint ${shellWord(formatEndpoint(at))} login" and a new token`;
-  return new NoCredentialError(`${what}: ${again} from an administrator; ${WAY_BACK}`);
+  return new NoCredentialError(`${what}: ${again} from an administrator; ${RECOVERY_ADVICE}`);
 }
 
 /** Renews the credential if renewal is due, so that anyone who uses it occasionally never has to log in again. */
-async function renewed(
+async function renewIfDue(
   credential: StoredCredential,
   at: Endpoint,
   authority: SecuredCluster['authority'],
 ): Promise<void> {
-  const { endsAt, isHalfOver } = endOf(credential);
-  const isExchanging = authority === 'exchanging';
-  if (!isHalfOver && !isExchanging) return;
+  const { endsAt, isHalfOver } = credentialExpiry(credential);
+  const isRotating = authority === 'exchanging';
+  if (!isHalfOver && !isRotating) return;
   try {
     writeCredential(await renewLogin(at, credential, { signal: AbortSignal.timeout(RENEWAL_MS) }), credential.path);
   } catch (error) {
     const leftMs = endsAt - Date.now();
-    if (leftMs > WARN_MS && !isExchanging && !(error instanceof CredentialFileError)) return;
+    if (leftMs > WARN_MS && !isRotating && !(error instanceof CredentialFileError)) return;
     const why = errorMessage(error);
-    const ends = isExchanging ? 'when the cluster drops its old CA' : `in ${formatDuration(leftMs)}`;
+    const ends = isRotating ? 'when the cluster drops its old CA' : `in ${formatDuration(leftMs)}`;
     printNotice(`funkctl: your certificate expires ${ends} and could not be renewed: ${printable(why)}`);
   }
 }
 
-function credentialsIn({ caFile, certFile, keyFile }: TlsFiles): ClusterCredentials {
+function readTlsFiles({ caFile, certFile, keyFile }: TlsFiles): ClusterCredentials {
   if ((certFile === undefined) !== (keyFile === undefined))
     throw new ExitError(EXIT_USAGE, '--cert-file and --key-file must be used together');
   return {
-    authorities: [textIn('--ca-file', caFile)],
+    authorities: [readPemFile('--ca-file', caFile)],
     domain: undefined,
-    ...(certFile !== undefined && { certificate: textIn('--cert-file', certFile) }),
-    ...(keyFile !== undefined && { key: textIn('--key-file', keyFile) }),
+    ...(certFile !== undefined && { certificate: readPemFile('--cert-file', certFile) }),
+    ...(keyFile !== undefined && { key: readPemFile('--key-file', keyFile) }),
   };
 }
 
-function textIn(option: string, path: string): string {
+function readPemFile(option: string, path: string): string {
   const text = readUserFile(path, { bytesMax: PEM_BYTES_MAX });
   if (typeof text !== 'string') throw new ExitError(EXIT_USAGE, `${option}: ${path} ${text.problem}`);
   if (!text.includes('-----BEGIN ')) throw new ExitError(EXIT_USAGE, `${option}: ${path} is not a PEM file`);

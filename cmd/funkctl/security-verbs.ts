@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import type { ManagementRight } from '../../src/model/access.ts';
 import { parseCount, parseTimeout } from './options.ts';
 import { addUserVerbs } from './user-verbs.ts';
-import { gathered, globals, verb, withPermission } from './verbs.ts';
+import { collectValues, globals, verb, withPermission } from './verbs.ts';
 
 interface TokenVerbFlags {
   readonly nodeRole?: string;
@@ -89,7 +89,7 @@ function addTokenVerbs(funkctl: Command): void {
     .option(
       '--role <name>',
       'role that grants the user access to keys (see "funkctl role add"); repeatable',
-      gathered,
+      collectValues,
       [],
     )
     .addOption(new Option('--for <duration>', 'how long the token is valid (default: 24h)').argParser(parseTimeout))

@@ -6,8 +6,8 @@ import { TAG_ZONE } from '../../src/model/tags.ts';
 import {
   type ClusterFacts,
   DOUBT_MS,
-  factsOfTags,
-  findingsOf,
+  factsFromTags,
+  diagnoseCluster,
   type Severity,
   spareVoters,
 } from '../../src/model/verdict.ts';
@@ -18,9 +18,9 @@ import { printable } from './output.ts';
 import { WatchNarrator } from './watch-narrator.ts';
 
 /** The number of event lines that are retained. */
-const HAPPENINGS_MAX = 100;
+const EVENT_LINES_MAX = 100;
 /** The number of event lines shown below the nodes, if there is enough space. */
-const HAPPENINGS_ROWS = 6;
+const EVENT_ROWS = 6;
 const BAR_MAX = 20;
 
 const MARKS: Readonly<Record<Severity, string>> = {
@@ -34,12 +34,12 @@ const MARKS: Readonly<Record<Severity, string>> = {
 export class TopState {
   readonly #members: Map<string, ClusterMember> = new Map();
   readonly #shards: Map<string, number> = new Map();
-  readonly #happenings: string[] = [];
+  readonly #eventLines: string[] = [];
   /** The nodes that have lost all their shards, with the time at which they lost them. */
-  readonly #bare: Map<string, number> = new Map();
+  readonly #lostShardsAt: Map<string, number> = new Map();
   #narrator: WatchNarrator = new WatchNarrator();
   #status: NodeStatus | undefined;
-  #heardAt = 0;
+  #lastChangeAt = 0;
   #isSynced = false;
 
   /** Prepares for a new watch, which starts by sending the full state. */
@@ -50,10 +50,10 @@ export class TopState {
 
   /** Applies a change that was received at `at`, in milliseconds since the Unix epoch. */
   take(change: WatchChange, at: number): void {
-    this.#heardAt = at;
+    this.#lastChangeAt = at;
     const lines = this.#narrator.linesFor(change);
-    if (this.#isSynced) this.#happenings.push(...lines.map((line) => `${clockText(at)} ${printable(line)}`));
-    this.#happenings.splice(0, this.#happenings.length - HAPPENINGS_MAX);
+    if (this.#isSynced) this.#eventLines.push(...lines.map((line) => `${clockText(at)} ${printable(line)}`));
+    this.#eventLines.splice(0, this.#eventLines.length - EVENT_LINES_MAX);
     switch (change.kind) {
       case 'status':
         this.#status = change.status;
@@ -69,11 +69,11 @@ export class TopState {
         this.#members.delete(change.name);
         break;
       case 'shardMap':
-        for (const [node, since] of this.#bare) if (at - since >= DOUBT_MS) this.#bare.delete(node);
-        for (const node of this.#shards.keys()) this.#bare.set(node, at);
+        for (const [node, since] of this.#lostShardsAt) if (at - since >= DOUBT_MS) this.#lostShardsAt.delete(node);
+        for (const node of this.#shards.keys()) this.#lostShardsAt.set(node, at);
         this.#shards.clear();
         for (const { nodeId, shardCount } of change.shardMap.owners) this.#shards.set(nodeId, shardCount);
-        for (const node of this.#shards.keys()) this.#bare.delete(node);
+        for (const node of this.#shards.keys()) this.#lostShardsAt.delete(node);
         break;
       case 'synced':
         this.#isSynced = true;
@@ -97,7 +97,7 @@ export class TopState {
   facts(at: number): ClusterFacts | undefined {
     const status = this.#status;
     if (status === undefined) return undefined;
-    const since = at - this.#heardAt;
+    const since = at - this.#lastChangeAt;
     const members = [...this.#members.values()];
     const isThere = (name: string): boolean => ['alive', 'leaving'].includes(this.#members.get(name)?.serfState ?? '');
     const { certificateEndsInMs: leftMs, certificateIsOverdue: isOverdue, waiting } = status;
@@ -111,9 +111,9 @@ export class TopState {
         name,
         status: serfState as MemberStatus | '',
         isVoter: raftState === 'Voter',
-        ...factsOfTags((tag) => tags[tag]),
+        ...factsFromTags((tag) => tags[tag]),
         ...(serfState === 'alive' &&
-          at - (this.#bare.get(name) ?? Number.NEGATIVE_INFINITY) < DOUBT_MS && { isDoubtful: true }),
+          at - (this.#lostShardsAt.get(name) ?? Number.NEGATIVE_INFINITY) < DOUBT_MS && { isDoubtful: true }),
       })),
       shardCount: status.shardCount,
       unserved: [...this.#shards].reduce((sum, [node, count]) => (isThere(node) ? sum : sum + count), 0),
@@ -133,31 +133,35 @@ export class TopState {
     const facts = this.facts(at);
     const status = this.#status;
     if (facts === undefined || status === undefined) return [printable(problem ?? 'Asking the cluster …')];
-    const age = formatDuration(at - this.#heardAt);
+    const age = formatDuration(at - this.#lastChangeAt);
     const head = [
       `${colors.bold(printable(status.clusterName))}, as ${printable(facts.node)} sees it, ${clockText(at)}`,
       ...(problem === undefined ? [] : [colors.red(`This data is ${age} old: ${printable(problem)}`)]),
       '',
       ...findingLines(facts, columns),
       '',
-      ...joined(factTexts(facts, status), columns),
+      ...joinToFit(factTexts(facts, status), columns),
       '',
     ];
-    const happenings = this.#happenings.slice(-HAPPENINGS_ROWS).map((line) => line.slice(0, columns));
+    const recentEvents = this.#eventLines.slice(-EVENT_ROWS).map((line) => line.slice(0, columns));
     // Count the rows of lines that the terminal wraps. Printing more rows than fit would scroll the health summary off
     // the screen.
-    const headRows = head.reduce((sum, line) => sum + rowsOf(line, columns), 0);
-    const room = Math.max(1, rows - headRows - happenings.length - 4);
-    return [...head, ...this.#memberLines(room, columns), ...(happenings.length === 0 ? [] : ['', ...happenings])];
+    const headRows = head.reduce((sum, line) => sum + countRows(line, columns), 0);
+    const available = Math.max(1, rows - headRows - recentEvents.length - 4);
+    return [
+      ...head,
+      ...this.#memberLines(available, columns),
+      ...(recentEvents.length === 0 ? [] : ['', ...recentEvents]),
+    ];
   }
 
-  #memberLines(room: number, columns: number): readonly string[] {
+  #memberLines(available: number, columns: number): readonly string[] {
     const most = Math.max(1, ...this.#shards.values());
     // List unresponsive nodes first, because thousands of nodes do not fit on the screen.
     const members = [...this.#members.values()].sort(
       (a, b) => Number(a.serfState === 'alive') - Number(b.serfState === 'alive') || (a.name < b.name ? -1 : 1),
     );
-    const cells = members.slice(0, room).map(({ name, role, serfState, isDrained, tags }) => {
+    const cells = members.slice(0, available).map(({ name, role, serfState, isDrained, tags }) => {
       const shards = this.#shards.get(name) ?? 0;
       const state = serfState === '' ? 'unknown' : memberState({ serfState, isDrained });
       return [name, role, state, tags[TAG_ZONE] ?? '-', String(shards)].map(printable);
@@ -175,15 +179,15 @@ export class TopState {
       if (members[at - 1]?.isDrained === true) return colors.yellow(line);
       return row[2] === 'alive' || row[2] === 'STATE' ? line : colors.red(line);
     });
-    return members.length > room ? [...lines, `and ${members.length - room} more`] : lines;
+    return members.length > available ? [...lines, `and ${members.length - available} more`] : lines;
   }
 }
 
 function findingLines(facts: ClusterFacts, columns: number): readonly string[] {
-  return findingsOf(facts).flatMap(({ severity, text, advice, forMs }) => {
+  return diagnoseCluster(facts).flatMap(({ severity, text, advice, forMs }) => {
     const since = forMs === undefined ? '' : ` For ${formatDuration(forMs)}.`;
     const words = `${printable(text)}${since}${advice === '' ? '' : ` ${printable(advice)}`}`;
-    return wrapped(words, columns - 2).map((line, at) => (at === 0 ? `${MARKS[severity]}: ${line}` : `  ${line}`));
+    return wrapWords(words, columns - 2).map((line, at) => (at === 0 ? `${MARKS[severity]}: ${line}` : `  ${line}`));
   });
 }
 
@@ -202,7 +206,7 @@ function factTexts(facts: ClusterFacts, { term, restartPermit }: NodeStatus): re
 }
 
 /** Joins the texts, putting as many on each line as fit. */
-function joined(texts: readonly string[], columns: number): readonly string[] {
+function joinToFit(texts: readonly string[], columns: number): readonly string[] {
   const lines: string[] = [];
   for (const text of texts) {
     const longer = `${lines.at(-1)} | ${text}`;
@@ -212,17 +216,17 @@ function joined(texts: readonly string[], columns: number): readonly string[] {
   return lines;
 }
 
-function rowsOf(line: string, columns: number): number {
+function countRows(line: string, columns: number): number {
   return Math.max(1, Math.ceil(stripVTControlCharacters(line).length / columns));
 }
 
 /** Wraps the text, leaving space for a label at the start of the first line. */
-function wrapped(text: string, width: number): readonly string[] {
+function wrapWords(text: string, width: number): readonly string[] {
   const lines = [''];
   for (const word of text.split(' ')) {
     const last = lines.at(-1) ?? '';
-    const room = lines.length === 1 ? width - 'Critical: '.length : width;
-    if (last !== '' && last.length + 1 + word.length > room) lines.push(word);
+    const available = lines.length === 1 ? width - 'Critical: '.length : width;
+    if (last !== '' && last.length + 1 + word.length > available) lines.push(word);
     else lines[lines.length - 1] = last === '' ? word : `${last} ${word}`;
   }
   return lines;

@@ -1,7 +1,7 @@
 /** Declares the commands for users and roles. */
 import { Argument, type Command } from 'commander';
 import type { UserFlags } from './commands/user.ts';
-import { gathered, globals, verb, withPermission } from './verbs.ts';
+import { collectValues, globals, verb, withPermission } from './verbs.ts';
 
 export function addUserVerbs(funkctl: Command): void {
   const user = verb(funkctl, 'user', 'manage users and their permissions');
@@ -30,7 +30,7 @@ export function addUserVerbs(funkctl: Command): void {
     ['revoke', 'revoke a permission or role from a user, with immediate effect'],
   ] as const)
     withGrantOptions(verb(user, kind, text)).action(async (name: string, flags: UserFlags, command) => {
-      const { changeRights } = await import('./commands/user.ts');
+      const { changePermissions: changeRights } = await import('./commands/user.ts');
       await changeRights(name, kind, flags, globals(command));
     });
   verb(user, 'password', "set a user's password from a prompt or stdin; logins with the old password become invalid")
@@ -46,7 +46,7 @@ export function addUserVerbs(funkctl: Command): void {
 function withGrantOptions(command: Command): Command {
   return withPermission(command, 'management permission: read, operate (drain, step down, ...) or admin')
     .argument('<user>')
-    .option('--role <name>', 'role that grants access to keys (see "funkctl role add"); repeatable', gathered, []);
+    .option('--role <name>', 'role that grants access to keys (see "funkctl role add"); repeatable', collectValues, []);
 }
 
 function addRoleVerbs(funkctl: Command): void {

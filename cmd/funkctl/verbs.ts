@@ -5,7 +5,7 @@ import { EXIT_USAGE } from './exit-codes.ts';
 import { withHint } from './help.ts';
 import { type GlobalOptions, parsePermission } from './options.ts';
 
-export function gathered(value: string, before: readonly string[]): readonly string[] {
+export function collectValues(value: string, before: readonly string[]): readonly string[] {
   return [...before, value];
 }
 
@@ -26,11 +26,11 @@ export function withPermission(command: Command, description: string): Command {
 }
 
 /** Adds the node ID as an argument, and also as an option for compatibility with clusterfunk. */
-export function identified(command: Command): Command {
+export function withNodeId(command: Command): Command {
   return command.argument('[id]', 'node ID').option('-N, --id <id>', 'node ID');
 }
 
-export function idOf(command: Command, id: string | undefined): string {
+export function requireNodeId(command: Command, id: string | undefined): string {
   return (
     id ?? command.error(`error: missing node id; usage: funkctl node ${command.name()} <id>`, { exitCode: EXIT_USAGE })
   );

@@ -68,7 +68,7 @@ export const SPELLINGS: ReadonlyMap<string, Spelling> = new Map(
 );
 
 /** Maps Easegress flags to their equivalents. */
-const OTHER_WORDS: ReadonlyMap<string, string> = new Map([
+const EASEGRESS_ALIASES: ReadonlyMap<string, string> = new Map([
   ['--config-file', '--config'],
   ['-v', '--version'],
 ]);
@@ -112,12 +112,12 @@ export function readArguments(argv: readonly string[], version: string): Argumen
     .action(() => undefined);
   const isSeed = argv.includes('seed');
   const words = (isSeed ? seedWords(argv) : argv)
-    .flatMap(settleSwitch)
-    .map((word) => OTHER_WORDS.get(word) ?? word.replace(/^--config-file=/, '--config='));
+    .flatMap(normalizeSwitch)
+    .map((word) => EASEGRESS_ALIASES.get(word) ?? word.replace(/^--config-file=/, '--config='));
   // Register only the options that are present, to save startup time.
   for (const name of new Set(words.map((word) => /^--([^=]+)/.exec(word)?.[1] ?? ''))) {
     const spelling = SPELLINGS.get(name);
-    if (spelling !== undefined) program.addOption(optionOf(spelling, flags));
+    if (spelling !== undefined) program.addOption(createOption(spelling, flags));
   }
   program.parse(words, { from: 'user' });
   const { config, envPrefix, json, liveView, showAllNodes, help, helpAll } = program.opts<{
@@ -131,15 +131,16 @@ export function readArguments(argv: readonly string[], version: string): Argumen
   }>();
   const plain = program.args.filter((word) => !word.startsWith('-'));
   if (argv.some((word) => PRINT_CONFIG.includes(word))) plain.unshift('config');
-  const strangers = program.args.filter((word) => word.startsWith('-') && !PRINT_CONFIG.includes(word));
+  const unknownOptions = program.args.filter((word) => word.startsWith('-') && !PRINT_CONFIG.includes(word));
   const command = helpAll ? 'help-all' : help ? 'help' : (plain[0] ?? 'run');
   const isKnown = COMMANDS.includes(command);
-  const unknown = strangers.map(
+  const unknown = unknownOptions.map(
     (word) => `${word}: unknown option${hint(word, [...SPELLINGS.keys(), 'config', 'env-prefix'], '--')}`,
   );
   // A word after an unknown option may be that option's value, so it is not reported.
-  if (strangers.length === 0 && !isKnown) unknown.push(`${command}: unknown command${commandHint(command)}`);
-  else if (strangers.length === 0 && plain.length > 1) unknown.push(`${plain.slice(1).join(' ')}: unexpected argument`);
+  if (unknownOptions.length === 0 && !isKnown) unknown.push(`${command}: unknown command${commandHint(command)}`);
+  else if (unknownOptions.length === 0 && plain.length > 1)
+    unknown.push(`${plain.slice(1).join(' ')}: unexpected argument`);
   const seed = { liveView: liveView === true, showAllNodes: showAllNodes === true };
   if (command !== 'seed' && (seed.liveView || seed.showAllNodes))
     unknown.push('--live-view and --show-all-nodes are options of funknode seed');
@@ -147,7 +148,7 @@ export function readArguments(argv: readonly string[], version: string): Argumen
   return { command, flags, configFile: config, environmentPrefix, json: json === true, seed, unknown };
 }
 
-function optionOf({ key, name, gives, meaning, isSwitch }: Spelling, flags: GivenFlag[]): Option {
+function createOption({ key, name, gives, meaning, isSwitch }: Spelling, flags: GivenFlag[]): Option {
   const option = new Option(`--${name} <${isSwitch ? 'bool' : optionMeta(key).valueName}>`);
   // Commander would treat `--no-shards` as the negation of `--shards`, but it is a separate option.
   option.negate = false;
@@ -186,7 +187,7 @@ function seedWords(argv: readonly string[]): string[] {
  * Rewrites `--zeroconf` to `--zeroconf=true` and `--no-zeroconf` to `--zeroconf=false`, so that a switch never consumes
  * the next word as its value.
  */
-function settleSwitch(word: string, at: number, words: readonly string[]): string[] {
+function normalizeSwitch(word: string, at: number, words: readonly string[]): string[] {
   if (words.indexOf('--') !== -1 && words.indexOf('--') <= at) return [word];
   const match = /^--([a-z-]+)(?:=(.*))?$/.exec(word);
   if (match === null) return [word];

@@ -9,7 +9,7 @@ export interface Detail {
 }
 
 /** Returns undefined for events that have no verbose log line. */
-export function detailOf(event: NodeEvent): Detail | undefined {
+export function toDetail(event: NodeEvent): Detail | undefined {
   switch (event.kind) {
     case 'memberUpdated': {
       const { name, address } = event.member;

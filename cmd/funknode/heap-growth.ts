@@ -21,7 +21,7 @@ const WITHIN_MS = 5_000;
  */
 export function growHeapWhenBusy(): void {
   if (process.execArgv.some((flag) => flag.replaceAll('_', '-').startsWith(FLAG))) return;
-  const isBusy = busyRule();
+  const isBusy = createBusyDetector();
   const observer = new PerformanceObserver((list) => {
     if (!list.getEntries().some((entry) => isFull(entry) && isBusy(entry.startTime))) return;
     observer.disconnect();
@@ -31,7 +31,7 @@ export function growHeapWhenBusy(): void {
 }
 
 /** Returns a function that records the time of each full collection and reports whether the process is busy. */
-export function busyRule(): (at: number) => boolean {
+export function createBusyDetector(): (at: number) => boolean {
   let recent: number[] = [];
   return (at) => {
     recent = [...recent.filter((before) => at - before <= WITHIN_MS), at];

@@ -10,14 +10,14 @@ import type { Log } from './logging.ts';
  * Wraps a logger to call `onSecured` with the path of the first credential, which a node logs only once in the lifetime
  * of its cluster.
  */
-export function noticingSecured(log: Logger, onSecured: (credential: string) => void): Logger {
+export function interceptSecuredEvent(log: Logger, onSecured: (credential: string) => void): Logger {
   return {
     log: (level, event, fields) => {
       const { credential } = fields;
       if (event === 'secured' && typeof credential === 'string') onSecured(credential);
       else log.log(level, event, fields);
     },
-    child: (component) => noticingSecured(log.child(component), onSecured),
+    child: (component) => interceptSecuredEvent(log.child(component), onSecured),
   };
 }
 
@@ -25,7 +25,7 @@ export function noticingSecured(log: Logger, onSecured: (credential: string) => 
  * Explains how to add nodes. The token is printed only on a terminal, because a service's log is stored and read by
  * others.
  */
-export async function sayHowToJoin(
+export async function printJoinCommand(
   log: Log,
   credential: string,
   {

@@ -7,7 +7,7 @@ import { printable } from '../../src/model/text/printed-text.ts';
 import { formatShortDuration } from '../../src/model/text/durations.ts';
 
 /** The part of a node handle that the view uses. */
-export interface Viewed {
+export interface ViewedNode {
   view(): NodeView;
   now(): number;
   subscribe(listener: (event: NodeEvent) => void): () => void;
@@ -27,46 +27,46 @@ const CLEAR = '\u001b[H\u001b[2J';
 /**
  * The number of lines that do not show a member: the title, the heading, blank lines, and the count of omitted members.
  */
-const LINES_BESIDE = 5;
+const RESERVED_LINES = 5;
 
 export class LiveView {
-  readonly #node: Viewed;
+  readonly #node: ViewedNode;
   readonly #screen: Screen;
   readonly #showsAll: boolean;
   #drawn = '';
-  #next: NodeJS.Timeout | undefined;
-  #again: NodeJS.Timeout | undefined;
+  #drawTimer: NodeJS.Timeout | undefined;
+  #refreshTimer: NodeJS.Timeout | undefined;
   #unsubscribe: () => void = () => undefined;
 
   /** With `showsAll`, the view also includes members that have left or failed. */
-  constructor(node: Viewed, screen: Screen, { showsAll }: { readonly showsAll: boolean }) {
+  constructor(node: ViewedNode, screen: Screen, { showsAll }: { readonly showsAll: boolean }) {
     this.#node = node;
     this.#screen = screen;
     this.#showsAll = showsAll;
   }
 
   start(): void {
-    this.#unsubscribe = this.#node.subscribe(() => this.#soon());
-    if (this.#screen.isTTY === true) this.#again = setInterval(() => this.#draw(), REDRAW_EVERY_MS);
+    this.#unsubscribe = this.#node.subscribe(() => this.#scheduleDraw());
+    if (this.#screen.isTTY === true) this.#refreshTimer = setInterval(() => this.#draw(), REDRAW_EVERY_MS);
     this.#draw();
   }
 
   stop(): void {
     this.#unsubscribe();
-    clearTimeout(this.#next);
-    clearInterval(this.#again);
+    clearTimeout(this.#drawTimer);
+    clearInterval(this.#refreshTimer);
   }
 
-  #soon(): void {
-    this.#next ??= setTimeout(() => {
-      this.#next = undefined;
+  #scheduleDraw(): void {
+    this.#drawTimer ??= setTimeout(() => {
+      this.#drawTimer = undefined;
       this.#draw();
     }, DRAW_EVERY_MS);
   }
 
   #draw(): void {
     const isTerminal = this.#screen.isTTY === true;
-    const rowsMax = isTerminal ? Math.max(1, (this.#screen.rows ?? 24) - LINES_BESIDE) : Number.POSITIVE_INFINITY;
+    const rowsMax = isTerminal ? Math.max(1, (this.#screen.rows ?? 24) - RESERVED_LINES) : Number.POSITIVE_INFINITY;
     const facts = { view: this.#node.view(), now: isTerminal ? this.#node.now() : undefined };
     const text = liveText(facts, { showsAll: this.#showsAll, rowsMax });
     if (!isTerminal && text === this.#drawn) return;
@@ -82,8 +82,8 @@ interface Facts {
 }
 
 export function liveText({ view, now }: Facts, how: { readonly showsAll: boolean; readonly rowsMax: number }): string {
-  const isThere = ({ status }: MemberView): boolean => status !== 'left' && status !== 'failed';
-  const members = view.members.filter((member) => how.showsAll || isThere(member));
+  const isPresent = ({ status }: MemberView): boolean => status !== 'left' && status !== 'failed';
+  const members = view.members.filter((member) => how.showsAll || isPresent(member));
   const heading = ['NODE', 'STATE', 'SERVICE', 'KIND', 'ADDRESS', ...(now === undefined ? [] : ['KNOWN'])];
   const rows = members
     .slice(0, how.rowsMax)
@@ -96,7 +96,7 @@ export function liveText({ view, now }: Facts, how: { readonly showsAll: boolean
       ...(now === undefined ? [] : [formatShortDuration(now - member.knownSince)]),
     ]);
   const left = members.length - rows.length;
-  const counts = `${view.members.filter(isThere).length} present, ${view.members.length} known`;
+  const counts = `${view.members.filter(isPresent).length} present, ${view.members.length} known`;
   const lines = [
     `${printable(view.id)} of ${printable(view.clusterName)}: ${counts}`,
     '',

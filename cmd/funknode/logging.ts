@@ -28,7 +28,7 @@ export interface Log extends Logger {
 export async function openLog(settings: LogSettings): Promise<Log> {
   const isText = settings.format === 'text' || (settings.format === 'auto' && settings.isTerminal);
   const sink: DestinationStream = isText ? await prettyStream(settings.isTerminal) : openStderr();
-  const shared: Shared = { node: undefined, level: settings.level };
+  const shared: SharedLogState = { node: undefined, level: settings.level };
   const root = pino(
     {
       // The level is checked here rather than by pino, because `setLevel` must also affect existing child loggers.
@@ -45,7 +45,7 @@ export async function openLog(settings: LogSettings): Promise<Log> {
 }
 
 /** The state that a logger shares with all its children. */
-interface Shared {
+interface SharedLogState {
   node: string | undefined;
   level: LogLevel;
 }
@@ -53,9 +53,9 @@ interface Shared {
 class PinoLog implements Log {
   readonly isText: boolean;
   readonly #pino: Pino;
-  readonly #shared: Shared;
+  readonly #shared: SharedLogState;
 
-  constructor(out: Pino, isText: boolean, shared: Shared) {
+  constructor(out: Pino, isText: boolean, shared: SharedLogState) {
     this.#pino = out;
     this.isText = isText;
     this.#shared = shared;
@@ -72,14 +72,14 @@ class PinoLog implements Log {
   log(level: LogLevel, event: string, fields: Readonly<Record<string, unknown>>): void {
     if (!this.#isWanted(level)) return;
     if (!this.isText) {
-      this.#pino[level]({ event, ...fields }, sentenceOf(event, fields));
+      this.#pino[level]({ event, ...fields }, formatMessage(event, fields));
       return;
     }
     const { text, stack, ...others } = fields;
     const known = EVENT_TEXTS[event];
-    const what = text !== undefined ? `${event}: ${shown(text)}` : known === undefined ? event : `${known}:`;
+    const what = text !== undefined ? `${event}: ${formatValue(text)}` : known === undefined ? event : `${known}:`;
     const more = Object.entries(others).flatMap(([name, value]) =>
-      value === undefined ? [] : [`${name}=${shown(value)}`],
+      value === undefined ? [] : [`${name}=${formatValue(value)}`],
     );
     const frames = typeof stack === 'string' ? stack.split('\n').filter((line) => line.startsWith('    at ')) : [];
     this.#pino[level]({}, [[what, ...more].join(' '), ...frames].map(printable).join('\n'));
@@ -112,8 +112,8 @@ function printableStack(stack: string): string {
 }
 
 /** Returns the `msg` field of a JSON line. */
-export function sentenceOf(event: string, { text }: Readonly<Record<string, unknown>>): string {
-  return text === undefined ? (EVENT_TEXTS[event] ?? event) : shown(text);
+export function formatMessage(event: string, { text }: Readonly<Record<string, unknown>>): string {
+  return text === undefined ? (EVENT_TEXTS[event] ?? event) : formatValue(text);
 }
 
 /** Also writes the log to a file. The module that does so is loaded only if a log directory is set. */
@@ -149,7 +149,7 @@ async function prettyStream(
   return pretty({
     destination: to,
     sync: true,
-    colorize: isTerminal && wantsColour(),
+    colorize: isTerminal && wantsColor(),
     translateTime: 'SYS:HH:MM:ss.l',
     ignore: 'pid,hostname,room',
     customPrettifiers: { level: (level: unknown) => LEVEL_NAMES[String(level)] ?? String(level) },
@@ -174,11 +174,11 @@ const EVENT_TEXTS: Readonly<Record<string, string>> = {
 /** Warnings and errors are printed in uppercase so that they stand out. */
 const LEVEL_NAMES: Readonly<Record<string, string>> = { warn: 'WARN', error: 'ERROR' };
 
-function wantsColour(): boolean {
+function wantsColor(): boolean {
   const { NO_COLOR, FORCE_COLOR, TERM } = process.env as { NO_COLOR?: string; FORCE_COLOR?: string; TERM?: string };
   return (FORCE_COLOR !== undefined && FORCE_COLOR !== '0') || ((NO_COLOR ?? '') === '' && TERM !== 'dumb');
 }
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   return typeof value === 'string' ? value : (JSON.stringify(value) ?? String(value));
 }

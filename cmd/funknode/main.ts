@@ -6,7 +6,7 @@ import { packageVersion } from '../../src/io/package-version.ts';
 import { type Arguments, OFFLINE_COMMANDS, readArguments } from './arguments.ts';
 import { EXIT_DONE, EXIT_SETTINGS, EXIT_USAGE } from './exit-codes.ts';
 import { hasLostTerminal } from './signals.ts';
-import { fileOfEnvironment, gatherSettings, resolveSettings, type Settings } from './settings.ts';
+import { configFileFromEnvironment, gatherSettings, resolveSettings, type Settings } from './settings.ts';
 import { printProblem } from '../terminal.ts';
 
 async function main(words: readonly string[]): Promise<number> {
@@ -29,11 +29,11 @@ async function main(words: readonly string[]): Promise<number> {
     return await print(given.command === 'help' ? shortHelp() : fullHelp());
   }
   const { flags, environmentPrefix } = given;
-  const file = given.configFile ?? fileOfEnvironment(process.env, environmentPrefix);
+  const file = given.configFile ?? configFileFromEnvironment(process.env, environmentPrefix);
   const sources = { flags, environment: process.env, environmentPrefix, file };
   const settings = gatherSettings(sources);
   try {
-    if (given.unknown.length > 0) throw new ConfigError([...given.unknown, ...problemsOf(settings)]);
+    if (given.unknown.length > 0) throw new ConfigError([...given.unknown, ...findSettingsProblems(settings)]);
     if (given.command === 'config') return await printConfig(settings, given.json);
     if (given.command === 'seed') {
       const { runSeed } = await import('./commands/seed.ts');
@@ -46,7 +46,7 @@ async function main(words: readonly string[]): Promise<number> {
       for (const warning of next.warnings) if (!settings.warnings.includes(warning)) warn(warning);
       return resolveSettings(next);
     };
-    const { runBeside } = await import('./commands/beside.ts');
+    const { runWithProgramTasks: runBeside } = await import('./commands/beside.ts');
     return await runBeside(settings, config, (onRunning) =>
       runNode({ version, config, warnings: settings.warnings, readSettings, onRunning }),
     );
@@ -58,7 +58,7 @@ async function main(words: readonly string[]): Promise<number> {
 }
 
 /** Returns all errors in the settings. */
-function problemsOf(settings: Settings): readonly string[] {
+function findSettingsProblems(settings: Settings): readonly string[] {
   try {
     resolveSettings(settings);
     return [];

@@ -10,11 +10,11 @@ import type { HealthProblem } from '../../src/model/health-problem.ts';
 import type { LogLevel } from '../../src/model/ports/logger.ts';
 import { formatList } from '../../src/model/text/lists.ts';
 import { waitingText } from '../../src/model/text/waiting-text.ts';
-import { detailOf } from './details.ts';
+import { toDetail } from './details.ts';
 import type { Log } from './logging.ts';
 
 /** The part of a node handle that the narrator uses. */
-export interface Narrated {
+export interface NarratedNode {
   /** Undefined when the node keeps its data in memory. */
   readonly dataDir?: string | undefined;
   view(): NodeView;
@@ -29,14 +29,14 @@ interface Line {
 
 /** The interval at which an ongoing wait is logged again. */
 const WAIT_EVERY_MS = 10_000;
-const LOOK_EVERY_MS = 500;
+const POLL_INTERVAL_MS = 500;
 /**
  * The number of polls after each event, because a wait may start several seconds after its cause. Without events there
  * is no polling, so an idle node can sleep.
  */
-const LOOKS_AFTER_EVENT = 20;
+const POLLS_AFTER_EVENT = 20;
 /** A wait for a leader is logged only after this delay, so that normal elections are not reported. */
-const LEADER_PATIENCE_MS = 1_000;
+const LEADER_WAIT_LOG_DELAY_MS = 1_000;
 const HELD_MAX = 256;
 /** Repeated drops with the same reason are logged at this interval, with their count. */
 const DROPPED_EVERY_MS = 10_000;
@@ -45,10 +45,10 @@ const WARNED_EVERY_MS = 60_000;
 const OWNERS_SHOWN = 8;
 
 export class Narrator implements Disposable {
-  readonly #node: Narrated;
+  readonly #node: NarratedNode;
   readonly #log: Log;
   readonly #moves: ShardMoves = new ShardMoves(() => this.#node.view());
-  readonly #ends: (() => void)[] = [];
+  readonly #cleanups: (() => void)[] = [];
   readonly #dropped: Map<string, { count: number; toldAt: number }> = new Map();
   /** The time at which each warning was last logged. */
   readonly #warned: Map<string, number> = new Map();
@@ -56,46 +56,46 @@ export class Narrator implements Disposable {
   #waitLoggedAt = 0;
   #waitSeen: string | undefined;
   #waitSeenAt = 0;
-  #look: NodeJS.Timeout | undefined;
-  #looksLeft = 0;
+  #pollTimer: NodeJS.Timeout | undefined;
+  #pollsLeft = 0;
   #hasStarted = false;
   /** Set after a stop signal, when losing the lease is expected and not logged as a warning. */
   isStopping = false;
-  #hasEnded = false;
+  #hasLoggedLeaseLoss = false;
   /** The events that are buffered until the banner is printed. Undefined after that. */
   #held: (() => void)[] | undefined = [];
 
-  constructor(node: Narrated, log: Log) {
+  constructor(node: NarratedNode, log: Log) {
     this.#node = node;
     this.#log = log;
   }
 
   /** Starts buffering events until `tell` is called. */
   start(): void {
-    this.#ends.push(this.#node.subscribe((event) => this.#onEvent(event)));
+    this.#cleanups.push(this.#node.subscribe((event) => this.#onEvent(event)));
   }
 
   /** Logs the buffered events. Later events are logged immediately. */
-  tell(): void {
+  startLogging(): void {
     this.#flush();
-    this.#tellNewWait();
-    this.#ends.push(() => clearInterval(this.#look));
+    this.#logNewWait();
+    this.#cleanups.push(() => clearInterval(this.#pollTimer));
     this.#hasStarted = true;
-    this.#keepLooking();
+    this.#keepPolling();
   }
 
   /** Polls the view, because a wait can start without an event. */
-  #keepLooking(): void {
-    this.#looksLeft = LOOKS_AFTER_EVENT;
-    if (this.#look !== undefined || !this.#hasStarted) return;
-    this.#look = setInterval(() => {
-      this.#tellNewWait();
+  #keepPolling(): void {
+    this.#pollsLeft = POLLS_AFTER_EVENT;
+    if (this.#pollTimer !== undefined || !this.#hasStarted) return;
+    this.#pollTimer = setInterval(() => {
+      this.#logNewWait();
       this.#logMoves(this.#node.now());
-      this.#looksLeft -= 1;
-      if (this.#looksLeft > 0 || this.#waitSeen !== undefined || Number.isFinite(this.#moves.nextDeadline())) return;
-      clearInterval(this.#look);
-      this.#look = undefined;
-    }, LOOK_EVERY_MS).unref();
+      this.#pollsLeft -= 1;
+      if (this.#pollsLeft > 0 || this.#waitSeen !== undefined || Number.isFinite(this.#moves.nextDeadline())) return;
+      clearInterval(this.#pollTimer);
+      this.#pollTimer = undefined;
+    }, POLL_INTERVAL_MS).unref();
   }
 
   #flush(): void {
@@ -106,7 +106,7 @@ export class Narrator implements Disposable {
   [Symbol.dispose](): void {
     this.#flush();
     this.#hasStarted = false;
-    for (const end of this.#ends.splice(0)) end();
+    for (const end of this.#cleanups.splice(0)) end();
   }
 
   #onEvent(event: NodeEvent): void {
@@ -115,8 +115,8 @@ export class Narrator implements Disposable {
       return;
     }
     this.#tellEvent(event);
-    this.#tellNewWait();
-    this.#keepLooking();
+    this.#logNewWait();
+    this.#keepPolling();
   }
 
   #tellEvent(event: NodeEvent): void {
@@ -133,10 +133,10 @@ export class Narrator implements Disposable {
   }
 
   #logEvent(event: NodeEvent): void {
-    if (event.kind === 'dropped') this.#tellDropped(event);
-    const line = this.#moveOf(event) ?? lineOf(event, this.#node);
+    if (event.kind === 'dropped') this.#logDropped(event);
+    const line = this.#addressChangeLine(event) ?? toLogLine(event, this.#node);
     if (line === undefined) {
-      const detail = detailOf(event);
+      const detail = toDetail(event);
       if (detail !== undefined) this.#log.say('debug', event.kind, detail.text, detail.fields);
       return;
     }
@@ -145,38 +145,38 @@ export class Narrator implements Disposable {
     const isExpected = isLease && this.isStopping;
     // A stopping node has already handed over its shards, so log the loss of its lease only once, even if it regains
     // the lease.
-    if (isExpected && (event.kind === 'leaseGained' || this.#hasEnded)) return;
-    this.#hasEnded ||= isExpected;
-    if (isExpected) this.#log.say('info', event.kind, 'lease lost: this node serves no shards', fieldsOf(event));
-    else this.#log.say(line.level, event.kind, line.text, fieldsOf(event));
+    if (isExpected && (event.kind === 'leaseGained' || this.#hasLoggedLeaseLoss)) return;
+    this.#hasLoggedLeaseLoss ||= isExpected;
+    if (isExpected) this.#log.say('info', event.kind, 'lease lost: this node serves no shards', toLogFields(event));
+    else this.#log.say(line.level, event.kind, line.text, toLogFields(event));
   }
 
   /**
    * Returns a line if another member's address has changed. This node's own address changes are logged elsewhere, with
    * their cause.
    */
-  #moveOf(event: NodeEvent): Line | undefined {
+  #addressChangeLine(event: NodeEvent): Line | undefined {
     if (event.kind !== 'endpointChanged' || event.change !== 'changed' || event.name !== TAG_EP_SERF) return undefined;
     if (event.node === this.#node.view().id) return undefined;
     return info(`member ${event.node} has moved to ${formatEndpoint(event.endpoint)}`);
   }
 
   /** Logs a wait when its reason changes, and then every ten seconds until it ends. */
-  #tellNewWait(): void {
+  #logNewWait(): void {
     const { waiting } = this.#node.view();
     const reason = waiting === undefined ? undefined : `${waiting.reason} ${waiting.nodes.join(',')}`;
     if (reason !== this.#waitSeen) this.#waitSeenAt = performance.now();
     this.#waitSeen = reason;
     if (reason === this.#waitLogged) {
-      if (reason !== undefined && performance.now() - this.#waitLoggedAt >= WAIT_EVERY_MS) this.#tellWait();
+      if (reason !== undefined && performance.now() - this.#waitLoggedAt >= WAIT_EVERY_MS) this.#logWait();
       return;
     }
-    if (waiting?.reason === 'leader' && performance.now() - this.#waitSeenAt < LEADER_PATIENCE_MS) return;
+    if (waiting?.reason === 'leader' && performance.now() - this.#waitSeenAt < LEADER_WAIT_LOG_DELAY_MS) return;
     this.#waitLogged = reason;
-    if (reason !== undefined) this.#tellWait();
+    if (reason !== undefined) this.#logWait();
   }
 
-  #tellWait(): void {
+  #logWait(): void {
     const { waiting, isRemoved = false } = this.#node.view();
     if (waiting === undefined) return;
     this.#waitLoggedAt = performance.now();
@@ -197,7 +197,7 @@ export class Narrator implements Disposable {
     return false;
   }
 
-  #tellDropped({ where, reason }: Extract<NodeEvent, { kind: 'dropped' }>): void {
+  #logDropped({ where, reason }: Extract<NodeEvent, { kind: 'dropped' }>): void {
     const now = performance.now();
     const key = `${where} ${reason}`;
     const held = this.#dropped.get(key) ?? { count: 0, toldAt: Number.NEGATIVE_INFINITY };
@@ -205,7 +205,7 @@ export class Narrator implements Disposable {
     // Reasons come from fixed sets, so the limit is only a safeguard.
     if (this.#dropped.size < 256 || this.#dropped.has(key)) this.#dropped.set(key, held);
     if (now - held.toldAt < DROPPED_EVERY_MS) return;
-    const words = DROPPED_WORDS[reason] ?? `dropped from ${where}: ${reason}`;
+    const words = DROP_MESSAGES[reason] ?? `dropped from ${where}: ${reason}`;
     const times = held.count === 1 ? '' : ` (${held.count} times)`;
     this.#log.say(HARMLESS.includes(reason) ? 'debug' : 'warn', 'dropped', `${words}${times}`, {
       where,
@@ -221,7 +221,7 @@ export class Narrator implements Disposable {
  * The messages for drops that an operator can fix, keyed by the `reason` label of the `funknode_swim_dropped_total`
  * metric.
  */
-const DROPPED_WORDS: Readonly<Record<string, string>> = {
+const DROP_MESSAGES: Readonly<Record<string, string>> = {
   noKeyFits:
     "dropped gossip that is encrypted with a key that this node does not have; compare the nodes' keys with funkctl keys list",
   notEncrypted:
@@ -238,7 +238,14 @@ const DROPPED_WORDS: Readonly<Record<string, string>> = {
 const HARMLESS: readonly string[] = ['indirectPingForStranger'];
 
 /** Explains why the node cannot serve shards. Returns undefined if the view shows no cause. */
-function outageOf({ id, waiting, shardMap, leader, holdsLease, isRemoved = false }: NodeView): string | undefined {
+function describeOutage({
+  id,
+  waiting,
+  shardMap,
+  leader,
+  holdsLease,
+  isRemoved = false,
+}: NodeView): string | undefined {
   if (isRemoved) return WAS_REMOVED;
   if (waiting?.reason === 'conflict' && shardMap === undefined) return HAS_STOPPED;
   if (leader === undefined) return 'no leader is known';
@@ -251,7 +258,7 @@ const WAS_REMOVED = 'this node was removed from the cluster';
 const HAS_STOPPED = 'this cluster has stopped, and another cluster with the same name continues';
 
 function leaseLostText(view: NodeView | undefined): string {
-  const outage = view && outageOf(view);
+  const outage = view && describeOutage(view);
   const why = outage === undefined ? '' : ` (${outage})`;
   if (outage === HAS_STOPPED || outage === WAS_REMOVED) return `lease lost${why}: this node serves no shards`;
   return `lease lost${why}: this node serves no shards until it regains the lease; if this repeats, check CPU load and the network`;
@@ -261,12 +268,12 @@ function leaseLostText(view: NodeView | undefined): string {
  * Returns the log line for an event, or undefined if the event is logged only with `--verbose` or not at all. `node` is
  * used to add causes and paths.
  */
-export function lineOf(event: NodeEvent, node?: Pick<Narrated, 'view' | 'dataDir'>): Line | undefined {
+export function toLogLine(event: NodeEvent, node?: Pick<NarratedNode, 'view' | 'dataDir'>): Line | undefined {
   switch (event.kind) {
     case 'stateChanged': {
       const view = event.to === 'Voting' && event.from === 'Operational' ? node?.view() : undefined;
       // The view may already reflect a later state.
-      const outage = view?.state === event.to ? outageOf(view) : undefined;
+      const outage = view?.state === event.to ? describeOutage(view) : undefined;
       return info(`state ${event.to} (was ${event.from})${outage === undefined ? '' : `: ${outage}`}`);
     }
     case 'roleChanged':
@@ -305,7 +312,7 @@ export function lineOf(event: NodeEvent, node?: Pick<Narrated, 'view' | 'dataDir
       return info(`voters ${event.voters.join(' ') || 'none'}${learners}`);
     }
     case 'shardMapChanged':
-      return info(`shard map ${event.map.version}: ${sharesOf(event.map)}`);
+      return info(`shard map ${event.map.version}: ${formatShares(event.map)}`);
     case 'leaseGained':
       return info('lease gained: this node may serve shards');
     case 'leaseLost':
@@ -317,7 +324,7 @@ export function lineOf(event: NodeEvent, node?: Pick<Narrated, 'view' | 'dataDir
           : `${event.node} is not responding to liveness pings`,
       );
     case 'keysChanged':
-      return info(`${KEY_WORDS[event.operation]}; the keyring has ${event.keys} keys`);
+      return info(`${KEY_MESSAGES[event.operation]}; the keyring has ${event.keys} keys`);
     case 'storageRoomChanged':
       return diskLine(event.room, node?.dataDir);
     case 'ailmentChanged':
@@ -369,14 +376,14 @@ function healthLine(problem: HealthProblem | undefined, dataDir = 'the log'): Li
   }
 }
 
-const KEY_WORDS: Readonly<Record<'install' | 'use' | 'remove', string>> = {
+const KEY_MESSAGES: Readonly<Record<'install' | 'use' | 'remove', string>> = {
   install: 'a gossip key was installed',
   use: 'the primary gossip key was changed',
   remove: 'a gossip key was removed',
 };
 
 /** Formats the number of shards per owner, as in `n1 3334, n2 3333, n3 3333 of 10000 shards`. */
-export function sharesOf(map: ShardMap): string {
+export function formatShares(map: ShardMap): string {
   const counts = new Array<number>(map.owners.length).fill(0);
   for (let shard = 0; shard < map.ownerOf.length; shard++) {
     const owner = map.ownerOf[shard] as number;
@@ -391,7 +398,7 @@ function info(text: string): Line {
 }
 
 /** Returns the event's fields for JSON output, without long lists. */
-function fieldsOf(event: NodeEvent): Readonly<Record<string, unknown>> {
+function toLogFields(event: NodeEvent): Readonly<Record<string, unknown>> {
   const { kind: _, ...fields } = event;
   if (event.kind === 'shardMapChanged') return { version: event.map.version, owners: event.map.owners.length };
   if (event.kind === 'clusterConflict') {

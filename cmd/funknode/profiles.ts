@@ -17,7 +17,7 @@ export interface Profiles {
  * Starts profiling. Throws {@link ConfigError} if a file is not writable, because it would be too late to report that
  * on exit.
  */
-export async function beginProfiles({ processor, memory }: ProfileFiles): Promise<Profiles> {
+export async function startProfiling({ processor, memory }: ProfileFiles): Promise<Profiles> {
   for (const path of [processor, memory]) if (path !== undefined) writeProfile(path, '');
   const session = new Session();
   session.connect();

@@ -58,7 +58,7 @@ const OTHER_VARIABLES = [
 ];
 
 /** Returns the path of the settings file if an environment variable specifies one. */
-export function fileOfEnvironment(environment: Environment, prefix?: string): string | undefined {
+export function configFileFromEnvironment(environment: Environment, prefix?: string): string | undefined {
   const names = [PREFIX, ...(prefix === undefined ? [] : [`${prefix}_`])];
   const values = names.flatMap((one) => [environment[`${one}CONFIG`], environment[`${one}CONFIG_FILE`]]);
   return values.find((value) => value !== undefined && value !== '');
@@ -79,12 +79,12 @@ export function gatherSettings(sources: Sources): Settings {
     if (idle !== undefined) warnings.push(`${place}: this option has no effect, because ${idle}`);
   }
   const home = given.get('homeDir')?.value;
-  if (typeof home === 'string' && home !== '') settleAt(home, given);
+  if (typeof home === 'string' && home !== '') resolveAgainstHome(home, given);
   return { given, problems, warnings };
 }
 
 /** Resolves the node's relative paths against `--home-dir`. */
-function settleAt(home: string, given: Map<OptionKey, Setting>): void {
+function resolveAgainstHome(home: string, given: Map<OptionKey, Setting>): void {
   for (const key of ['dataDir', 'walDir', 'logDir', 'snapshot'] as const) {
     const setting = given.get(key);
     const path = setting?.value;
@@ -149,7 +149,7 @@ function fromEnvironment(
       );
       continue;
     }
-    take(found, problems, spelling.name, { value, source: 'environment', place: variable });
+    addSetting(found, problems, spelling.name, { value, source: 'environment', place: variable });
   }
   return found;
 }
@@ -167,13 +167,13 @@ function fromFile(
   for (const { name, value, lacks, place } of read.settings) {
     const spelling = SPELLINGS.get(name);
     if (spelling !== undefined) {
-      if (lacks === 'all' && isDecisive(spelling.key))
+      if (lacks === 'all' && requiresExplicitValue(spelling.key))
         problems.push(`${place}: ${name} has no value: set one, or use null for the default`);
       else if (lacks === 'all' && optionMeta(spelling.key).mayBeEmpty !== true)
         warnings.push(`${place}: ${name} has no value: using the default`);
       else if (lacks === 'part') warnings.push(`${place}: ${name} has a key or an item without a value`);
       if (value === undefined) continue;
-      take(found, problems, name, { value, source: 'file', place: `${place}: ${name}` });
+      addSetting(found, problems, name, { value, source: 'file', place: `${place}: ${name}` });
       continue;
     }
     const nearest = nearestName(name, SPELLINGS.keys());
@@ -186,12 +186,12 @@ function fromFile(
  * Returns true for options that must not silently fall back to their default, which would select another cluster or
  * disable gossip encryption.
  */
-function isDecisive(key: OptionKey): boolean {
+function requiresExplicitValue(key: OptionKey): boolean {
   return key === 'clusterName' || optionMeta(key).group === 'Security';
 }
 
 /** Adds a setting given under any of its names. It is an error for one source to use two names of the same option. */
-function take(found: Map<OptionKey, Setting>, problems: string[], name: string, setting: Setting): void {
+function addSetting(found: Map<OptionKey, Setting>, problems: string[], name: string, setting: Setting): void {
   const spelling = SPELLINGS.get(name);
   if (spelling === undefined) return;
   const { key, gives, meaning } = spelling;
@@ -206,6 +206,6 @@ function take(found: Map<OptionKey, Setting>, problems: string[], name: string, 
 }
 
 /** Returns all options in table order, with their settings. */
-export function inOrder(settings: Settings): readonly (readonly [OptionKey, Setting | undefined])[] {
+export function orderedSettings(settings: Settings): readonly (readonly [OptionKey, Setting | undefined])[] {
   return OPTION_KEYS.map((key) => [key, settings.given.get(key)]);
 }

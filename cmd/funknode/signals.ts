@@ -26,29 +26,29 @@ export function isHangUp(): boolean {
 }
 
 /**
- * Resolves with the first stop signal. A later signal calls `stopAtOnce` with 128 plus the signal number. The listeners
+ * Resolves with the first stop signal. A later signal calls `exitImmediately` with 128 plus the signal number. The listeners
  * are never removed, because a signal that npm forwards late must not kill the process.
  */
 export function listenForStop(
   source: NodeJS.EventEmitter,
   now: () => number,
-  stopAtOnce: (code: number) => void,
+  exitImmediately: (code: number) => void,
   hasHungUp: () => boolean = isHangUp,
 ): Promise<StopSignal | 'shutdown'> {
-  let askedAt: number | undefined;
+  let requestedAt: number | undefined;
   return new Promise((resolve) => {
     source.on('message', (message) => {
       if (message !== 'shutdown') return;
-      askedAt ??= now();
+      requestedAt ??= now();
       resolve(message);
     });
     for (const signal of stopSignals()) {
       source.on(signal, () => {
         if (signal === 'SIGHUP' && !hasHungUp()) return;
-        if (askedAt === undefined) {
-          askedAt = now();
+        if (requestedAt === undefined) {
+          requestedAt = now();
           resolve(signal);
-        } else if (now() - askedAt >= ONE_PRESS_MS) stopAtOnce(128 + constants.signals[signal]);
+        } else if (now() - requestedAt >= ONE_PRESS_MS) exitImmediately(128 + constants.signals[signal]);
       });
     }
   });

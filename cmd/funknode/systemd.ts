@@ -6,12 +6,12 @@ import { execFile } from 'node:child_process';
 import type { FunkNode, NodeEvent } from '../../src/index.ts';
 
 /** With two pings per watchdog timeout, a ping can be a full interval late before systemd kills the process. */
-const PINGS_A_LIMIT = 2;
+const PINGS_PER_TIMEOUT = 2;
 /** States that last less than this are not reported, because an election passes through several. */
 const SETTLED_MS = 500;
-const TOLD: ReadonlySet<NodeEvent['kind']> = new Set<NodeEvent['kind']>(['stateChanged', 'leaderChanged']);
+const REPORTED_EVENTS: ReadonlySet<NodeEvent['kind']> = new Set<NodeEvent['kind']>(['stateChanged', 'leaderChanged']);
 
-export interface SystemdParts {
+export interface SystemdDependencies {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly pid: number;
   /** Sends lines such as `READY=1`. */
@@ -22,22 +22,22 @@ export interface SystemdParts {
  * Starts notifying systemd. Call it once the node is running, and call the returned function when the node starts to
  * stop.
  */
-export function tellSystemd(
+export function notifySystemd(
   node: Pick<FunkNode, 'view' | 'subscribe'>,
-  { environment, pid, send }: SystemdParts,
+  { environment, pid, send }: SystemdDependencies,
 ): () => void {
   if (environment['NOTIFY_SOCKET'] === undefined) return () => undefined;
-  send(['READY=1', statusOf(node)]);
+  send(['READY=1', formatStatus(node)]);
   let timer: NodeJS.Timeout | undefined;
   const unsubscribe = node.subscribe(({ kind }) => {
-    if (!TOLD.has(kind)) return;
+    if (!REPORTED_EVENTS.has(kind)) return;
     clearTimeout(timer);
-    timer = setTimeout(() => send([statusOf(node)]), SETTLED_MS).unref();
+    timer = setTimeout(() => send([formatStatus(node)]), SETTLED_MS).unref();
   });
   const limitMs = Number(environment['WATCHDOG_USEC'] ?? 0) / 1_000;
   const isForUs = (environment['WATCHDOG_PID'] ?? String(pid)) === String(pid);
   const pings =
-    limitMs > 0 && isForUs ? setInterval(() => send(['WATCHDOG=1']), limitMs / PINGS_A_LIMIT).unref() : undefined;
+    limitMs > 0 && isForUs ? setInterval(() => send(['WATCHDOG=1']), limitMs / PINGS_PER_TIMEOUT).unref() : undefined;
   return () => {
     unsubscribe();
     clearTimeout(timer);
@@ -50,7 +50,7 @@ export function tellSystemd(
  * Returns a function that runs `systemd-notify`. `onFailed` is called only for the first failure, because every call
  * fails if the program is missing.
  */
-export function systemdSender(onFailed: (reason: string) => void): SystemdParts['send'] {
+export function systemdSender(onFailed: (reason: string) => void): SystemdDependencies['send'] {
   let hasFailed = false;
   return (lines) => {
     execFile('systemd-notify', lines, (error) => {
@@ -61,7 +61,7 @@ export function systemdSender(onFailed: (reason: string) => void): SystemdParts[
   };
 }
 
-function statusOf(node: Pick<FunkNode, 'view'>): string {
+function formatStatus(node: Pick<FunkNode, 'view'>): string {
   const { state, leader, id } = node.view();
   if (leader === undefined) return `STATUS=${state}, no leader`;
   return `STATUS=${state}, ${leader === id ? 'this node is the leader' : `the leader is ${leader}`}`;

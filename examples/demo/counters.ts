@@ -40,15 +40,15 @@ export class Counters {
 
   async #add(session: string, step: number, at: { readonly shard: number; readonly token: number }): Promise<Session> {
     const cached = this.#sessions.get(session);
-    const known = cached?.token === at.token ? cached : await this.#ask(session, { ...at });
+    const known = cached?.token === at.token ? cached : await this.#callStore(session, { ...at });
     if (step <= known.step) return known;
     const next = { value: known.value + 1, step };
-    await this.#ask(session, { ...at, ...next });
+    await this.#callStore(session, { ...at, ...next });
     this.#sessions.set(session, { ...next, token: at.token });
     return next;
   }
 
-  async #ask(session: string, write: object): Promise<Session> {
+  async #callStore(session: string, write: object): Promise<Session> {
     const body = JSON.stringify(write);
     const answer = await fetch(`${this.#store}/${encodeURIComponent(session)}`, { method: 'POST', body });
     if (!answer.ok) throw new Error(`the store rejected the write: ${answer.status} ${await answer.text()}`);

@@ -69,7 +69,7 @@ function shares({ owners, ownerOf }: ShardMap): string {
 }
 
 /** Resolves with the first shard map that has exactly these owners. */
-async function mapOf(reader: ClusterReader, owners: readonly string[]): Promise<ShardMap> {
+async function waitForMap(reader: ClusterReader, owners: readonly string[]): Promise<ShardMap> {
   const wanted = [...owners].sort().join();
   for await (const { shardMap } of reader.clusterStates({ signal: AbortSignal.timeout(FORMED_WITHIN_MS) })) {
     const own = shardMap?.owners
@@ -106,9 +106,9 @@ async function play(running: Map<string, Service>): Promise<void> {
   say('Starting three nodes, which discover each other through mDNS.');
   await Promise.all([...running.values()].map((service) => service.ready()));
   const reader = openClusterReader([...running.values()].map(({ management }) => management));
-  const first = await mapOf(reader, NAMES);
+  const first = await waitForMap(reader, NAMES);
   say(`The cluster has formed: ${reader.leader} is the leader, ${first.shardCount} shards: ${shares(first)}.`);
-  await anyNode(reader);
+  await showForwarding(reader);
 
   const load = new Load(reader);
   say(
@@ -122,7 +122,7 @@ async function play(running: Map<string, Service>): Promise<void> {
   const killedAt = performance.now();
   running.get(victim)?.child.kill('SIGKILL');
   line.say(`kill -9 ${victim}, which is the leader and owns a third of the shards`);
-  const second = await mapOf(
+  const second = await waitForMap(
     reader,
     NAMES.filter((name) => name !== victim),
   );
@@ -135,18 +135,18 @@ async function play(running: Map<string, Service>): Promise<void> {
   const back = new Service(victim, url);
   running.set(victim, back);
   await back.ready();
-  const third = await mapOf(reader, NAMES);
+  const third = await waitForMap(reader, NAMES);
   line.say(`${victim} has rejoined and received its share: ${shares(third)}`);
   await sleep(seconds * 1_000);
   load.stop();
   await ended;
   line.end();
-  conclude(load, { killedAt, returnedAt, lost: moved(first, second), gained: moved(second, third), victim });
+  printSummary(load, { killedAt, returnedAt, lost: moved(first, second), gained: moved(second, third), victim });
   await reader.close();
 }
 
 /** Sends a request for the same session to each node, to show that they all forward it to the same owner. */
-async function anyNode(reader: ClusterReader): Promise<void> {
+async function showForwarding(reader: ClusterReader): Promise<void> {
   say('Any node accepts any request and forwards it to the owner of the session:');
   let step = 0;
   for (const [node, { host, port }] of reader.endpoints('counter-http')) {
@@ -156,7 +156,7 @@ async function anyNode(reader: ClusterReader): Promise<void> {
   }
 }
 
-interface Story {
+interface DemoTimeline {
   readonly killedAt: number;
   readonly returnedAt: number;
   readonly lost: ReadonlySet<number>;
@@ -164,13 +164,13 @@ interface Story {
   readonly victim: string;
 }
 
-function conclude(load: Load, { killedAt, returnedAt, lost, gained, victim }: Story): void {
+function printSummary(load: Load, { killedAt, returnedAt, lost, gained, victim }: DemoTimeline): void {
   const { samples } = load;
   // Requests that are in flight at the time of the event are also affected.
-  const met = (at: number, untilMs: number) => (sample: Sample) =>
+  const overlaps = (at: number, untilMs: number) => (sample: Sample) =>
     sample.at + sample.tookMs >= at && sample.at < at + untilMs;
-  const death = samples.filter(met(killedAt, AFTERMATH_MS));
-  const coming = samples.filter(met(returnedAt, Number.POSITIVE_INFINITY));
+  const death = samples.filter(overlaps(killedAt, AFTERMATH_MS));
+  const afterReturn = samples.filter(overlaps(returnedAt, Number.POSITIVE_INFINITY));
   const unmoved = death.filter(({ shard }) => !lost.has(shard));
   say();
   say(
@@ -178,8 +178,8 @@ function conclude(load: Load, { killedAt, returnedAt, lost, gained, victim }: St
       { name: 'before', samples: samples.filter(({ at, tookMs }) => at + tookMs < killedAt) },
       { name: `${victim} dies: unaffected shards`, samples: unmoved },
       { name: `${victim} dies: shards it owned`, samples: death.filter(({ shard }) => lost.has(shard)) },
-      { name: `${victim} returns: unaffected shards`, samples: coming.filter(({ shard }) => !gained.has(shard)) },
-      { name: `${victim} returns: shards it gets`, samples: coming.filter(({ shard }) => gained.has(shard)) },
+      { name: `${victim} returns: unaffected shards`, samples: afterReturn.filter(({ shard }) => !gained.has(shard)) },
+      { name: `${victim} returns: shards it gets`, samples: afterReturn.filter(({ shard }) => gained.has(shard)) },
     ]),
   );
   say(`\n${nodeTable(samples)}\n`);

@@ -5,7 +5,7 @@
 import { type ArgumentChecks, checkCall } from '../base/arguments.ts';
 
 /** The names of the methods that have parameters, selected by whether they return a promise. */
-type Taking<T, Answers> = {
+type MethodsWithParameters<T, Answers> = {
   [Key in keyof T]-?: T[Key] extends (...args: infer Given) => infer Answer
     ? Given extends readonly []
       ? never
@@ -21,12 +21,12 @@ type Taking<T, Answers> = {
 
 export interface MethodChecks<T> {
   /** The checks for methods that return a promise, which rejects if a check fails. */
-  readonly rejecting: { readonly [Key in Taking<T, 'promise'>]: ArgumentChecks };
+  readonly rejecting: { readonly [Key in MethodsWithParameters<T, 'promise'>]: ArgumentChecks };
   /**
    * The checks for all other methods, which throw if a check fails. `inside` marks a method that checks its own
    * arguments because it is called very frequently.
    */
-  readonly throwing: { readonly [Key in Taking<T, 'value'>]: ArgumentChecks | 'inside' };
+  readonly throwing: { readonly [Key in MethodsWithParameters<T, 'value'>]: ArgumentChecks | 'inside' };
 }
 
 /** Wraps the methods of a class so that they check their arguments first. */

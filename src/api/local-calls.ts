@@ -5,7 +5,7 @@
 import type { PeerCertificate } from 'node:tls';
 
 /** The client that sent the request to the server. */
-export interface Asker {
+export interface LocalCaller {
   /** The client's address, as `host:port`. */
   readonly address: string;
   /** The certificate that the client presented for the connection, if any. */
@@ -21,7 +21,7 @@ export interface LocalCall {
   readonly request: unknown;
   /** The node that should handle the call. Defaults to this node. */
   readonly node?: string | undefined;
-  readonly asker: Asker;
+  readonly asker: LocalCaller;
 }
 
 export type LocalAnswer =
@@ -30,4 +30,4 @@ export type LocalAnswer =
   | { readonly kind: 'refused'; readonly status: number; readonly text: string };
 
 /** Performs a management call. It never rejects. */
-export type AskManagement = (call: LocalCall) => Promise<LocalAnswer>;
+export type CallManagement = (call: LocalCall) => Promise<LocalAnswer>;

@@ -33,7 +33,7 @@ export async function* askQuery(
   let outcome: GossipOutcome | undefined;
   let failure: unknown;
   const unsubscribe = handle.subscribe((event) => {
-    const answer = answerIn(event, query);
+    const answer = toQueryAnswer(event, query);
     if (answer === undefined) return;
     waiting.push(answer);
     wake();
@@ -53,7 +53,7 @@ export async function* askQuery(
     for (;;) {
       for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) yield next;
       if (failure !== undefined) throw failure;
-      if (outcome !== undefined) return countsOf(outcome);
+      if (outcome !== undefined) return toQueryCounts(outcome);
       await new Promise<void>((resolve) => {
         wake = resolve;
       });
@@ -65,14 +65,14 @@ export async function* askQuery(
   }
 }
 
-function countsOf(outcome: GossipOutcome): QueryCounts {
+function toQueryCounts(outcome: GossipOutcome): QueryCounts {
   if (outcome.kind === 'refused') throw new RefusedError(outcome.reason);
   return outcome.kind === 'queryEnded'
     ? { acks: outcome.acks, responses: outcome.responses }
     : { acks: 0, responses: 0 };
 }
 
-function answerIn(event: NodeEvent, query: number): QueryAnswer | undefined {
+function toQueryAnswer(event: NodeEvent, query: number): QueryAnswer | undefined {
   if (event.kind === 'queryAck' && event.query === query) return { kind: 'ack', from: event.from };
   if (event.kind !== 'queryResponse' || event.query !== query) return undefined;
   return { kind: 'response', from: event.from, payload: event.payload };

@@ -1,14 +1,14 @@
 /** Reads a node's event history and filters it for a caller. */
 import type { Caller } from '../model/access.ts';
 import type { History } from '../model/ports/history.ts';
-import { type AccessControl, refusalOf } from './access/access-control.ts';
+import { type AccessControl, firstRefusal } from './access/access-control.ts';
 
 const LIMIT = 1_000;
 /** A larger number of events would not fit in one gRPC message. */
 const LIMIT_MAX = 10_000;
 
 /** Corresponds to `funk.v1.ClusterEvent`. */
-export interface ToldEvent {
+export interface ReportedEvent {
   /** The time of the event, in Unix milliseconds. */
   readonly atMs: number;
   readonly kind: string;
@@ -29,18 +29,18 @@ export interface EventQuery {
 }
 
 /** Returns the matching events, oldest first. */
-export async function toldEvents(
+export async function queryEventHistory(
   history: History | undefined,
   { access, caller }: { readonly access: AccessControl; readonly caller: Caller },
   { from, kinds, limit }: EventQuery,
-): Promise<ToldEvent[]> {
+): Promise<ReportedEvent[]> {
   // As in the audit log, only administrators may see who made which request.
-  const seesCallers = refusalOf(access, caller, [{ kind: 'manage', right: 'admin' }]) === undefined;
+  const seesCallers = firstRefusal(access, caller, [{ kind: 'manage', right: 'admin' }]) === undefined;
   const records = (await history?.read()) ?? [];
-  const asked = records.filter(
+  const matching = records.filter(
     ({ at, kind }) => at >= from && (kinds.length === 0 || kinds.includes(kind)) && (seesCallers || kind !== 'refusal'),
   );
-  return asked
+  return matching
     .slice(-Math.min(limit === 0 ? LIMIT : limit, LIMIT_MAX))
     .map(({ at, kind, what = '', node = '', text, by = '', moved = 0 }) => ({
       atMs: at,

@@ -4,7 +4,7 @@
  */
 import type { ClusterState, ClusterSource } from '../model/cluster-source.ts';
 import { endpointTag } from '../model/cluster-source.ts';
-import { type EndpointChange, EndpointTable, endpointsNow } from '../model/endpoint-table.ts';
+import { type EndpointChange, EndpointTable, currentEndpoints } from '../model/endpoint-table.ts';
 import type { Timer } from '../model/ports/timers.ts';
 import { timersOf } from './timers-of.ts';
 
@@ -64,7 +64,7 @@ interface PulledFrom<T> {
 /**
  * Yields the current cluster state as soon as there is one, and then every newer state. Finishes when the source ends.
  */
-export function pictures(
+export function clusterStates(
   source: EndingSource,
   { signal }: FollowOptions = {},
 ): AsyncGenerator<ClusterState, void, undefined> {
@@ -86,7 +86,7 @@ export async function* readings<T>(
   options: FollowOptions = {},
 ): AsyncGenerator<T, void, undefined> {
   let last: { readonly value: T } | undefined;
-  for await (const picture of pictures(source, options)) {
+  for await (const picture of clusterStates(source, options)) {
     const value = read(picture);
     if (last !== undefined && Object.is(last.value, value)) continue;
     last = { value };
@@ -103,7 +103,7 @@ export async function* endpointChanges(
   { name, signal }: EndpointFollowOptions = {},
 ): AsyncGenerator<EndpointChange, void, undefined> {
   const table = new EndpointTable([]);
-  for await (const picture of pictures(source, signal === undefined ? {} : { signal })) {
+  for await (const picture of clusterStates(source, signal === undefined ? {} : { signal })) {
     yield* table.replace(endpointsIn(picture, name));
   }
 }
@@ -120,7 +120,7 @@ export function observeEndpoints(
   const table = new EndpointTable([]);
   let hasEnded = false;
   let soon: Timer | undefined;
-  const look = (): void => {
+  const check = (): void => {
     soon = undefined;
     const picture = source.picture();
     if (picture === undefined) return;
@@ -129,11 +129,11 @@ export function observeEndpoints(
       listener(change);
     }
   };
-  const lookSoon = (): void => {
-    soon ??= timersOf(source).soon(look);
+  const scheduleCheck = (): void => {
+    soon ??= timersOf(source).soon(check);
   };
-  const unsubscribe = source.subscribe(lookSoon);
-  lookSoon();
+  const unsubscribe = source.subscribe(scheduleCheck);
+  scheduleCheck();
   return () => {
     hasEnded = true;
     soon?.cancel();
@@ -142,6 +142,6 @@ export function observeEndpoints(
 }
 
 function endpointsIn(picture: ClusterState, name: string | undefined): EndpointChange[] {
-  const all = endpointsNow(picture.members);
+  const all = currentEndpoints(picture.members);
   return name === undefined ? all : all.filter((one) => one.name === endpointTag(name));
 }

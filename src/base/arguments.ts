@@ -31,11 +31,11 @@ export function checkCall(checks: ArgumentChecks, ...values: readonly unknown[])
 // Checks for single values.
 
 /** Matches an unpaired surrogate. It is rejected because it is not a character, and UTF-8 encoding would replace it. */
-const HALF_PAIR = /[\ud800-\udfff]/u;
+const UNPAIRED_SURROGATE = /[\ud800-\udfff]/u;
 
 export const text: Check = (value, name) => {
-  if (typeof value !== 'string') throw wrong(name, 'text', value);
-  if (HALF_PAIR.test(value))
+  if (typeof value !== 'string') throw invalidArgument(name, 'text', value);
+  if (UNPAIRED_SURROGATE.test(value))
     throw new InvalidArgumentError(
       `${name} contains an unpaired surrogate, which is not valid Unicode: pass bytes instead`,
     );
@@ -44,7 +44,7 @@ export const text: Check = (value, name) => {
 /** Accepts a value to be sent or stored. Strings are encoded as UTF-8. */
 export const textOrBytes: Check = (value, name) => {
   if (value instanceof Uint8Array) return;
-  if (typeof value !== 'string') throw wrong(name, 'text or bytes (Uint8Array)', value);
+  if (typeof value !== 'string') throw invalidArgument(name, 'text or bytes (Uint8Array)', value);
   text(value, name);
 };
 
@@ -67,7 +67,7 @@ export const anything: Check = () => undefined;
 /** Creates a check from a predicate, for values that no other check covers. */
 export function kind(what: string, isGood: (value: unknown) => boolean): Check {
   return (value, name) => {
-    if (!isGood(value)) throw wrong(name, what, value);
+    if (!isGood(value)) throw invalidArgument(name, what, value);
   };
 }
 
@@ -91,14 +91,14 @@ export function optional(check: Check): Check {
  */
 export function either(what: string, ...choices: readonly (readonly [(value: unknown) => boolean, Check])[]): Check {
   return (value, name) => {
-    for (const [isMeant, check] of choices) if (isMeant(value)) return check(value, name);
-    throw wrong(name, what, value);
+    for (const [matchesType, check] of choices) if (matchesType(value)) return check(value, name);
+    throw invalidArgument(name, what, value);
   };
 }
 
 export function listOf(check: Check): Check {
   return (value, name) => {
-    if (!Array.isArray(value)) throw wrong(name, 'an array', value);
+    if (!Array.isArray(value)) throw invalidArgument(name, 'an array', value);
     // Use a loop, because forEach skips holes.
     for (let at = 0; at < value.length; at++) check(value[at], `${name}[${at}]`);
   };
@@ -106,7 +106,7 @@ export function listOf(check: Check): Check {
 
 export function mapOf(check: Check): Check {
   return (value, name) => {
-    if (!(value instanceof Map)) throw wrong(name, 'a Map', value);
+    if (!(value instanceof Map)) throw invalidArgument(name, 'a Map', value);
     for (const [key, one] of value) {
       text(key, `a key of ${name}`);
       check(one, `${name}.get(${JSON.stringify(key)})`);
@@ -116,7 +116,7 @@ export function mapOf(check: Check): Check {
 
 export function recordOf(check: Check): Check {
   return (value, name) => {
-    if (!isObject(value)) throw wrong(name, 'an object', value);
+    if (!isObject(value)) throw invalidArgument(name, 'an object', value);
     for (const [key, one] of Object.entries(value)) {
       text(key, `a name in ${name}`);
       check(one, `${name}.${key}`);
@@ -128,7 +128,7 @@ export function recordOf(check: Check): Check {
 export function fields(checks: ArgumentChecks): Check {
   const all = Object.entries(checks);
   return (value, name) => {
-    if (!isObject(value)) throw wrong(name, 'an object', value);
+    if (!isObject(value)) throw invalidArgument(name, 'an object', value);
     for (const [field, check] of all) check(value[field], `${name}.${field}`);
   };
 }
@@ -137,7 +137,7 @@ export function fields(checks: ArgumentChecks): Check {
 export function kinds(checks: Readonly<Record<string, Check>>): Check {
   const known = oneOf(...Object.keys(checks));
   return (value, name) => {
-    if (!isObject(value)) throw wrong(name, 'an object', value);
+    if (!isObject(value)) throw invalidArgument(name, 'an object', value);
     known(value['kind'], `${name}.kind`);
     (checks[value['kind'] as string] as Check)(value, name);
   };
@@ -151,13 +151,13 @@ export function isText(value: unknown): value is string {
   return typeof value === 'string';
 }
 
-function wrong(name: string, what: string, value: unknown): InvalidArgumentError {
-  return new InvalidArgumentError(`${name} must be ${what}, not ${shown(value)}`);
+function invalidArgument(name: string, what: string, value: unknown): InvalidArgumentError {
+  return new InvalidArgumentError(`${name} must be ${what}, not ${describeValue(value)}`);
 }
 
 const SHOWN_MAX = 40;
 
-export function shown(value: unknown): string {
+export function describeValue(value: unknown): string {
   switch (typeof value) {
     case 'string':
       return JSON.stringify(value.length > SHOWN_MAX ? `${value.slice(0, SHOWN_MAX)}…` : value);

@@ -4,7 +4,7 @@ import { DecodeError } from './errors.ts';
 
 const TWO_32 = 0x1_0000_0000;
 /** The maximum number of arguments in one call. A few thousand are safe with any stack size. */
-const CHARACTERS_AT_ONCE = 1_024;
+const CHARACTERS_PER_CALL = 1_024;
 const textEncoder: InstanceType<typeof TextEncoder> = new TextEncoder();
 const textDecoder: InstanceType<typeof TextDecoder> = new TextDecoder('utf-8', { fatal: true });
 
@@ -114,10 +114,10 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
 
 /** Returns a string with one character per byte. It can serve as a map key, and `<` orders it like the bytes. */
 export function binaryText(bytes: Uint8Array): string {
-  if (bytes.length <= CHARACTERS_AT_ONCE) return String.fromCharCode(...bytes);
+  if (bytes.length <= CHARACTERS_PER_CALL) return String.fromCharCode(...bytes);
   let text = '';
-  for (let at = 0; at < bytes.length; at += CHARACTERS_AT_ONCE)
-    text += String.fromCharCode(...bytes.subarray(at, at + CHARACTERS_AT_ONCE));
+  for (let at = 0; at < bytes.length; at += CHARACTERS_PER_CALL)
+    text += String.fromCharCode(...bytes.subarray(at, at + CHARACTERS_PER_CALL));
   return text;
 }
 
@@ -129,9 +129,9 @@ export class ByteWriter {
   #bytes: Uint8Array;
   #size = 0;
 
-  /** `room` is the expected number of bytes, or a buffer to write into. */
-  constructor(room: number | Uint8Array = 256) {
-    this.#bytes = typeof room === 'number' ? new Uint8Array(room) : room;
+  /** `capacity` is the expected number of bytes, or a buffer to write into. */
+  constructor(capacity: number | Uint8Array = 256) {
+    this.#bytes = typeof capacity === 'number' ? new Uint8Array(capacity) : capacity;
   }
 
   get size(): number {

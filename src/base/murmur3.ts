@@ -12,7 +12,7 @@ export function murmur32OfBytes(bytes: Uint8Array): number {
   let hash = 0;
   let at = 0;
   for (const whole = bytes.length - 3; at < whole; at += 4) {
-    hash = mixed(
+    hash = mixWord(
       hash,
       (bytes[at] as number) |
         ((bytes[at + 1] as number) << 8) |
@@ -22,7 +22,7 @@ export function murmur32OfBytes(bytes: Uint8Array): number {
   }
   let rest = 0;
   for (let shift = 0; at < bytes.length; at++, shift += 8) rest |= (bytes[at] as number) << shift;
-  return finished(hash ^ scrambled(rest), bytes.length);
+  return finalize(hash ^ scramble(rest), bytes.length);
 }
 
 /** Returns the hash of the text's UTF-8 encoding. */
@@ -37,7 +37,7 @@ export function murmur32OfText(text: string): number {
     const c = text.charCodeAt(at + 2);
     const d = text.charCodeAt(at + 3);
     seen |= a | b | c | d;
-    hash = mixed(hash, a | (b << 8) | (c << 16) | (d << 24));
+    hash = mixWord(hash, a | (b << 8) | (c << 16) | (d << 24));
   }
   let rest = 0;
   for (let shift = 0; at < text.length; at++, shift += 8) {
@@ -46,25 +46,25 @@ export function murmur32OfText(text: string): number {
     rest |= unit << shift;
   }
   if (seen > 0x7f) return murmur32OfBytes(encoder.encode(text));
-  return finished(hash ^ scrambled(rest), text.length);
+  return finalize(hash ^ scramble(rest), text.length);
 }
 
 /** Returns the hash of eight bytes, given as two little-endian 32-bit words. */
 export function murmur32OfWords(low: number, high: number): number {
-  return finished(mixed(mixed(0, low), high), 8);
+  return finalize(mixWord(mixWord(0, low), high), 8);
 }
 
-function mixed(hash: number, word: number): number {
-  const sum = hash ^ scrambled(word);
+function mixWord(hash: number, word: number): number {
+  const sum = hash ^ scramble(word);
   return (Math.imul((sum << 13) | (sum >>> 19), 5) + 0xe6546b64) | 0;
 }
 
-function scrambled(word: number): number {
+function scramble(word: number): number {
   const product = Math.imul(word, C1);
   return Math.imul((product << 15) | (product >>> 17), C2);
 }
 
-function finished(hash: number, size: number): number {
+function finalize(hash: number, size: number): number {
   let word = hash ^ size;
   word = Math.imul(word ^ (word >>> 16), 0x85ebca6b);
   word = Math.imul(word ^ (word >>> 13), 0xc2b2ae35);

@@ -4,7 +4,7 @@
  */
 
 /** A decoding failure. The message completes a sentence that starts with the file name. */
-export interface NoText {
+export interface TextProblem {
   readonly problem: string;
 }
 
@@ -15,8 +15,8 @@ const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 
 /** Decodes the bytes and normalizes line endings to `\n`. */
-export function readUserText(bytes: Uint8Array): string | NoText {
-  const encoding = encodingOf(bytes);
+export function readUserText(bytes: Uint8Array): string | TextProblem {
+  const encoding = detectEncoding(bytes);
   try {
     // The decoder removes the byte order mark.
     const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
@@ -25,7 +25,7 @@ export function readUserText(bytes: Uint8Array): string | NoText {
   } catch {
     // The bytes are not valid in that encoding.
     if (encoding !== 'utf-8') return { problem: `starts like ${encoding.toUpperCase()}, but is truncated or damaged` };
-    const line = lineOfFirstFault(bytes);
+    const line = findFirstInvalidLine(bytes);
     return {
       problem: `line ${line} is not UTF-8, but probably Windows-1252 or another legacy encoding: save the file as UTF-8`,
     };
@@ -36,7 +36,7 @@ export function readUserText(bytes: Uint8Array): string | NoText {
  * Detects the encoding from the byte order mark. Without one, UTF-16 is recognized by the zero byte in every Latin
  * letter.
  */
-function encodingOf(bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
+function detectEncoding(bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   const startsWith = (mark: readonly number[]): boolean => mark.every((byte, at) => bytes[at] === byte);
   if (startsWith(UTF_8_MARK)) return 'utf-8';
   if (startsWith(UTF_16LE_MARK) || (bytes[0] !== 0 && bytes[1] === 0)) return 'utf-16le';
@@ -48,7 +48,7 @@ function encodingOf(bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
  * Returns the 1-based number of the first invalid line. Lines can be checked individually, because no multibyte
  * character contains a line-ending byte.
  */
-function lineOfFirstFault(bytes: Uint8Array): number {
+function findFirstInvalidLine(bytes: Uint8Array): number {
   let line = 1;
   let start = 0;
   for (let at = 0; at <= bytes.length; at++) {

@@ -6,12 +6,12 @@ import { type ServiceError, status as grpcStatus } from '@grpc/grpc-js';
 import { X509Certificate } from 'node:crypto';
 import type { IssueCertificateResponse__Output } from '../gen/funk/v1/IssueCertificateResponse.ts';
 import { deadlineIn } from '../io/deadlines.ts';
-import { type Authority, EARLY_START_MS, newKeyPair } from '../io/tls/authority.ts';
+import { type Authority, BACKDATE_MS, newKeyPair } from '../io/tls/authority.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
-import { authorityIn, certificatesIn } from '../io/tls/identity-folder.ts';
+import { parseAuthority, certificatesIn } from '../io/tls/identity-folder.ts';
 import { SecureConnect } from '../io/tls/secure-connect.ts';
 import type { ClientMaterial } from '../io/tls/secure-options.ts';
-import { NodeNotReachedError, shownAuthority } from '../io/tls/shown-authority.ts';
+import { NodeNotReachedError, fetchPresentedAuthority } from '../io/tls/shown-authority.ts';
 import type { PlainConnections, TlsMaterial } from '../io/tls/tls-identity.ts';
 import { parseToken } from '../io/tls/token-text.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';
@@ -81,29 +81,35 @@ export async function certificateByToken(
   const parts = parseToken(token);
   if (typeof parts === 'string')
     throw new CallRefusedError({ message: `the token ${parts}`, status: 'UNAUTHENTICATED', reason: 'FUNK_BAD_TOKEN' });
-  const { certificate, domain } = await shownAuthority(at, {
+  const { certificate, domain } = await fetchPresentedAuthority(at, {
     fingerprint: parts.fingerprint,
     now,
     ...(signal && { signal }),
     ...(subject.domain !== undefined && { domain: subject.domain }),
   });
-  return await ask(at, { token, subject, material: { authorities: [certificate], domain }, now, signal });
+  return await callIssueCertificate(at, {
+    token,
+    subject,
+    material: { authorities: [certificate], domain },
+    now,
+    signal,
+  });
 }
 
 /**
  * Requests a new certificate with a new key for the owner of `material`. `at` is a voter's management port. Rejects
  * with the same errors as {@link certificateByToken}.
  */
-export async function renewedCertificate(
+export async function requestRenewedCertificate(
   at: Endpoint,
   material: TlsMaterial,
   subject: CertificateSubject,
   { now, signal }: { readonly now: number; readonly signal?: AbortSignal },
 ): Promise<IssuedCertificate> {
-  return await ask(at, { token: '', subject, material, now, signal });
+  return await callIssueCertificate(at, { token: '', subject, material, now, signal });
 }
 
-interface Question {
+interface IssueRequest {
   readonly token: string;
   readonly subject: CertificateSubject;
   readonly material: ClientMaterial;
@@ -111,7 +117,10 @@ interface Question {
   readonly signal: AbortSignal | undefined;
 }
 
-async function ask(at: Endpoint, { token, subject, material, now, signal }: Question): Promise<IssuedCertificate> {
+async function callIssueCertificate(
+  at: Endpoint,
+  { token, subject, material, now, signal }: IssueRequest,
+): Promise<IssuedCertificate> {
   const { privateKey, publicKey } = newKeyPair();
   const client = grpcClient(new SecureConnect({ plain: 'refused', material }), grpcTarget(at), CHANNEL_OPTIONS);
   try {
@@ -127,12 +136,12 @@ async function ask(at: Endpoint, { token, subject, material, now, signal }: Ques
     const above = certificatesIn(certificate).slice(1).join('');
     return {
       material: { certificate, key: privateKey, authorities, domain: material.domain },
-      authority: authorityIn(above + authorityKey),
-      nextAuthority: authorityIn(nextAuthority),
+      authority: parseAuthority(above + authorityKey),
+      nextAuthority: parseAuthority(nextAuthority),
       gossipKeys: answer.gossipKeys.map((key) => new Uint8Array(key)),
       clusterName: answer.clusterName,
-      plainConnections: plainConnectionsOf(answer),
-      clockAheadMs: startsAt + EARLY_START_MS - now,
+      plainConnections: parsePlainConnections(answer),
+      clockAheadMs: startsAt + BACKDATE_MS - now,
     };
   } finally {
     client.close();
@@ -140,12 +149,12 @@ async function ask(at: Endpoint, { token, subject, material, now, signal }: Ques
 }
 
 /** Defaults to `refused`, because secured clusters that run earlier versions do not send this field. */
-export function plainConnectionsOf({
-  plainConnections: told,
+export function parsePlainConnections({
+  plainConnections: reported,
 }: {
   readonly plainConnections: string;
 }): PlainConnections {
-  return told === 'sent' || told === 'accepted' ? told : 'refused';
+  return reported === 'sent' || reported === 'accepted' ? reported : 'refused';
 }
 
 function errorFrom(error: ServiceError, where: string): Error {

@@ -12,7 +12,7 @@ export class ClientConnection {
   readonly #at: Endpoint;
   readonly #credentials: CurrentCredentials;
   readonly #options: ChannelOptions;
-  #made: { readonly client: Client; readonly version: unknown } | undefined;
+  #cachedClient: { readonly client: Client; readonly version: unknown } | undefined;
   #isClosed = false;
 
   constructor(
@@ -48,10 +48,10 @@ export class ClientConnection {
   get client(): Client {
     const { connect } = this.#credentials;
     const { version } = connect;
-    const held = this.#made;
+    const held = this.#cachedClient;
     if (held !== undefined && (held.version === version || this.#isClosed)) return held.client;
     const client = grpcClient(connect, grpcTarget(this.#at), this.#options);
-    this.#made = { client, version };
+    this.#cachedClient = { client, version };
     // The old client closes after its pending calls finish.
     held?.client.close();
     return client;
@@ -60,7 +60,7 @@ export class ClientConnection {
   /**
    * Returns the result of the call. If it failed because of the credentials, throws an error that explains the cause.
    */
-  async explained<Response>(call: Promise<Response>): Promise<Response> {
+  async withCredentialDiagnosis<Response>(call: Promise<Response>): Promise<Response> {
     try {
       const answer = await call;
       this.#credentials.onUse(this.#at);
@@ -73,6 +73,6 @@ export class ClientConnection {
 
   close(): void {
     this.#isClosed = true;
-    this.#made?.client.close();
+    this.#cachedClient?.client.close();
   }
 }

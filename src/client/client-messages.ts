@@ -122,13 +122,13 @@ export type WatchChange =
   | { readonly kind: 'synced' };
 
 /** Returns undefined for an unknown kind of change, which a newer version may send. */
-export function changeOf(message: WatchResponse__Output): WatchChange | undefined {
+export function toWatchChange(message: WatchResponse__Output): WatchChange | undefined {
   const { status, members, member, memberRemoved, shardMap, shardMapDelta, shardSettings, notice } = message;
-  if (status) return { kind: 'status', status: statusOf(status) };
-  if (members) return { kind: 'members', members: members.members.map(memberOf) };
-  if (member) return { kind: 'member', member: memberOf(member) };
+  if (status) return { kind: 'status', status: toNodeStatus(status) };
+  if (members) return { kind: 'members', members: members.members.map(toClusterMember) };
+  if (member) return { kind: 'member', member: toClusterMember(member) };
   if (message.change === 'memberRemoved') return { kind: 'memberRemoved', name: memberRemoved ?? '' };
-  if (shardMap) return { kind: 'shardMap', shardMap: unpacked(shardMap) };
+  if (shardMap) return { kind: 'shardMap', shardMap: unpackShardMap(shardMap) };
   if (shardMapDelta) return { kind: 'shardMapDelta', delta: shardMapDelta };
   if (shardSettings) return { kind: 'shardSettings', settings: shardSettings };
   if (notice) return { kind: 'notice', notice };
@@ -136,7 +136,7 @@ export function changeOf(message: WatchResponse__Output): WatchChange | undefine
 }
 
 /** Expands the compact form of a shard map. Throws {@link DecodeError} if it is malformed. */
-export function unpacked(map: ShardMap__Output): ShardMap__Output {
+export function unpackShardMap(map: ShardMap__Output): ShardMap__Output {
   if (map.packed.length === 0) return map;
   const read = decodeMap(map.packed);
   if (read instanceof DecodeError) throw read;
@@ -151,11 +151,11 @@ export function unpacked(map: ShardMap__Output): ShardMap__Output {
   };
 }
 
-export function statusOf(status: Status__Output): NodeStatus {
+export function toNodeStatus(status: Status__Output): NodeStatus {
   return { ...status, endpoints: byName(status.endpoints) };
 }
 
-export function memberOf(member: Member__Output): ClusterMember {
+export function toClusterMember(member: Member__Output): ClusterMember {
   return { ...member, tags: byName(member.tags) };
 }
 
@@ -164,15 +164,15 @@ function byName(tags: readonly Tag__Output[]): Readonly<Record<string, string>> 
 }
 
 /** Converts a payload to a Buffer. Strings are encoded as UTF-8. */
-export function payloadOf(payload: Uint8Array | string): Buffer {
+export function toPayload(payload: Uint8Array | string): Buffer {
   return typeof payload === 'string' ? Buffer.from(payload) : Buffer.from(payload);
 }
 
-export function questionMessage(question: ClusterQuery): QueryRequest {
+export function toQueryRequest(question: ClusterQuery): QueryRequest {
   const { name, payload, nodes = [], tags = {}, wantsAck = true, relayFactor = 0, timeoutMs = 0 } = question;
   return {
     name,
-    payload: payloadOf(payload ?? ''),
+    payload: toPayload(payload ?? ''),
     nodes: [...nodes],
     tags: Object.entries(tags).map(([tag, value]) => ({ name: tag, value })),
     wantsAck,
@@ -181,12 +181,12 @@ export function questionMessage(question: ClusterQuery): QueryRequest {
   };
 }
 
-export function memberQuestion({ name = '', status = '', tags = {} }: MemberFilter): ListMembersRequest {
+export function toListMembersRequest({ name = '', status = '', tags = {} }: MemberFilter): ListMembersRequest {
   return { name, status, tags: Object.entries(tags).map(([tag, value]) => ({ name: tag, value })) };
 }
 
 /** Returns undefined for an unknown message, which a newer version may send. */
-export function queryMessageOf({ ack, response, end }: QueryResponse__Output): QueryMessage | undefined {
+export function toQueryMessage({ ack, response, end }: QueryResponse__Output): QueryMessage | undefined {
   if (ack !== null && ack !== undefined) return { kind: 'ack', from: ack.from };
   if (response !== null && response !== undefined)
     return { kind: 'response', from: response.from, payload: response.payload };

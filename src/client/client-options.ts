@@ -107,7 +107,7 @@ export interface WatchOptions {
  * Builds the gRPC metadata that carries a token, or a user name and password, in the form that the cluster's servers
  * expect.
  */
-export function shownMetadata({ token, login }: Partial<ClusterCredentials> = {}): Metadata {
+export function authorizationMetadata({ token, login }: Partial<ClusterCredentials> = {}): Metadata {
   const metadata = new Metadata();
   if (token !== undefined) metadata.set('authorization', `Bearer ${token}`);
   else if (login !== undefined) {

@@ -62,7 +62,7 @@ export interface PlanShardsOptions {
 /** @deprecated Use {@link PlanShardsOptions}. */
 export interface ShardQuestion extends PlanShardsOptions {}
 
-export function shardQuestion({ without = [], joined = [], change = {} }: PlanShardsOptions): PlanShardsRequest {
+export function toPlanShardsRequest({ without = [], joined = [], change = {} }: PlanShardsOptions): PlanShardsRequest {
   return { without: [...without], joined: [...joined], change: changeMessage(change) };
 }
 

@@ -16,31 +16,31 @@ import { checkCall } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { address as addressCheck } from '../api/shared-checks.ts';
 import { EMPTY_BYTES } from '../base/bytes.ts';
-import { type Endpoint, noEndpoint, parseEndpoint } from '../model/endpoint.ts';
+import { type Endpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
 import { CONNECT_OPTIONS, MANAGEMENT_ARGUMENTS } from './client-arguments.ts';
 import {
-  changeOf,
+  toWatchChange,
   type KeysAnswer,
   type MemberList,
-  memberOf,
+  toClusterMember,
   type MemberFilter,
-  memberQuestion,
-  payloadOf,
+  toListMembersRequest,
+  toPayload,
   type NodeStatus,
   type QueryMessage,
   type ClusterQuery,
-  queryMessageOf,
-  questionMessage,
+  toQueryMessage,
+  toQueryRequest,
   type RoundTripEstimate,
   type ShardAnswer,
-  statusOf,
+  toNodeStatus,
   type WatchChange,
 } from './client-messages.ts';
 import {
   changeMessage,
   type ShardPlan,
   type PlanShardsOptions,
-  shardQuestion,
+  toPlanShardsRequest,
   type ShardSettingsAnswer,
   type ShardSettingsChange,
 } from './client-shards.ts';
@@ -50,7 +50,7 @@ import {
   type CreatedToken,
   type ManagementCallOptions,
   type RoleChange,
-  shownMetadata,
+  authorizationMetadata,
   type CreateTokenOptions,
   type UserChange,
   type WatchOptions,
@@ -77,7 +77,7 @@ export async function connectManagement(
 ): Promise<ManagementClient> {
   checkCall({ endpoint: addressCheck, options: CONNECT_OPTIONS }, endpoint, options);
   const parsed = typeof endpoint === 'string' ? parseEndpoint(endpoint, MANAGEMENT_PORT) : endpoint;
-  if (parsed === undefined || parsed.port === 0) throw new InvalidEndpointError(noEndpoint(endpoint));
+  if (parsed === undefined || parsed.port === 0) throw new InvalidEndpointError(invalidEndpointMessage(endpoint));
   return new ManagementClient(await openConnection(parsed, options));
 }
 
@@ -114,7 +114,7 @@ export class ManagementClient implements Disposable {
   ): Promise<{ readonly status: NodeStatus; readonly yourAddress: string }> {
     const { status, yourAddress } = await this.#call(this.#node.GetStatus, {}, options);
     if (status === null) throw new CallRefusedError({ message: 'an empty response', status: 'INTERNAL', reason: '' });
-    return { status: statusOf(status), yourAddress };
+    return { status: toNodeStatus(status), yourAddress };
   }
 
   /**
@@ -123,8 +123,12 @@ export class ManagementClient implements Disposable {
    * is invalid.
    */
   async members(filter: MemberFilter = {}, options?: ManagementCallOptions): Promise<MemberList> {
-    const { nodeId, leaderId, members } = await this.#call(this.#node.ListMembers, memberQuestion(filter), options);
-    return { nodeId, leaderId, members: members.map(memberOf) };
+    const { nodeId, leaderId, members } = await this.#call(
+      this.#node.ListMembers,
+      toListMembersRequest(filter),
+      options,
+    );
+    return { nodeId, leaderId, members: members.map(toClusterMember) };
   }
 
   /**
@@ -176,7 +180,7 @@ export class ManagementClient implements Disposable {
    * rejected with a reason if no such plan exists.
    */
   planShards(question: PlanShardsOptions = {}, options?: ManagementCallOptions): Promise<ShardPlan> {
-    return this.#call(this.#node.PlanShards, shardQuestion(question), options);
+    return this.#call(this.#node.PlanShards, toPlanShardsRequest(question), options);
   }
 
   /**
@@ -323,7 +327,7 @@ export class ManagementClient implements Disposable {
       clusterId: since?.clusterId ?? '',
     };
     for await (const message of this.#stream(this.#node.Watch, request, options)) {
-      const change = changeOf(message);
+      const change = toWatchChange(message);
       if (change !== undefined) yield change;
     }
   }
@@ -342,7 +346,7 @@ export class ManagementClient implements Disposable {
     } = {},
     options?: ManagementCallOptions,
   ): Promise<void> {
-    await this.#call(this.#node.SendEvent, { name, payload: payloadOf(payload), coalesce }, options);
+    await this.#call(this.#node.SendEvent, { name, payload: toPayload(payload), coalesce }, options);
   }
 
   /** Marks a failed member as left. With `prune`, it is also removed from the member lists. */
@@ -371,8 +375,8 @@ export class ManagementClient implements Disposable {
       readonly signal?: AbortSignal;
     } = {},
   ): AsyncGenerator<QueryMessage, void, undefined> {
-    for await (const message of this.#stream(this.#node.Query, questionMessage(question), options)) {
-      const answer = queryMessageOf(message);
+    for await (const message of this.#stream(this.#node.Query, toQueryRequest(question), options)) {
+      const answer = toQueryMessage(message);
       if (answer !== undefined) yield answer;
     }
   }
@@ -514,7 +518,7 @@ export class ManagementClient implements Disposable {
   }
 
   get #metadata(): Metadata {
-    return shownMetadata(this.#connection.credentials);
+    return authorizationMetadata(this.#connection.credentials);
   }
 
   #stream<Request, Response>(
@@ -530,12 +534,12 @@ export class ManagementClient implements Disposable {
     request: Request,
     { timeoutMs = this.#connection.timeoutMs, signal }: ManagementCallOptions = {},
   ): Promise<Response> {
-    const terms = {
+    const callOptions = {
       deadline: deadlineIn(timeoutMs),
       signal,
       metadata: this.#metadata,
       errorOf: (error: ServiceError) => toClientError(error, this.address),
     };
-    return this.#connection.explained(callUnary(this.#connection.client, method, request, terms));
+    return this.#connection.withCredentialDiagnosis(callUnary(this.#connection.client, method, request, callOptions));
   }
 }

@@ -10,7 +10,7 @@ import {
   type EndingSource,
   type FollowOptions,
   observeEndpoints,
-  pictures,
+  clusterStates,
   readings,
 } from '../api/watch-iterator.ts';
 import { MANAGEMENT_PORT } from './client.ts';
@@ -102,14 +102,14 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     });
   }
 
-  readonly #parts: ReaderParts;
+  readonly #deps: ReaderParts;
   readonly #listeners: Listeners = new Listeners();
   readonly #unsubscribe: () => void;
   #closing: Promise<void> | undefined;
 
   /** To create a reader, use {@link openClusterReader} or `FunkNode.openReader`. */
   constructor(parts: ReaderParts) {
-    this.#parts = parts;
+    this.#deps = parts;
     this.#unsubscribe = parts.source.subscribe(() => this.#notify());
   }
 
@@ -118,7 +118,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
    * returned until something changes.
    */
   clusterState(): ClusterState | undefined {
-    return this.#parts.source.picture();
+    return this.#deps.source.picture();
   }
 
   /** @deprecated Use {@link clusterState}. */
@@ -136,7 +136,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
 
   /** See {@link ClusterSource.timers}. */
   get timers(): Timers | undefined {
-    return this.#parts.source.timers;
+    return this.#deps.source.timers;
   }
 
   get hasEnded(): boolean {
@@ -148,7 +148,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
    * node, and for a node's own reader.
    */
   get watched(): string | undefined {
-    return this.#parts.watched();
+    return this.#deps.watched();
   }
 
   /** The cluster's name, or undefined until the first node has responded. */
@@ -194,7 +194,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
    * into one. A stream ends when the reader is closed, and throws the abort reason if its signal is aborted.
    */
   clusterStates(options?: FollowOptions): AsyncGenerator<ClusterState, void, undefined> {
-    return pictures(this, options);
+    return clusterStates(this, options);
   }
 
   /** @deprecated Use {@link clusterStates}. */
@@ -275,7 +275,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     const stop = new AbortController();
     const onAbort = (): void => stop.abort(given?.reason);
     const look = (): void => {
-      const refusal = this.#parts.refusal?.();
+      const refusal = this.#deps.refusal?.();
       if (refusal !== undefined) stop.abort(refusal);
     };
     given?.addEventListener('abort', onAbort, { once: true });
@@ -302,7 +302,7 @@ export class ClusterReader implements EndingSource, AsyncDisposable {
     // `hasEnded` is true at this point, so waking the streams ends them.
     this.#notify();
     this.#listeners.clear();
-    await this.#parts.close();
+    await this.#deps.close();
   }
 }
 

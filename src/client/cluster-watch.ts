@@ -54,12 +54,12 @@ export class ClusterWatch implements ClusterSource {
    * The management addresses of members that were alive when last seen. Members that keep a shard map are preferred.
    */
   #known: readonly string[] = [];
-  #picture: ClusterState | undefined;
+  #state: ClusterState | undefined;
   #running: Promise<void> | undefined;
   #isClosed = false;
   /** Aborts the current watch. AbortSignal.any is avoided because it leaks on Node.js 20. */
-  #ending: AbortController | undefined;
-  #endPause: () => void = () => undefined;
+  #watchAborter: AbortController | undefined;
+  #cancelBackOff: () => void = () => undefined;
   #watched: string | undefined;
   #lastError: Error | undefined;
   #watches = 0;
@@ -76,14 +76,14 @@ export class ClusterWatch implements ClusterSource {
   /** Stops the watch and closes its connection. The last known state remains readable. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#ending?.abort();
-    this.#endPause();
+    this.#watchAborter?.abort();
+    this.#cancelBackOff();
     this.#listeners.clear();
     await this.#running;
   }
 
   picture(): ClusterState | undefined {
-    return this.#picture;
+    return this.#state;
   }
 
   subscribe(listener: () => void): () => void {
@@ -121,7 +121,7 @@ export class ClusterWatch implements ClusterSource {
       this.#forgetLeader();
       if (this.refusal !== undefined) this.#listeners.call();
       const delayMs = backoffMs(retries++, ROUND_BACKOFF_MS_MIN, ROUND_BACKOFF_MS_MAX);
-      await this.#pause(delayMs * (0.5 + this.#options.random.next()));
+      await this.#backOff(delayMs * (0.5 + this.#options.random.next()));
     }
   }
 
@@ -130,9 +130,9 @@ export class ClusterWatch implements ClusterSource {
    * known nodes are shuffled, so that the watchers of a lost node spread out.
    */
   #candidates(last: string | undefined): string[] {
-    const heard = [...this.#known];
-    shuffle(this.#options.random, heard);
-    const all = [...new Set([...heard, ...this.#options.contacts()])];
+    const shuffled = [...this.#known];
+    shuffle(this.#options.random, shuffled);
+    const all = [...new Set([...shuffled, ...this.#options.contacts()])];
     return all.length < 2 || last === undefined ? all : [...all.filter((one) => one !== last), last];
   }
 
@@ -141,12 +141,12 @@ export class ClusterWatch implements ClusterSource {
    * tried after any error.
    */
   async #follow(address: string): Promise<boolean> {
-    const ending = new AbortController();
-    const { signal } = ending;
-    this.#ending = ending;
+    const aborter = new AbortController();
+    const { signal } = aborter;
+    this.#watchAborter = aborter;
     let client: ManagementClient | undefined;
     const cluster = new WatchedCluster();
-    const timers = new WatchTimers((error) => ending.abort(error));
+    const timers = new WatchTimers((error) => aborter.abort(error));
     try {
       const credentials = this.#options.credentials?.();
       client = await connectManagement(address, {
@@ -161,7 +161,7 @@ export class ClusterWatch implements ClusterSource {
         this.#checkCluster(cluster);
         if (!cluster.isSynced) continue;
         if (change.kind === 'synced') this.#onSynced(address, timers);
-        this.#show(cluster);
+        this.#publish(cluster);
         timers.onStatus({ isUseless: isUseless(cluster), hasOthers: this.#known.some((one) => one !== address) });
       }
     } catch (error) {
@@ -180,8 +180,8 @@ export class ClusterWatch implements ClusterSource {
     this.#watches += 1;
   }
 
-  #show(cluster: WatchedCluster): void {
-    this.#picture = cluster.picture(this.#picture);
+  #publish(cluster: WatchedCluster): void {
+    this.#state = cluster.picture(this.#state);
     const alive = cluster.members.filter((member) => member.serfState === 'alive' && member.managementAddress !== '');
     const keepsMap = alive.filter((member) => member.kind === 'voter' || member.kind === 'non-voter');
     // Seeds and service nodes know the members, but do not keep a shard map.
@@ -192,21 +192,21 @@ export class ClusterWatch implements ClusterSource {
 
   /** Marks the leader as unknown after a round in which no node responded. The members and the shard map are kept. */
   #forgetLeader(): void {
-    if (this.#picture?.leader === undefined) return;
-    this.#picture = { ...this.#picture, leader: undefined };
+    if (this.#state?.leader === undefined) return;
+    this.#state = { ...this.#state, leader: undefined };
     this.#listeners.call();
   }
 
   #checkCluster({ status }: WatchedCluster): void {
-    const wanted = this.#options.clusterName ?? this.#picture?.clusterName;
+    const wanted = this.#options.clusterName ?? this.#state?.clusterName;
     if (status === undefined || wanted === undefined || status.clusterName === wanted) return;
     throw new WrongClusterError(`${status.nodeId} belongs to cluster "${status.clusterName}", not "${wanted}"`);
   }
 
-  #pause(ms: number): Promise<void> {
+  #backOff(ms: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, ms);
-      this.#endPause = () => {
+      this.#cancelBackOff = () => {
         clearTimeout(timer);
         resolve();
       };

@@ -2,13 +2,13 @@
 import { X509Certificate } from 'node:crypto';
 import { SystemClock } from '../io/system-clock.ts';
 import { signerOf } from '../io/tls/authority-exchange.ts';
-import { clockProblem, shownNode } from '../io/tls/shown-authority.ts';
+import { clockProblem, fetchPresentedNode } from '../io/tls/shown-authority.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { CallRefusedError } from './client-errors.ts';
 import type { ClusterCredentials } from './client-options.ts';
 import { shellWord } from '../model/text/printed-text.ts';
 
-const LOOK_MS = 2_000;
+const PROBE_TIMEOUT_MS = 2_000;
 
 /**
  * Diagnoses a connection that failed or was rejected. Returns undefined if the credentials do not appear to be the
@@ -22,21 +22,21 @@ export async function credentialProblem(
   if (authorities.length > 0 && domain === undefined) return undefined;
   const where = 'path' in (credentials ?? {}) ? ` in ${String((credentials as { path?: unknown }).path)}` : '';
   const again = `log in again with "funkctl --endpoint ${shellWord(formatEndpoint(at))} login" and a new token`;
-  const shown = await shownNode(at, AbortSignal.timeout(LOOK_MS)).catch(() => undefined);
-  if (domain === undefined && shown !== undefined)
+  const presented = await fetchPresentedNode(at, AbortSignal.timeout(PROBE_TIMEOUT_MS)).catch(() => undefined);
+  if (domain === undefined && presented !== undefined)
     return refused(
       `${formatEndpoint(at)} belongs to a secured cluster, but the client has no credentials: ` +
         'pass readCredential(FILE), where FILE is the file written by "funkctl login"',
     );
-  if (shown === undefined || shown.domain !== domain) return undefined;
-  const isKnown = shown.chain.some((one) => authorities.includes(one) || signerOf(one, authorities) !== undefined);
+  if (presented === undefined || presented.domain !== domain) return undefined;
+  const isKnown = presented.chain.some((one) => authorities.includes(one) || signerOf(one, authorities) !== undefined);
   if (!isKnown)
     return refused(
       'the cluster has rotated its certificate authority, and the ' +
         `credential${where} was issued by the previous CA: ${again}`,
     );
   const now = new SystemClock().wall();
-  const late = clockProblem(new X509Certificate(shown.chain[0] ?? ''), formatEndpoint(at), now);
+  const late = clockProblem(new X509Certificate(presented.chain[0] ?? ''), formatEndpoint(at), now);
   if (late !== undefined) return refused(late);
   if (certificate === undefined) return undefined;
   const { validFrom, validTo } = new X509Certificate(certificate);

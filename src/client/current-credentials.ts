@@ -9,7 +9,7 @@ import type { Endpoint } from '../model/endpoint.ts';
 import type { ClusterCredentials } from './client-options.ts';
 
 /** The minimum intervals between checks of the file and between renewal attempts. */
-const LOOK_EVERY_MS = 100;
+const FILE_CHECK_INTERVAL_MS = 100;
 const RENEW_EVERY_MS = 600_000;
 const RENEWAL_MS = 10_000;
 
@@ -17,7 +17,7 @@ export class CurrentCredentials {
   readonly connect: SecureConnect;
   #current: ClusterCredentials | undefined;
   #seen = '';
-  #lookAt = 0;
+  #nextCheckAt = 0;
   #renewAt = 0;
 
   constructor(given: ClusterCredentials | undefined) {
@@ -36,12 +36,12 @@ export class CurrentCredentials {
   /** The current credentials. After a change, this returns a new object. */
   get value(): ClusterCredentials | undefined {
     const held = this.#current;
-    if (held === undefined || !isStored(held) || performance.now() < this.#lookAt) return held;
-    this.#lookAt = performance.now() + LOOK_EVERY_MS;
-    const stamp = stampOf(held.path);
+    if (held === undefined || !isStored(held) || performance.now() < this.#nextCheckAt) return held;
+    this.#nextCheckAt = performance.now() + FILE_CHECK_INTERVAL_MS;
+    const stamp = fileFingerprint(held.path);
     if (stamp !== undefined && stamp !== this.#seen) {
       this.#seen = stamp;
-      this.#current = { ...held, ...renewedIn(held) };
+      this.#current = { ...held, ...readRenewed(held) };
     }
     return this.#current;
   }
@@ -59,7 +59,7 @@ export class CurrentCredentials {
   }
 
   async #renew(at: Endpoint, held: StoredCredential): Promise<void> {
-    const { endOf, isExchanging, renewLogin } = await import('./login.ts');
+    const { credentialExpiry: endOf, isCaBeingRotated: isExchanging, renewLogin } = await import('./login.ts');
     const signal = AbortSignal.timeout(RENEWAL_MS);
     if (!endOf(held).isHalfOver && !(await isExchanging(at, held, signal))) return;
     const renewed = { ...held, ...(await renewLogin(at, held, { signal })) };
@@ -74,13 +74,13 @@ function isStored(credentials: ClusterCredentials): credentials is ClusterCreden
 }
 
 /** Returns a fingerprint of the file, or undefined if it does not exist, as after `funkctl logout`. */
-function stampOf(path: string): string | undefined {
+function fileFingerprint(path: string): string | undefined {
   const found = statSync(path, { throwIfNoEntry: false });
   return found && `${found.ino} ${found.mtimeMs} ${found.size}`;
 }
 
 /** Reads the stored credential. Returns an empty object if the file is corrupt or now holds a different identity. */
-function renewedIn({ path, user, domain }: StoredCredential): Partial<Credential> {
+function readRenewed({ path, user, domain }: StoredCredential): Partial<Credential> {
   try {
     const found = readCredential(path);
     return found.user === user && found.domain === domain ? found : {};

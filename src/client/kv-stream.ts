@@ -9,21 +9,21 @@ import type { KvAsk as AskMessage } from '../gen/funk/v1/KvAsk.ts';
 import type { KvExchangeRequest } from '../gen/funk/v1/KvExchangeRequest.ts';
 import type { KvExchangeResponse__Output } from '../gen/funk/v1/KvExchangeResponse.ts';
 import type { KvTold__Output } from '../gen/funk/v1/KvTold.ts';
-import { type Endpoint, formatEndpoint, noEndpoint, parseEndpoint } from '../model/endpoint.ts';
+import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
 import type { KvRequest } from '../model/kv.ts';
 import { abortable } from '../api/abortable.ts';
 import { KvClient, type KvTryOptions } from '../api/kv/kv-client.ts';
-import { kvErrorOf, type KvDone } from '../api/kv/kv-errors.ts';
+import { kvErrorFromCode, type KvDone } from '../api/kv/kv-errors.ts';
 import { MANAGEMENT_PORT } from './client.ts';
 import { ADDRESSES, CREDENTIALS } from './client-arguments.ts';
-import { type ClusterCredentials, shownMetadata } from './client-options.ts';
+import { type ClusterCredentials, authorizationMetadata } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
 import { CurrentCredentials } from './current-credentials.ts';
 import { CallRefusedError, InvalidEndpointError, TimedOutError, UnreachableError } from './client-errors.ts';
 import { grpcClient } from '../io/tls/grpc-client.ts';
 import { KV_CHANNEL_OPTIONS, REQUEST_BYTES_MAX } from '../api/management/grpc-options.ts';
-import { doneOf } from '../api/management/kv-replies.ts';
-import { askOf } from '../api/management/kv-requests.ts';
+import { fromKvResponseMessage } from '../api/management/kv-replies.ts';
+import { toKvRequestMessage } from '../api/management/kv-requests.ts';
 import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import { loadProtos, type Protos } from '../api/management/protos.ts';
 
@@ -38,7 +38,7 @@ export interface ConnectKvOptions {
   readonly credentials?: ClusterCredentials;
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly resolve: (done: KvDone) => void;
   readonly reject: (error: Error) => void;
   readonly timer: NodeJS.Timeout;
@@ -51,7 +51,7 @@ interface Connection {
   readonly address: string;
   readonly client: Client;
   readonly stream: Stream;
-  readonly waiting: Map<number, Waiting>;
+  readonly waiting: Map<number, PendingRequest>;
   asks: AskMessage[];
   /** Whether the connection has failed and is about to be abandoned. */
   hasFailed: boolean;
@@ -83,10 +83,10 @@ class KvStream implements Disposable {
       const timer = setTimeout(() => {
         connection.waiting.delete(id);
         reject(new TimedOutError(`${connection.address} did not respond in time`));
-        this.#leave(connection, 'a request timed out');
+        this.#abandon(connection, 'a request timed out');
       }, timeoutMs);
       connection.waiting.set(id, { resolve, reject, timer });
-      connection.asks.push({ ...askOf(id, request), leaderWaitMs: Math.max(1, leaderWaitMs) });
+      connection.asks.push({ ...toKvRequestMessage(id, request), leaderWaitMs: Math.max(1, leaderWaitMs) });
       if (connection.asks.length === 1) setImmediate(() => flush(connection));
       return () => {
         clearTimeout(timer);
@@ -97,7 +97,7 @@ class KvStream implements Disposable {
 
   [Symbol.dispose](): void {
     this.#isClosed = true;
-    if (this.#connection !== undefined) this.#leave(this.#connection, 'the client is closed');
+    if (this.#connection !== undefined) this.#abandon(this.#connection, 'the client is closed');
   }
 
   #connected(): Connection {
@@ -110,19 +110,19 @@ class KvStream implements Disposable {
       path,
       requestSerialize,
       responseDeserialize,
-      shownMetadata(this.#credentials.value),
+      authorizationMetadata(this.#credentials.value),
     );
     const connection: Connection = { at, address, client, stream, waiting: new Map(), asks: [], hasFailed: false };
     this.#connection = connection;
     stream.on('data', (message: KvExchangeResponse__Output) => {
       this.#credentials.onUse(at);
       for (const answer of message.answers)
-        if (answer.error?.code === 'FUNK_STOPPED') this.#leave(connection, 'the node is stopping');
+        if (answer.error?.code === 'FUNK_STOPPED') this.#abandon(connection, 'the node is stopping');
         else onAnswer(connection, answer);
     });
     stream.on('error', (error: ServiceError) => void this.#onError(connection, error));
     // The `end` event is also emitted after an error.
-    stream.on('end', () => connection.hasFailed || this.#leave(connection, 'the node closed the stream'));
+    stream.on('end', () => connection.hasFailed || this.#abandon(connection, 'the node closed the stream'));
     return connection;
   }
 
@@ -133,14 +133,14 @@ class KvStream implements Disposable {
   async #onError(connection: Connection, error: ServiceError): Promise<void> {
     if (connection.hasFailed) return;
     connection.hasFailed = true;
-    const refusal = refusalOf(error);
+    const refusal = toAuthError(error);
     const isByTls = refusal?.status === 'UNAUTHENTICATED' || /certificate|issuer/i.test(error.details);
     const problem = isByTls ? await credentialProblem(connection.at, this.#credentials.value) : undefined;
-    this.#leave(connection, error.message, problem ?? refusal);
+    this.#abandon(connection, error.message, problem ?? refusal);
   }
 
   /** Abandons the connection, so that the next request goes to the next node. */
-  #leave(connection: Connection, why: string, refusal?: CallRefusedError): void {
+  #abandon(connection: Connection, why: string, refusal?: CallRefusedError): void {
     if (this.#connection === connection) {
       this.#connection = undefined;
       this.#at += 1;
@@ -160,7 +160,7 @@ class KvStream implements Disposable {
 /**
  * Returns an error if the credentials were rejected. Retrying is pointless then, because every node would reject them.
  */
-function refusalOf({ code, details: message, metadata }: ServiceError): CallRefusedError | undefined {
+function toAuthError({ code, details: message, metadata }: ServiceError): CallRefusedError | undefined {
   if (code !== Status.UNAUTHENTICATED && code !== Status.PERMISSION_DENIED) return undefined;
   return new CallRefusedError({ message, status: Status[code], reason: String(metadata?.get(FUNK_CODE_KEY)[0] ?? '') });
 }
@@ -169,20 +169,20 @@ function flush(connection: Connection): void {
   const { asks, hasFailed } = connection;
   if (asks.length === 0 || hasFailed) return;
   connection.asks = [];
-  writeAsks(connection.stream, asks);
+  writeBatch(connection.stream, asks);
 }
 
 /**
  * Halves a batch until each message is well below the server's limit. Several large values in one tick would exceed it.
  */
-function writeAsks(stream: Stream, asks: AskMessage[]): void {
+function writeBatch(stream: Stream, asks: AskMessage[]): void {
   const half = asks.length >> 1;
   if (half === 0 || asks.reduce((sum, ask) => sum + estimateBytes(ask), 0) <= REQUEST_BYTES_MAX / 2) {
     stream.write({ asks });
     return;
   }
-  writeAsks(stream, asks.slice(0, half));
-  writeAsks(stream, asks.slice(half));
+  writeBatch(stream, asks.slice(0, half));
+  writeBatch(stream, asks.slice(half));
 }
 
 /** Returns an upper bound on the encoded size of a message or field. */
@@ -197,14 +197,14 @@ function onAnswer({ waiting, address }: Connection, answer: KvTold__Output): voi
   if (open === undefined) return;
   waiting.delete(answer.id);
   clearTimeout(open.timer);
-  const done = doneOf(answer);
+  const done = fromKvResponseMessage(answer);
   if (done !== undefined) open.resolve(done);
-  else if (answer.error) open.reject(errorOf(answer.error.code, answer.error.message));
+  else if (answer.error) open.reject(toRequestError(answer.error.code, answer.error.message));
   else open.reject(new CallRefusedError({ message: `${address} sent no response`, status: 'INTERNAL', reason: '' }));
 }
 
-function errorOf(code: string, message: string): Error {
-  return kvErrorOf(code, message) ?? new CallRefusedError({ message, status: 'UNKNOWN', reason: code });
+function toRequestError(code: string, message: string): Error {
+  return kvErrorFromCode(code, message) ?? new CallRefusedError({ message, status: 'UNKNOWN', reason: code });
 }
 
 /**
@@ -221,7 +221,7 @@ export function connectKv(
   const wanted = Array.isArray(endpoints) ? (endpoints as readonly (string | Endpoint)[]) : [endpoints as string];
   const parsed = wanted.map((endpoint) => {
     const one = typeof endpoint === 'string' ? parseEndpoint(endpoint, MANAGEMENT_PORT) : endpoint;
-    if (one === undefined || one.port === 0) throw new InvalidEndpointError(noEndpoint(endpoint));
+    if (one === undefined || one.port === 0) throw new InvalidEndpointError(invalidEndpointMessage(endpoint));
     return one;
   });
   if (parsed.length === 0) throw new InvalidEndpointError('no endpoint was specified');

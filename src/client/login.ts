@@ -9,13 +9,13 @@ import { type Credential, readCredentials, type StoredCredential } from '../io/t
 import { SystemClock } from '../io/system-clock.ts';
 import { identityIn } from '../io/tls/secure-names.ts';
 import { signerOf } from '../io/tls/authority-exchange.ts';
-import { NodeNotReachedError, shownNode } from '../io/tls/shown-authority.ts';
-import { type Endpoint, formatEndpoint, noEndpoint, parseEndpoint } from '../model/endpoint.ts';
-import { certificateByToken, renewedCertificate } from './certificate-request.ts';
+import { NodeNotReachedError, fetchPresentedNode } from '../io/tls/shown-authority.ts';
+import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
+import { certificateByToken, requestRenewedCertificate } from './certificate-request.ts';
 import { MANAGEMENT_PORT } from './client.ts';
 import { InvalidEndpointError } from './client-errors.ts';
 
-const A_PERSON = { nodeId: '', hosts: [], clusterName: '' };
+const USER_SUBJECT = { nodeId: '', hosts: [], clusterName: '' };
 
 export interface LoginOptions {
   /** Aborts the call, which then rejects with the signal's reason. */
@@ -35,8 +35,8 @@ export async function logIn(
   options: LoginOptions = {},
 ): Promise<Credential> {
   checkCall({ endpoint: addressCheck, token: text, options: signalOptions }, endpoint, token, options);
-  const at = endpointOf(endpoint);
-  const { material, clusterName } = await certificateByToken(at, token, A_PERSON, {
+  const at = parseManagementEndpoint(endpoint);
+  const { material, clusterName } = await certificateByToken(at, token, USER_SUBJECT, {
     ...options,
     now: new SystemClock().wall(),
   });
@@ -51,8 +51,8 @@ export async function renewLogin(
   credential: Credential,
   options: LoginOptions = {},
 ): Promise<Credential> {
-  const terms = { ...options, now: new SystemClock().wall() };
-  const { material } = await renewedCertificate(endpoint, credential, A_PERSON, terms);
+  const requestOptions = { ...options, now: new SystemClock().wall() };
+  const { material } = await requestRenewedCertificate(endpoint, credential, USER_SUBJECT, requestOptions);
   return { ...credential, ...material };
 }
 
@@ -60,7 +60,7 @@ export async function renewLogin(
  * Returns when the credential's certificate expires, in milliseconds since the Unix epoch, and whether half of its
  * lifetime has passed.
  */
-export function endOf({ certificate }: Pick<Credential, 'certificate'>): {
+export function credentialExpiry({ certificate }: Pick<Credential, 'certificate'>): {
   readonly endsAt: number;
   readonly isHalfOver: boolean;
 } {
@@ -90,10 +90,10 @@ export type SeenCluster =
 /** Finds the user's credential for the node at `endpoint`, without presenting any credential to it. */
 export async function findCredential(endpoint: string | Endpoint, options: LoginOptions = {}): Promise<SeenCluster> {
   try {
-    const { domain, chain } = await shownNode(endpointOf(endpoint), options.signal);
+    const { domain, chain } = await fetchPresentedNode(parseManagementEndpoint(endpoint), options.signal);
     const { credentials } = readCredentials();
     const credential = credentials.find((one) => domain !== undefined && one.domain === domain);
-    const authority = credential === undefined ? 'valid' : standingOf(credential, chain);
+    const authority = credential === undefined ? 'valid' : caStatus(credential, chain);
     return { kind: 'secured', credential, hasOwnAuthority: domain === undefined, authority };
   } catch (error) {
     if (error instanceof NodeNotReachedError)
@@ -103,16 +103,16 @@ export async function findCredential(endpoint: string | Endpoint, options: Login
 }
 
 /** Returns true if the node's certificate chain shows that the credential's CA is being rotated out. */
-export async function isExchanging(at: Endpoint, credential: Credential, signal: AbortSignal): Promise<boolean> {
-  const { domain, chain } = await shownNode(at, signal);
-  return domain === credential.domain && standingOf(credential, chain) === 'exchanging';
+export async function isCaBeingRotated(at: Endpoint, credential: Credential, signal: AbortSignal): Promise<boolean> {
+  const { domain, chain } = await fetchPresentedNode(at, signal);
+  return domain === credential.domain && caStatus(credential, chain) === 'exchanging';
 }
 
 /**
  * Determines the status of the credential's CA from a node's `chain`, which leads to the old CA for as long as that CA
  * is trusted.
  */
-function standingOf(
+function caStatus(
   { certificate, authorities }: Credential,
   chain: readonly string[],
 ): Extract<SeenCluster, { kind: 'secured' }>['authority'] {
@@ -125,8 +125,8 @@ function standingOf(
   return shown !== undefined && own !== undefined && shown >= 0 && shown < own ? 'valid' : 'exchanged';
 }
 
-function endpointOf(endpoint: string | Endpoint): Endpoint {
+function parseManagementEndpoint(endpoint: string | Endpoint): Endpoint {
   const parsed = typeof endpoint === 'string' ? parseEndpoint(endpoint, MANAGEMENT_PORT) : endpoint;
-  if (parsed === undefined || parsed.port === 0) throw new InvalidEndpointError(noEndpoint(endpoint));
+  if (parsed === undefined || parsed.port === 0) throw new InvalidEndpointError(invalidEndpointMessage(endpoint));
   return parsed;
 }

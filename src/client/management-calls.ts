@@ -8,7 +8,7 @@ import { FUNK_CODE_KEY } from '../api/management/status.ts';
 import type { CallableMethod } from '../api/management/unary-call.ts';
 import { ClientConnection } from './client-connection.ts';
 import { CallRefusedError, TimedOutError, UnreachableError } from './client-errors.ts';
-import { type ConnectOptions, shownMetadata } from './client-options.ts';
+import { type ConnectOptions, authorizationMetadata } from './client-options.ts';
 import { credentialProblem } from './credential-problem.ts';
 
 export async function openConnection(endpoint: Endpoint, options: ConnectOptions): Promise<ClientConnection> {
@@ -50,7 +50,7 @@ export async function* readStream<Request, Response>(
     requestSerialize,
     responseDeserialize,
     request,
-    shownMetadata(connection.credentials),
+    authorizationMetadata(connection.credentials),
   );
   // Exiting the loop cancels the call, which then emits an error that would otherwise be unhandled.
   stream.on('error', () => undefined);

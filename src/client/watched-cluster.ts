@@ -45,7 +45,7 @@ export class WatchedCluster {
         this.#members.delete(change.name);
         return;
       case 'shardMap':
-        this.#map = shardMapOf(change.shardMap);
+        this.#map = toShardMapModel(change.shardMap);
         return;
       case 'synced':
         this.#isSynced = true;
@@ -101,7 +101,7 @@ function seenMember({ name, serfState, address, tags }: ClusterMember): SeenMemb
 }
 
 /** Returns undefined if the map is inconsistent or lists only the owners. */
-export function shardMapOf(message: ClusterShardMap): ShardMapModel | undefined {
+export function toShardMapModel(message: ClusterShardMap): ShardMapModel | undefined {
   const { version, committedAt, shardCount, nextShardCount, owners, ownerOf, epochs, standbys } = message;
   const slots = shardCount + nextShardCount;
   if (ownerOf.length !== slots || epochs.length !== slots) return undefined;

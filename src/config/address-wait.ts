@@ -7,22 +7,22 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeConfig } from './node-config.ts';
 import { type IpNetwork, isHostIn } from '../wire/memberlist/network.ts';
 import { ConfigError } from './config-error.ts';
-import { standingOn } from './options/endpoints.ts';
+import { withInterface } from './options/endpoints.ts';
 import {
   candidates,
   chooseInterface,
   type Host,
   type HostInterface,
-  isOnCard,
-  NOWHERE,
+  isOnPhysicalInterface,
+  PENDING_INTERFACE,
   thisHost,
-  waitingCards,
+  describeUnreadyInterfaces,
 } from './host-interface.ts';
 import { formatExactDuration } from '../model/text/durations.ts';
 
 /** How long to wait for a network interface to get an address before falling back to a tunnel or loopback. */
-export const ADDRESS_PATIENCE_MS = 60_000;
-const LOOK_EVERY_MS = 500;
+export const ADDRESS_TIMEOUT_MS = 60_000;
+const POLL_INTERVAL_MS = 500;
 /** The interval between log lines about the wait. */
 const LOG_EVERY_MS = 60_000;
 
@@ -48,12 +48,12 @@ export function firstInterface(
   if (option === undefined) {
     const allowed = candidates(host).find(({ address }) => isAllowed(address, networks));
     if (allowed !== undefined) return withoutRank(allowed);
-    return waitingCards(host).length > 0 ? NOWHERE : chooseInterface(undefined, host);
+    return describeUnreadyInterfaces(host).length > 0 ? PENDING_INTERFACE : chooseInterface(undefined, host);
   }
-  if (isIP(option) === 0 && waitingCards(host, option).length > 0) return NOWHERE;
+  if (isIP(option) === 0 && describeUnreadyInterfaces(host, option).length > 0) return PENDING_INTERFACE;
   const chosen = chooseInterface(option, host);
-  const mayCome = typeof chosen === 'string' && isAddress(option) && waitingCards(host).length > 0;
-  return mayCome ? NOWHERE : chosen;
+  const mayAppear = typeof chosen === 'string' && isAddress(option) && describeUnreadyInterfaces(host).length > 0;
+  return mayAppear ? PENDING_INTERFACE : chosen;
 }
 
 /**
@@ -62,31 +62,31 @@ export function firstInterface(
  * not appear in time.
  */
 export async function withAddress(config: NodeConfig, wait: AddressWait): Promise<NodeConfig> {
-  const { signal, tell, host = thisHost, lookEveryMs = LOOK_EVERY_MS, patienceMs = ADDRESS_PATIENCE_MS } = wait;
-  const begunAt = performance.now();
+  const { signal, tell, host = thisHost, lookEveryMs = POLL_INTERVAL_MS, patienceMs = ADDRESS_TIMEOUT_MS } = wait;
+  const startedAt = performance.now();
   let loggedAt = Number.NEGATIVE_INFINITY;
   for (;;) {
     signal.throwIfAborted();
-    const waitedMs = performance.now() - begunAt;
-    const look = lookFor(config, host(), waitedMs >= patienceMs);
-    if (look.chosen !== undefined) {
-      const { name, address, chosenBy } = look.chosen;
+    const waitedMs = performance.now() - startedAt;
+    const search = searchForAddress(config, host(), waitedMs >= patienceMs);
+    if (search.chosen !== undefined) {
+      const { name, address, chosenBy } = search.chosen;
       if (chosenBy === 'loopback') {
         const outcome = `this node uses ${address} until that changes, and no other machine can reach it`;
-        tell(`${look.lacks}: ${outcome}${look.advice ?? ''}`);
+        tell(`${search.lacks}: ${outcome}${search.advice ?? ''}`);
       } else if (loggedAt > 0) tell(`${name} now has the address ${address}: this node starts on it`);
-      return standingOn(config, look.chosen);
+      return withInterface(config, search.chosen);
     }
     if (performance.now() - loggedAt >= LOG_EVERY_MS) {
       const leftS = Math.max(1, Math.round((patienceMs - waitedMs) / 1_000));
-      tell(`${look.lacks}: ${look.plan?.(leftS) ?? 'this node starts as soon as that changes'}`);
+      tell(`${search.lacks}: ${search.plan?.(leftS) ?? 'this node starts as soon as that changes'}`);
       loggedAt = performance.now();
     }
     await sleep(lookEveryMs, undefined, { signal }).catch(() => undefined);
   }
 }
 
-interface Look {
+interface AddressSearch {
   /** The chosen interface, or undefined to keep waiting. */
   readonly chosen?: HostInterface;
   readonly lacks: string;
@@ -99,21 +99,26 @@ interface Look {
   readonly advice?: string;
 }
 
-function lookFor({ wantedInterface: option, networksAllowed }: NodeConfig, host: Host, isLate: boolean): Look {
+function searchForAddress(
+  { wantedInterface: option, networksAllowed }: NodeConfig,
+  host: Host,
+  isLate: boolean,
+): AddressSearch {
   if (option === undefined) {
     const best = candidates(host).find(({ address }) => isAllowed(address, networksAllowed));
-    const cards = waitingCards(host).join(', ');
+    const cards = describeUnreadyInterfaces(host).join(', ');
     const lacks = cards === '' ? 'this machine has no network interface' : cards;
     if (best === undefined) return { lacks: `${lacks}, and no address in the allowed networks` };
     if (cards === '') return { chosen: withoutRank(best), lacks };
-    if (isOnCard(best) || isLate) return { chosen: withoutRank(best), lacks, advice: ': check cable and DHCP' };
+    if (isOnPhysicalInterface(best) || isLate)
+      return { chosen: withoutRank(best), lacks, advice: ': check cable and DHCP' };
     return {
       lacks,
       plan: (leftS) =>
         `this node starts as soon as that changes, or in ${formatExactDuration(leftS * 1_000)} on ${best.address}`,
     };
   }
-  const [lacking] = isIP(option) === 0 ? waitingCards(host, option) : [];
+  const [lacking] = isIP(option) === 0 ? describeUnreadyInterfaces(host, option) : [];
   if (lacking !== undefined) return { lacks: lacking };
   const chosen = chooseInterface(option, host);
   if (typeof chosen !== 'string') return { chosen, lacks: '' };

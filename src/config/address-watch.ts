@@ -25,14 +25,14 @@ import {
   thisHost,
 } from './host-interface.ts';
 
-const LOOK_EVERY_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 /**
  * How long after startup a node still switches to better addresses. A booting machine acquires its addresses one at a
  * time.
  */
 const SETTLING_MS = 60_000;
 /** How long to wait for an interface to regain an address before switching to another interface. */
-const ELSEWHERE_AFTER_MS = 10_000;
+const SWITCH_INTERFACE_AFTER_MS = 10_000;
 
 export interface AddressWatchHost {
   /** Moves the node. If this rejects, the watch retries. */
@@ -57,9 +57,9 @@ export class AddressWatch implements AsyncDisposable {
   #current: HostInterface;
   /** The time at which the machine lost the node's address. */
   #lostAt: number | undefined;
-  #isLossTold = false;
+  #isLossReported = false;
   #seen = '';
-  #looking: Promise<void> | undefined;
+  #pendingCheck: Promise<void> | undefined;
   #failure = '';
 
   constructor(config: NodeConfig, host: AddressWatchHost) {
@@ -68,7 +68,7 @@ export class AddressWatch implements AsyncDisposable {
     this.#startedAt = host.now();
     this.#current = config.interface;
     this.#home = config.interface.name;
-    this.#timer = setInterval(() => void this.look(), LOOK_EVERY_MS).unref();
+    this.#timer = setInterval(() => void this.look(), POLL_INTERVAL_MS).unref();
   }
 
   /**
@@ -76,9 +76,10 @@ export class AddressWatch implements AsyncDisposable {
    * `--interface` is set or the address cannot be used.
    */
   async goTo(address: string): Promise<boolean> {
-    await this.#looking;
-    const open = this.#config.wantedInterface === undefined ? this.#open((this.#host.host ?? thisHost)()) : [];
-    const found = open.find((candidate) => candidate.address === address);
+    await this.#pendingCheck;
+    const usable =
+      this.#config.wantedInterface === undefined ? this.#usableAddresses((this.#host.host ?? thisHost)()) : [];
+    const found = usable.find((candidate) => candidate.address === address);
     if (found === undefined) return false;
     this.#isSettled = true;
     this.#home = found.name;
@@ -95,8 +96,8 @@ export class AddressWatch implements AsyncDisposable {
         return false;
       },
     );
-    this.#looking = ended.then(() => {
-      this.#looking = undefined;
+    this.#pendingCheck = ended.then(() => {
+      this.#pendingCheck = undefined;
     });
     return await ended;
   }
@@ -104,18 +105,18 @@ export class AddressWatch implements AsyncDisposable {
   /** Stops watching, and resolves once no move is in progress. */
   async [Symbol.asyncDispose](): Promise<void> {
     clearInterval(this.#timer);
-    await this.#looking;
+    await this.#pendingCheck;
   }
 
   look(): Promise<void> {
-    this.#looking ??= this.#look().finally(() => {
-      this.#looking = undefined;
+    this.#pendingCheck ??= this.#checkAddresses().finally(() => {
+      this.#pendingCheck = undefined;
     });
-    return this.#looking;
+    return this.#pendingCheck;
   }
 
   /** Does nothing unless the addresses have changed, or a wait or a failed move is pending. */
-  async #look(): Promise<void> {
+  async #checkAddresses(): Promise<void> {
     const seen = this.#host.host === undefined ? JSON.stringify(networkInterfaces()) : '';
     const isSettling = !this.#isSettled && this.#host.now() - this.#startedAt < SETTLING_MS;
     if (seen !== '' && seen === this.#seen && !isSettling && this.#lostAt === undefined && this.#failure === '') return;
@@ -135,7 +136,7 @@ export class AddressWatch implements AsyncDisposable {
     const { name, address } = this.#current;
     if (isOnMachine(address, host)) {
       if (this.#lostAt !== undefined) this.#onReturn();
-      const better = this.#betterThanNow(host, isSettling);
+      const better = this.#findBetter(host, isSettling);
       if (better !== undefined) await this.#moveTo(better, `${better.name} has the address ${better.address}`);
       return;
     }
@@ -145,9 +146,9 @@ export class AddressWatch implements AsyncDisposable {
     if (next !== undefined) {
       const where = next.name === name ? address : `${address} of ${name}`;
       await this.#moveTo(next, `${next.name} has the address ${next.address} instead of ${where}`);
-    } else if (!this.#isLossTold && now > this.#lostAt) {
+    } else if (!this.#isLossReported && now > this.#lostAt) {
       // While a DHCP lease is renewed, the address may be missing for an instant.
-      this.#isLossTold = true;
+      this.#isLossReported = true;
       const text = `${name ?? 'this machine'} has lost the address ${address}: this node is unreachable until it has an address`;
       this.#host.tell(text);
       this.#host.cutOff(text);
@@ -157,11 +158,11 @@ export class AddressWatch implements AsyncDisposable {
   #onReturn(): void {
     const { name, address } = this.#current;
     this.#lostAt = undefined;
-    if (this.#isLossTold) {
+    if (this.#isLossReported) {
       this.#host.cutOff(undefined);
       this.#host.tell(`${name} has the address ${address} again`);
     }
-    this.#isLossTold = false;
+    this.#isLossReported = false;
   }
 
   async #moveTo({ name, address, chosenBy }: HostInterface, why: string): Promise<void> {
@@ -170,7 +171,7 @@ export class AddressWatch implements AsyncDisposable {
     if (this.#current.chosenBy === 'loopback') this.#home = name;
     this.#current = next;
     this.#lostAt = undefined;
-    this.#isLossTold = false;
+    this.#isLossReported = false;
     this.#host.tell(`${why}: this node has moved there`);
   }
 
@@ -178,12 +179,12 @@ export class AddressWatch implements AsyncDisposable {
   #next(host: Host, lostMs: number): HostInterface | undefined {
     const { wantedInterface: option } = this.#config;
     const { name, address } = this.#current;
-    const open = option === undefined ? this.#open(host) : namedAddress(option, host);
-    const same = open.find((found) => found.name === name && isIPv6Address(found.address) === isIPv6Address(address));
-    return same ?? (lostMs >= ELSEWHERE_AFTER_MS ? open[0] : undefined);
+    const usable = option === undefined ? this.#usableAddresses(host) : namedAddress(option, host);
+    const same = usable.find((found) => found.name === name && isIPv6Address(found.address) === isIPv6Address(address));
+    return same ?? (lostMs >= SWITCH_INTERFACE_AFTER_MS ? usable[0] : undefined);
   }
 
-  #betterThanNow(host: Host, isSettling: boolean): HostInterface | undefined {
+  #findBetter(host: Host, isSettling: boolean): HostInterface | undefined {
     const { chosenBy, name, address } = this.#current;
     const { wantedInterface: option } = this.#config;
     if (option !== undefined) {
@@ -192,16 +193,16 @@ export class AddressWatch implements AsyncDisposable {
     }
     const isAway = name !== this.#home;
     if (!isSettling && !isAway && chosenBy !== 'loopback') return undefined;
-    const open = this.#open(host);
-    const rank = open.find((found) => found.address === address)?.rank ?? Number.POSITIVE_INFINITY;
-    const home = isAway ? open.find((found) => found.name === this.#home) : undefined;
+    const usable = this.#usableAddresses(host);
+    const rank = usable.find((found) => found.address === address)?.rank ?? Number.POSITIVE_INFINITY;
+    const home = isAway ? usable.find((found) => found.name === this.#home) : undefined;
     if (home !== undefined && Math.floor(home.rank) <= Math.floor(rank)) return home;
-    const [best] = open;
+    const [best] = usable;
     return best !== undefined && Math.floor(best.rank) < Math.floor(rank) ? best : undefined;
   }
 
   /** Returns all addresses that the node may use, excluding loopback. */
-  #open(host: Host): readonly Candidate[] {
+  #usableAddresses(host: Host): readonly Candidate[] {
     const { networksAllowed } = this.#config;
     const isAllowed = (address: string): boolean => networksAllowed.length === 0 || isHostIn(address, networksAllowed);
     return candidates(host).filter(({ address, chosenBy }) => chosenBy !== 'loopback' && isAllowed(address));

@@ -21,7 +21,7 @@ import { mayRunStandIns } from './stand-in-config.ts';
 const HEAP_BYTES_PER_KEY = 2_048;
 
 /** @throws {ConfigError} if the keyring file has become unusable. */
-export function clusterConfigOf(
+export function toClusterConfig(
   config: NodeConfig,
   identity: {
     readonly nodeId: NodeId;
@@ -53,7 +53,7 @@ export function clusterConfigOf(
     abandoned: identity.abandonedClusters ?? [],
     clusterName: config.clusterName,
     kind: config.kind,
-    creation: creationOf(config),
+    creation: toCreationConfig(config),
     seekers: { zeroconf: config.zeroconf, join: config.join.length > 0 || remembersPeers },
     isAutoJoin: config.autoJoin,
     votersWanted: config.voters,
@@ -100,7 +100,7 @@ export function clusterConfigOf(
   };
 }
 
-function creationOf(config: NodeConfig): ClusterConfig['creation'] {
+function toCreationConfig(config: NodeConfig): ClusterConfig['creation'] {
   const { initialClusterState, initialCluster, zeroconf, bootstrap, bootstrapExpect = 0 } = config;
   if (initialClusterState === 'existing') return { isZeroconf: false, isBootstrap: false, expect: 0 };
   // If the initial members are listed, a node that is not among them never creates a cluster.

@@ -35,7 +35,7 @@ export interface HostInterface {
 }
 
 /** A placeholder that is used until the node starts, if the interface has no address yet. */
-export const NOWHERE: HostInterface = { name: undefined, address: '127.0.0.1', chosenBy: 'loopback' };
+export const PENDING_INTERFACE: HostInterface = { name: undefined, address: '127.0.0.1', chosenBy: 'loopback' };
 
 /** An address that a node may choose automatically. A lower rank is better. */
 export interface Candidate extends HostInterface {
@@ -45,11 +45,11 @@ export interface Candidate extends HostInterface {
 const RANK = { routed: 0, routed6: 1, card: 2, card6: 3, tunnel: 4, linkLocal: 5, loopback: 6 } as const;
 
 export function thisHost(): Host {
-  const routes = textOf('/proc/net/route');
+  const routes = readTextOrEmpty('/proc/net/route');
   return {
-    interfaces: settledAddresses(networkInterfaces(), textOf('/proc/net/if_inet6')),
+    interfaces: settledAddresses(networkInterfaces(), readTextOrEmpty('/proc/net/if_inet6')),
     routes,
-    routes6: textOf('/proc/net/ipv6_route'),
+    routes6: readTextOrEmpty('/proc/net/ipv6_route'),
     routedAddresses: routes === '' ? defaultRouteAddresses() : [],
     kinds: interfaceKinds(),
     stateHome: stateDirectory(),
@@ -81,8 +81,8 @@ export function candidates(host: Host): readonly Candidate[] {
     // A link-local IPv6 address needs a zone, which differs from machine to machine.
     if (entry.internal || isZoned(entry.address) || (kind === 'virtual' && place === -1)) return [];
     const chosenBy = place === -1 ? 'first address' : 'default route';
-    const [ofRoute, ofCard] = isV6 ? [RANK.routed6, RANK.card6] : [RANK.routed, RANK.card];
-    let rank: number = place === -1 ? ofCard : ofRoute;
+    const [routedRank, physicalRank] = isV6 ? [RANK.routed6, RANK.card6] : [RANK.routed, RANK.card];
+    let rank: number = place === -1 ? physicalRank : routedRank;
     if (kind === 'tunnel') rank = RANK.tunnel;
     if (entry.address.startsWith('169.254.')) rank = RANK.linkLocal;
     return [{ name, address: entry.address, chosenBy, rank: rank + (place === -1 ? 0.5 : place / 1_000) }];
@@ -95,7 +95,7 @@ export function candidates(host: Host): readonly Candidate[] {
 /**
  * Returns true if other machines can probably reach the address, because it is neither a tunnel address nor link-local.
  */
-export function isOnCard(candidate: Candidate): boolean {
+export function isOnPhysicalInterface(candidate: Candidate): boolean {
   return candidate.rank < RANK.tunnel;
 }
 
@@ -103,7 +103,7 @@ export function isOnCard(candidate: Candidate): boolean {
  * Returns a message for each physical interface that has no usable address. If `option` names an interface, only that
  * one is checked.
  */
-export function waitingCards(host: Host, option?: string): readonly string[] {
+export function describeUnreadyInterfaces(host: Host, option?: string): readonly string[] {
   const names = option === undefined || isIP(option) > 0 ? Object.keys(host.kinds ?? {}) : [option];
   return names.flatMap((name) => {
     if (host.kinds?.[name] === undefined || (name !== option && kindIn(host, name) !== 'card')) return [];
@@ -215,27 +215,27 @@ export function settledAddresses(
     }),
   );
   const flagsOf = ({ address }: NetworkInterfaceInfo): number =>
-    isIPv6Address(address) ? (flags.get(hexOf(address)) ?? 0) : 0;
+    isIPv6Address(address) ? (flags.get(toHexAddress(address)) ?? 0) : 0;
   const isUsable = (entry: NetworkInterfaceInfo): boolean => (flagsOf(entry) & (TENTATIVE | DUPLICATE)) === 0;
-  const isPassing = (entry: NetworkInterfaceInfo): number =>
+  const transientRank = (entry: NetworkInterfaceInfo): number =>
     (flagsOf(entry) & (TEMPORARY | DEPRECATED)) === 0 ? 0 : 1;
   return Object.fromEntries(
     Object.entries(interfaces).map(([name, list]) => [
       name,
-      (list ?? []).filter(isUsable).sort((a, b) => isPassing(a) - isPassing(b)),
+      (list ?? []).filter(isUsable).sort((a, b) => transientRank(a) - transientRank(b)),
     ]),
   );
 }
 
 /** Formats an IPv6 address as 32 hex digits, as in `/proc/net/if_inet6`. */
-function hexOf(address: string): string {
+function toHexAddress(address: string): string {
   const [head = '', tail] = address.split('::');
   const groups = (text: string): string[] => (text === '' ? [] : text.split(':').map((part) => part.padStart(4, '0')));
   const [first, last] = [groups(head), groups(tail ?? '')];
   return [...first, ...new Array<string>(Math.max(0, 8 - first.length - last.length)).fill('0000'), ...last].join('');
 }
 
-function textOf(path: string): string {
+function readTextOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'latin1');
   } catch {

@@ -26,7 +26,7 @@ export function kindOfName(name: string): InterfaceKind {
  * kernel does not list them.
  */
 export function interfaceKinds(sysfs: string = SYSFS): Readonly<Record<string, InterfaceKind>> {
-  const names = entriesOf(sysfs).filter((name) => name !== 'lo' && existsSync(`${sysfs}/${name}/type`));
+  const names = listDirectory(sysfs).filter((name) => name !== 'lo' && existsSync(`${sysfs}/${name}/type`));
   return Object.fromEntries(names.map((name) => [name, kindOf(sysfs, name)]));
 }
 
@@ -35,13 +35,13 @@ function kindOf(sysfs: string, name: string): InterfaceKind {
   // The interface is backed by hardware.
   if (existsSync(`${about}/device`)) return 'card';
   if (existsSync(`${about}/bridge`)) {
-    const ports = entriesOf(`${about}/brif`);
+    const ports = listDirectory(`${about}/brif`);
     return ports.some((port) => kindOfPort(sysfs, port) === 'card') ? 'card' : 'virtual';
   }
   const isTunnel =
     existsSync(`${about}/tun_flags`) ||
-    textOf(`${about}/uevent`).includes('DEVTYPE=wireguard') ||
-    TUNNEL_TYPES.has(Number(textOf(`${about}/type`)));
+    readTextOrEmpty(`${about}/uevent`).includes('DEVTYPE=wireguard') ||
+    TUNNEL_TYPES.has(Number(readTextOrEmpty(`${about}/type`)));
   return isTunnel ? 'tunnel' : kindOfName(name);
 }
 
@@ -50,11 +50,11 @@ function kindOf(sysfs: string, name: string): InterfaceKind {
  * VLAN.
  */
 function kindOfPort(sysfs: string, port: string): InterfaceKind {
-  const isMadeOfCards = /DEVTYPE=(?:bond|vlan)/.test(textOf(`${sysfs}/${port}/uevent`));
-  return isMadeOfCards || existsSync(`${sysfs}/${port}/device`) ? 'card' : 'virtual';
+  const isBondOrVlan = /DEVTYPE=(?:bond|vlan)/.test(readTextOrEmpty(`${sysfs}/${port}/uevent`));
+  return isBondOrVlan || existsSync(`${sysfs}/${port}/device`) ? 'card' : 'virtual';
 }
 
-function entriesOf(folder: string): readonly string[] {
+function listDirectory(folder: string): readonly string[] {
   try {
     return readdirSync(folder);
   } catch {
@@ -63,7 +63,7 @@ function entriesOf(folder: string): readonly string[] {
   }
 }
 
-function textOf(path: string): string {
+function readTextOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'latin1');
   } catch {

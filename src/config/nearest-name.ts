@@ -79,39 +79,39 @@ const NAME_CHARS_MAX = 100;
 /** Returns the name in `known` that was probably meant, or undefined if none is close enough. */
 export function nearestName(given: string, known: Iterable<string>): string | undefined {
   if (given.length > NAME_CHARS_MAX) return undefined;
-  const words = wordsOf(given);
-  const candidates = [...known].map((name) => ({ name, words: wordsOf(name) }));
+  const words = splitWords(given);
+  const candidates = [...known].map((name) => ({ name, words: splitWords(name) }));
   const meant = FOREIGN_NAMES.get(words.join('-'));
   if (meant !== undefined) return candidates.find((candidate) => candidate.words.join('-') === meant)?.name;
   const ranked = candidates
-    .map((candidate) => ({ name: candidate.name, distance: distanceOf(words, candidate.words) }))
+    .map((candidate) => ({ name: candidate.name, distance: nameDistance(words, candidate.words) }))
     .filter(({ distance }) => distance < Number.POSITIVE_INFINITY)
     .sort((a, b) => a.distance - b.distance);
   return ranked[0]?.name;
 }
 
 /** Splits a name into words, with the same result for `clusterName`, `cluster-name` and `CLUSTER_NAME`. */
-function wordsOf(name: string): string[] {
+function splitWords(name: string): string[] {
   const parted = /[a-z]/.test(name) ? name.replace(/(?<=[a-z0-9])(?=[A-Z])/g, '-') : name;
   return parted.toLowerCase().split(/[-_]/);
 }
 
 /** Returns Infinity if any word has too many typos. */
-function distanceOf(given: readonly string[], known: readonly string[]): number {
+function nameDistance(given: readonly string[], known: readonly string[]): number {
   const pairs = given.length === known.length ? given.map((word, at) => [word, known[at] as string] as const) : [];
   // A different number of dashes counts as one error.
   let sum = pairs.length === 0 ? 1 : 0;
   if (pairs.length === 0) pairs.push([given.join(''), known.join('')]);
   for (const [a, b] of pairs) {
     const distance = editDistance(a, b);
-    if (distance > errorsIn(Math.min(a.length, b.length))) return Number.POSITIVE_INFINITY;
+    if (distance > toleratedTypos(Math.min(a.length, b.length))) return Number.POSITIVE_INFINITY;
     sum += distance;
   }
   return sum;
 }
 
 /** Returns the number of typos that are tolerated in a word of this length. */
-function errorsIn(length: number): number {
+function toleratedTypos(length: number): number {
   if (length <= 2) return 0;
   return length <= 5 ? 1 : 2;
 }

@@ -29,7 +29,7 @@ import {
   type EndpointName,
   portClashes,
 } from './options/endpoints.ts';
-import { type EtcdConfig, etcdConfigOf, etcdProblems, type EtcdValues } from './options/etcd.ts';
+import { type EtcdConfig, toEtcdConfig, etcdProblems, type EtcdValues } from './options/etcd.ts';
 import {
   bootstrapProblems,
   founderWarning,
@@ -40,8 +40,8 @@ import {
 import { type GossipTuning, gossipTuning, type GossipTuningValues, tuningProblems } from './options/gossip-tuning.ts';
 import { PROGRAM_OPTIONS, type ProgramValues } from './options/program.ts';
 import { exposureWarning, gossipProblems, securityProblems } from './options/security.ts';
-import { type SerfRpcConfig, serfRpcOf, serfRpcProblems } from './options/serf-agent.ts';
-import { LEASE_MS, shardingOf } from './options/shards.ts';
+import { type SerfRpcConfig, toSerfRpcConfig, serfRpcProblems } from './options/serf-agent.ts';
+import { LEASE_MS, toShardingConfig } from './options/shards.ts';
 import { storageProblems } from './options/storage.ts';
 import { tagProblems } from './options/tags.ts';
 
@@ -161,9 +161,9 @@ export function configWarnings(
   { isSecured = false }: { readonly isSecured?: boolean } = {},
 ): string[] {
   const exposed = isSecured ? undefined : exposureWarning(config);
-  const unwise = warnShardingConfig(shardingOf(config), RAFT_PROFILES[config.raftProfile].electionMs);
+  const shardingWarnings = warnShardingConfig(toShardingConfig(config), RAFT_PROFILES[config.raftProfile].electionMs);
   const others = [exposed, founderWarning(config), quotaWarning(config)];
-  return [...others.filter((text) => text !== undefined), ...unwise];
+  return [...others.filter((text) => text !== undefined), ...shardingWarnings];
 }
 
 function readAll(
@@ -201,7 +201,7 @@ function complete(
     ackTimeoutMs: values.ackTimeout,
     flapHoldMs: values.flapHold,
     restartGraceMs: values.restartGrace,
-    etcd: kind === 'non-member' ? undefined : etcdConfigOf(values),
+    etcd: kind === 'non-member' ? undefined : toEtcdConfig(values),
     livenessIntervalMs: values.livenessInterval,
     tags: values.tag,
     label: values.label ?? '',
@@ -216,7 +216,7 @@ function complete(
       http: endpoint('http'),
       client: endpoint('client'),
     },
-    serfRpc: serfRpcOf(values),
+    serfRpc: toSerfRpcConfig(values),
     eventHandlers: values.eventHandler,
   };
 }
@@ -238,7 +238,7 @@ function crossProblems(
     ...serviceProblems(config, placeOf),
     ...etcdProblems(config, values, placeOf),
     ...securityProblems(config, values, placeOf),
-    ...validateShardingConfig(shardingOf(config)),
+    ...validateShardingConfig(toShardingConfig(config)),
     ...gossipProblems(config, placeOf),
     ...tuningProblems(values, placeOf),
     ...portClashes(config, placeOf),

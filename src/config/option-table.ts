@@ -123,7 +123,7 @@ export function environmentName(name: string): string {
  * Matches control characters, unusual whitespace and zero-width characters, which error messages print as escape
  * sequences.
  */
-const UNSEEN = /[\u0000-\u001f\u007f-\u00a0\u00ad\u2000-\u200f\u2028-\u202f\u2060-\u2069\u3000\ufeff]/g;
+const INVISIBLE_CHARACTERS = /[\u0000-\u001f\u007f-\u00a0\u00ad\u2000-\u200f\u2028-\u202f\u2060-\u2069\u3000\ufeff]/g;
 
 function escaped(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
@@ -141,8 +141,8 @@ export function readOption<Key extends OptionKey>(
   const result = schema.read(value);
   if (!(result instanceof Refusal)) return { value: result };
   const given = Array.isArray(value) && value.every((item) => typeof item === 'string') ? value.join(',') : value;
-  const text = typeof given === 'string' ? `"${given.replace(UNSEEN, escaped)}"` : JSON.stringify(given);
+  const text = typeof given === 'string' ? `"${given.replace(INVISIBLE_CHARACTERS, escaped)}"` : JSON.stringify(given);
   const shown = meta.isSecret === true ? 'the given value' : text;
-  const said = result.hint === '' ? '' : ` (${result.hint})`;
-  return { problem: `${shown} is not ${meta.expected}${said}` };
+  const hintSuffix = result.hint === '' ? '' : ` (${result.hint})`;
+  return { problem: `${shown} is not ${meta.expected}${hintSuffix}` };
 }

@@ -25,10 +25,10 @@ export function decimal(low: number, high: number): Schema<number> {
   return number(/^\d+(?:\.\d+)?$/, low, high, Number.isFinite);
 }
 
-function number(pattern: RegExp, low: number, high: number, isFit: (value: number) => boolean): Schema<number> {
+function number(pattern: RegExp, low: number, high: number, isValid: (value: number) => boolean): Schema<number> {
   return new Schema<number>((value) => {
     const given = typeof value === 'string' && pattern.test(value) ? Number(value) : value;
-    return typeof given === 'number' && isFit(given) && given >= low && given <= high ? given : new Refusal();
+    return typeof given === 'number' && isValid(given) && given >= low && given <= high ? given : new Refusal();
   });
 }
 
@@ -165,7 +165,7 @@ export function joinAddresses(): Schema<readonly string[]> {
     if (parts instanceof Refusal) return parts;
     const addresses = parts.filter((part) => part !== '').map((part) => part.replace(/(?<=^https?:.*)\/$/, ''));
     const bad = addresses.find((address) => !isJoinAddress(address) && !isHttpAddress(address));
-    if (bad !== undefined) return new Refusal(faultOf(bad, addresses));
+    if (bad !== undefined) return new Refusal(describeBadAddress(bad, addresses));
     return [...new Set(addresses)];
   });
 }
@@ -177,7 +177,7 @@ export function httpAddresses(): Schema<readonly string[]> {
     if (parts instanceof Refusal) return parts;
     const addresses = parts.filter((part) => part !== '').map((part) => part.replace(/\/$/, ''));
     const bad = addresses.find((address) => !isHttpAddress(address));
-    if (bad !== undefined) return new Refusal(faultOf(bad.replace(/^https?:\/\//, ''), addresses));
+    if (bad !== undefined) return new Refusal(describeBadAddress(bad.replace(/^https?:\/\//, ''), addresses));
     return [...new Set(addresses)];
   });
 }
@@ -194,7 +194,7 @@ function isRecord(value: unknown): value is object {
 }
 
 /** Describes an invalid address, and quotes it if several were given. */
-function faultOf(bad: string, given: readonly string[]): string {
+function describeBadAddress(bad: string, given: readonly string[]): string {
   const fault = endpointFault(bad);
   if (given.length === 1) return fault ?? '';
   return fault === undefined ? `"${bad}" is invalid` : `"${bad}": ${fault}`;

@@ -75,20 +75,20 @@ export function switchOption(isOn: boolean, described: Described): Option<boolea
   return { schema: toggle().default(isOn), meta };
 }
 
-export function countOption(range: Range, usual: number, described: Described): Option<number> {
-  const meta = { ...described, expected: countsText(range), valueName: 'count', fallback: String(usual) };
-  return { schema: whole(...range).default(usual), meta };
+export function countOption(range: Range, defaultValue: number, described: Described): Option<number> {
+  const meta = { ...described, expected: countsText(range), valueName: 'count', fallback: String(defaultValue) };
+  return { schema: whole(...range).default(defaultValue), meta };
 }
 
 /** Creates a duration option. The range and the default are in milliseconds. */
-export function durationOption(range: Range, usualMs: number, described: Described): Option<number> {
+export function durationOption(range: Range, defaultMs: number, described: Described): Option<number> {
   const meta = {
     ...described,
     expected: durationsText(range),
     valueName: 'duration',
-    fallback: formatExactDuration(usualMs),
+    fallback: formatExactDuration(defaultMs),
   };
-  return { schema: duration(...range).default(usualMs), meta };
+  return { schema: duration(...range).default(defaultMs), meta };
 }
 
 export function countsText([low, high]: Range): string {

@@ -21,18 +21,18 @@ export class Schema<Value> {
   }
 
   /** Adds a default value. Lists and maps are copied each time they are returned. */
-  default(usual: Value): Schema<Value> {
+  default(defaultValue: Value): Schema<Value> {
     return new Schema((given) => {
       if (given !== undefined) return this.read(given);
-      return typeof usual === 'object' ? structuredClone(usual) : usual;
+      return typeof defaultValue === 'object' ? structuredClone(defaultValue) : defaultValue;
     });
   }
 
-  /** Returns a schema that also rejects values for which `isFit` returns false. */
-  refine(isFit: (value: Value) => boolean, hint = ''): Schema<Value> {
+  /** Returns a schema that also rejects values for which `isValid` returns false. */
+  refine(isValid: (value: Value) => boolean, hint = ''): Schema<Value> {
     return new Schema((given) => {
       const value = this.read(given);
-      return value instanceof Refusal || isFit(value) ? value : new Refusal(hint);
+      return value instanceof Refusal || isValid(value) ? value : new Refusal(hint);
     });
   }
 }

@@ -10,7 +10,7 @@ import type { NodeKind } from '../model/node-state.ts';
 export const SEED_SERVICE = 'seed';
 
 /** The options that have no effect on a seed. Setting one is an error. */
-const NOT_OF_A_SEED: readonly OptionKey[] = [
+const UNSUPPORTED_SEED_OPTIONS: readonly OptionKey[] = [
   'role',
   'serviceName',
   'bootstrap',
@@ -87,7 +87,7 @@ export function seedConfig(config: NodeConfig, { keepsSnapshot }: { readonly kee
 
 /** Returns an error message for each given option that has no effect on a seed. */
 export function seedProblems(places: ReadonlyMap<OptionKey, string>): string[] {
-  return NOT_OF_A_SEED.flatMap((key) => {
+  return UNSUPPORTED_SEED_OPTIONS.flatMap((key) => {
     const place = places.get(key);
     return place === undefined ? [] : [`${place}: has no effect on a seed, which only gossips`];
   });

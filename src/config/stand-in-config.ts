@@ -13,7 +13,7 @@ export function mayRunStandIns(config: NodeConfig): boolean {
   return hasDefaultDirectory && config.etcd === undefined && config.autoJoin && (declaredVotersMin(config) ?? 1) <= 1;
 }
 
-export interface StandInPlace {
+export interface StandInLocation {
   readonly dataDir: string;
   /** The node that runs the stand-in, and its gossip address. */
   readonly hostId: string;
@@ -24,7 +24,7 @@ export interface StandInPlace {
  * Returns the settings of a stand-in, which shares its host's timing, keys and interface. It only votes, so it has no
  * shards, clients or handlers, and never creates a cluster.
  */
-export function standInConfig(host: NodeConfig, { dataDir, hostId, hostGossip }: StandInPlace): NodeConfig {
+export function standInConfig(host: NodeConfig, { dataDir, hostId, hostGossip }: StandInLocation): NodeConfig {
   const endpoints = Object.entries(host.endpoints).map(([name, endpoint]) => [name, onFreePort(endpoint)]);
   return {
     ...host,

@@ -9,9 +9,9 @@ const WINDOW_MS = 10_000;
 export class LoopDelay implements Disposable {
   readonly #timer: NodeJS.Timeout;
 
-  /** `tell` is called with the 99th percentile of each window, in milliseconds. */
-  constructor(clock: SystemClock, tell: (p99Ms: number) => void) {
-    this.#timer = setInterval(() => tell(percentile99(clock.takeLateness())), WINDOW_MS);
+  /** `report` is called with the 99th percentile of each window, in milliseconds. */
+  constructor(clock: SystemClock, report: (p99Ms: number) => void) {
+    this.#timer = setInterval(() => report(percentile99(clock.takeLateness())), WINDOW_MS);
     this.#timer.unref();
   }
 

@@ -4,10 +4,10 @@
  */
 import { readFileSync } from 'node:fs';
 
-const PLACES = ['../../package.json', '../../../package.json'];
+const CANDIDATE_PATHS = ['../../package.json', '../../../package.json'];
 
 export function packageVersion(): string {
-  for (const place of PLACES) {
+  for (const place of CANDIDATE_PATHS) {
     try {
       const found: unknown = JSON.parse(readFileSync(new URL(place, import.meta.url), 'utf8'));
       if (typeof found === 'object' && found !== null && 'version' in found) return String(found.version);

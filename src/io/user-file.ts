@@ -3,7 +3,7 @@
  * and lists of nodes.
  */
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
-import { type NoText, readUserText } from '../base/user-text.ts';
+import { type TextProblem, readUserText } from '../base/user-text.ts';
 
 /** Several times the size of a system's CA bundle. */
 export const PEM_BYTES_MAX: number = 4 << 20;
@@ -21,7 +21,7 @@ export interface UserFileOptions {
 }
 
 /** Returns the text with `\n` line endings, or a problem that is worded to follow the file's name in a sentence. */
-export function readUserFile(path: string, { bytesMax, isReload = false }: UserFileOptions): string | NoText {
+export function readUserFile(path: string, { bytesMax, isReload = false }: UserFileOptions): string | TextProblem {
   try {
     const fd = openSync(path, isReload ? constants.O_RDONLY | constants.O_NONBLOCK : 'r');
     try {
@@ -36,7 +36,10 @@ export function readUserFile(path: string, { bytesMax, isReload = false }: UserF
 }
 
 /** Works like {@link readUserFile}, for a file that is redirected or piped to standard input. */
-export async function readUserStream(stream: AsyncIterable<Uint8Array>, bytesMax: number): Promise<string | NoText> {
+export async function readUserStream(
+  stream: AsyncIterable<Uint8Array>,
+  bytesMax: number,
+): Promise<string | TextProblem> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   for await (const chunk of stream) {
@@ -47,7 +50,7 @@ export async function readUserStream(stream: AsyncIterable<Uint8Array>, bytesMax
   return decode(Buffer.concat(chunks), bytesMax);
 }
 
-function decode(bytes: Uint8Array, bytesMax: number): string | NoText {
+function decode(bytes: Uint8Array, bytesMax: number): string | TextProblem {
   return bytes.length > bytesMax ? { problem: `is larger than ${bytesMax} bytes` } : readUserText(bytes);
 }
 

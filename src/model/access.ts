@@ -34,14 +34,14 @@ export const MANAGEMENT_ROLES: Readonly<Record<ManagementRight, string>> = {
   admin: 'root',
 };
 
-export type Need =
+export type AccessRequirement =
   /** The caller may be any user or node of the cluster. */
   | { readonly kind: 'known' }
   | { readonly kind: 'manage'; readonly right: ManagementRight }
   | { readonly kind: 'readKeys' | 'writeKeys'; readonly range: KeyRange };
 
 /** The authenticated user or node behind a caller, and its permissions. */
-export interface Standing {
+export interface Principal {
   readonly user: string | undefined;
   readonly node: NodeId | undefined;
   /** The authentication method. */

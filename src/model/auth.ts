@@ -141,7 +141,7 @@ export interface AuthView {
 }
 
 /** Returns true if a certificate belongs to this user, rather than to a deleted user with the same name. */
-export function isOfUser(identity: Extract<Identity, { kind: 'user' }>, { name, since }: AuthUser): boolean {
+export function belongsToUser(identity: Extract<Identity, { kind: 'user' }>, { name, since }: AuthUser): boolean {
   if (identity.user !== name) return false;
   // The first `root` credential predates the `root` user, which cannot be deleted. Certificates from the user's own CA
   // contain only a name.

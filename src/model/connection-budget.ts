@@ -153,7 +153,7 @@ export class ConnectionBudget {
     if (socket.destroyed) return false;
     const pool = this.#pools[listener];
     const now = this.#now();
-    if (!this.#hasRoom(pool)) {
+    if (!this.#hasCapacity(pool)) {
       const idle = pool.findIdle(now);
       if (idle === undefined) pool.refused += 1;
       else pool.evicted += 1;
@@ -168,7 +168,7 @@ export class ConnectionBudget {
     return true;
   }
 
-  #hasRoom({ open, guaranteed, policy }: Pool): boolean {
+  #hasCapacity({ open, guaranteed, policy }: Pool): boolean {
     if (open.size < guaranteed) return true;
     const borrowed = this.#all.reduce((sum, pool) => sum + pool.borrowed, 0);
     return open.size < policy.max && borrowed + policy.cost <= this.#shared;

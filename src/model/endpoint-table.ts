@@ -17,7 +17,7 @@ export interface EndpointChange {
 }
 
 /** Returns the `ep.*` tags of all live members as additions, sorted by member and name. */
-export function endpointsNow(members: readonly SeenMember[]): EndpointChange[] {
+export function currentEndpoints(members: readonly SeenMember[]): EndpointChange[] {
   const found: EndpointChange[] = [];
   for (const member of members) {
     if (member.status !== 'alive') continue;
@@ -30,7 +30,7 @@ export function endpointsNow(members: readonly SeenMember[]): EndpointChange[] {
 }
 
 /** Converts a node's `endpointChanged` event by dropping its `kind`. */
-export function endpointChangeOf(event: Extract<NodeEvent, { kind: 'endpointChanged' }>): EndpointChange {
+export function toEndpointChange(event: Extract<NodeEvent, { kind: 'endpointChanged' }>): EndpointChange {
   return { change: event.change, node: event.node, name: event.name, endpoint: event.endpoint };
 }
 

@@ -39,7 +39,7 @@ export function endpointFault(text: string): string | undefined {
 }
 
 /** Returns the error message for an invalid address. */
-export function noEndpoint(given: string | Endpoint): string {
+export function invalidEndpointMessage(given: string | Endpoint): string {
   const text = typeof given === 'string' ? given : formatEndpoint(given);
   const fault = endpointFault(text);
   return `"${text}" is not a valid host:port${fault === undefined ? '' : `: ${fault}`}`;
@@ -55,8 +55,8 @@ function isIPv6(text: string): boolean {
   const halves = address.split('::');
   const groups = halves.flatMap((half) => (half === '' ? [] : half.split(':')));
   const count = groups.length + (address.includes('.') ? 1 : 0);
-  const areSound = groups.every((group) => group.includes('.') || /^[0-9A-Fa-f]{1,4}$/.test(group));
-  return areSound && (halves.length === 2 ? count < 8 : halves.length === 1 && count === 8);
+  const areGroupsValid = groups.every((group) => group.includes('.') || /^[0-9A-Fa-f]{1,4}$/.test(group));
+  return areGroupsValid && (halves.length === 2 ? count < 8 : halves.length === 1 && count === 8);
 }
 
 /**

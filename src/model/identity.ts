@@ -33,7 +33,7 @@ const RANKS: Readonly<Record<NodeKind, number>> = { 'non-member': 0, 'non-voter'
 const FORM = /^spiffe:\/\/([0-9a-f]{16})\/(?:node\/(voter|non-voter|non-member)|(user))\/([^/?#]+?)(?:\/(\d{1,15}))?$/;
 
 /** Returns true if a node whose certificate was issued for `role` may take the role `wanted`. */
-export function mayBe(role: NodeKind, wanted: NodeKind): boolean {
+export function allowsRole(role: NodeKind, wanted: NodeKind): boolean {
   return RANKS[role] >= RANKS[wanted];
 }
 

@@ -35,18 +35,18 @@ export function selectorText(id: NodeId): string | undefined {
 }
 
 /** Returns true if a rule for `id` applies to this node as a shard's owner or standby. */
-export function isMeant(
+export function ruleAppliesTo(
   id: NodeId,
   { node, tags }: { readonly node: NodeId; readonly tags: ReadonlyMap<string, string> | undefined },
   as: 'owner' | 'standby',
 ): boolean {
-  const selector = selectorOf(id);
+  const selector = parseSelector(id);
   if (selector === undefined) return id === node;
   if (selector.isForStandbys && as === 'owner') return false;
   return ((tags?.get(selector.tag) ?? '') === selector.value) === selector.isEqual;
 }
 
-function selectorOf(id: NodeId): Selector | undefined {
+function parseSelector(id: NodeId): Selector | undefined {
   const [, scope, tag = '', sign, value = ''] = FORM.exec(selectorText(id) ?? '') ?? [];
   if (sign === undefined) return undefined;
   return { isForStandbys: scope !== undefined, tag, isEqual: sign === '=', value };

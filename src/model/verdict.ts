@@ -23,7 +23,7 @@ export interface Finding {
   readonly forMs?: number;
 }
 
-export interface FactsOfMember {
+export interface MemberFacts {
   readonly name: string;
   /** The gossip status. It is empty for a voter that is unknown to gossip. */
   readonly status: MemberStatus | '';
@@ -52,7 +52,7 @@ export interface ClusterFacts {
   readonly formerLeader?: string;
   /** A non-member does not track the leader, so an empty `leader` says nothing about the cluster. */
   readonly isNonMember?: boolean;
-  readonly members: readonly FactsOfMember[];
+  readonly members: readonly MemberFacts[];
   readonly shardCount: number;
   /** The number of shards whose owner is not alive. */
   readonly unserved: number;
@@ -79,14 +79,14 @@ const ORDER: readonly Severity[] = ['fault', 'warning', 'notice', 'well'];
 /** The maximum number of names that are listed in one sentence. */
 const NAMES_MAX = 4;
 
-const ROOM_TEXTS: Readonly<Record<string, readonly [Severity, string]>> = {
+const DISK_SPACE_MESSAGES: Readonly<Record<string, readonly [Severity, string]>> = {
   low: ['warning', 'is nearly full: there is no space for the next log segment'],
   full: ['fault', 'is full: the node accepts no writes and cannot be the leader'],
 };
 /** Extracts the disk space and health problem that a member advertises in its tags. */
-export function factsOfTags(
+export function factsFromTags(
   tag: (name: string) => string | undefined,
-): Pick<FactsOfMember, 'room' | 'ailment' | 'isDrained' | 'isApplicationDown'> {
+): Pick<MemberFacts, 'room' | 'ailment' | 'isDrained' | 'isApplicationDown'> {
   return {
     room: tag(TAG_STORAGE) ?? '',
     ailment: tag(TAG_HEALTH_PROBLEM) ?? '',
@@ -96,7 +96,7 @@ export function factsOfTags(
 }
 
 /** Returns at least one finding, with the most severe first. Pauses come last. */
-export function findingsOf(facts: ClusterFacts): readonly [Finding, ...Finding[]] {
+export function diagnoseCluster(facts: ClusterFacts): readonly [Finding, ...Finding[]] {
   const found = [
     ...waitFindings(facts),
     ...leaderFindings(facts),
@@ -113,7 +113,7 @@ export function findingsOf(facts: ClusterFacts): readonly [Finding, ...Finding[]
   const [worst, ...others] = found;
   // A pause must not hide the finding that the cluster is healthy, which the operator who requested it wants to see.
   const pauses = pauseFindings(facts);
-  return worst === undefined ? [wellFinding(facts), ...pauses] : [worst, ...others, ...pauses];
+  return worst === undefined ? [healthyFinding(facts), ...pauses] : [worst, ...others, ...pauses];
 }
 
 /**
@@ -129,32 +129,34 @@ export function toleratedFailures(voters: number, down: number): number {
   return Math.floor((voters - 1) / 2) - down;
 }
 
-function isDown({ status }: FactsOfMember): boolean {
+function isDown({ status }: MemberFacts): boolean {
   return status !== 'alive' && status !== 'leaving';
 }
 
 function waitFindings({ waiting, members }: ClusterFacts): Finding[] {
   if (waiting === undefined) return [];
   const { reason, nodes, forMs, advice } = waiting;
-  const tell = (severity: Severity, text: string): Finding[] => [{ severity, text, advice: sentence(advice), forMs }];
+  const toFindings = (severity: Severity, text: string): Finding[] => [
+    { severity, text, advice: sentence(advice), forMs },
+  ];
   switch (reason) {
     case 'quorum': {
-      if (nodes.length === 0) return tell('fault', 'etcd is not responding, so no shards are served.');
+      if (nodes.length === 0) return toFindings('fault', 'etcd is not responding, so no shards are served.');
       const voters = members.filter(({ isVoter }) => isVoter).length;
-      return tell('fault', noQuorumText(nodes, voters));
+      return toFindings('fault', noQuorumText(nodes, voters));
     }
     case 'conflict':
-      return tell('fault', 'Another cluster has the same name. This requires manual intervention.');
+      return toFindings('fault', 'Another cluster has the same name. This requires manual intervention.');
     case 'leader':
-      return tell(
+      return toFindings(
         'fault',
         `No leader${nodes.length === 0 ? '' : `; waiting for ${list(nodes)}`}. No shards are served.`,
       );
     case 'members':
-      return tell('warning', 'This node is waiting for other members.');
+      return toFindings('warning', 'This node is waiting for other members.');
     default:
       // A newer node may report other reasons.
-      return tell('warning', `This node is waiting for ${reason}.`);
+      return toFindings('warning', `This node is waiting for ${reason}.`);
   }
 }
 
@@ -166,8 +168,8 @@ export function noQuorumText(missing: readonly string[], voters: number): string
 export const NO_LEADER_TEXT = 'No leader: an election is in progress, and shards are not served until it completes.';
 
 function leaderFindings({ node, leader, waiting, state, stateForMs, isNonMember }: ClusterFacts): Finding[] {
-  const isBeginning = state === 'Starting' || state === 'Joining' || state === 'Stopping';
-  if (leader !== '' || waiting !== undefined || isBeginning) return [];
+  const isStartingOrStopping = state === 'Starting' || state === 'Joining' || state === 'Stopping';
+  if (leader !== '' || waiting !== undefined || isStartingOrStopping) return [];
   if (isNonMember === true) {
     const text = `${node} is a non-member, so it does not track the leader or the shard map.`;
     return [{ severity: 'notice', text, advice: 'Connect to a voter to see the health of the cluster.' }];
@@ -230,7 +232,7 @@ function memberFindings({ members }: ClusterFacts): Finding[] {
   return found;
 }
 
-export function failedMemberFindings(members: readonly FactsOfMember[]): Finding[] {
+export function failedMemberFindings(members: readonly MemberFacts[]): Finding[] {
   const failed = members.filter(({ status }) => status === 'failed').map(({ name }) => name);
   if (failed.length === 0) return [];
   const text = `${failed.length === 1 ? 'A member is' : `${failed.length} members are`} not responding: ${list(failed)}.`;
@@ -240,9 +242,9 @@ export function failedMemberFindings(members: readonly FactsOfMember[]): Finding
   return [{ severity: 'warning', text, advice }];
 }
 
-export function diskFindings(members: readonly FactsOfMember[]): Finding[] {
+export function diskFindings(members: readonly MemberFacts[]): Finding[] {
   const found: Finding[] = [];
-  for (const [room, [severity, text]] of Object.entries(ROOM_TEXTS)) {
+  for (const [room, [severity, text]] of Object.entries(DISK_SPACE_MESSAGES)) {
     const nodes = liveNames(members, (member) => member.room === room);
     if (nodes.length > 0)
       found.push({ severity, text: `The disk of ${list(nodes)} ${text}.`, advice: 'Free disk space there.' });
@@ -255,14 +257,14 @@ export function diskFindings(members: readonly FactsOfMember[]): Finding[] {
   return found;
 }
 
-export function overloadFindings(members: readonly FactsOfMember[]): Finding[] {
+export function overloadFindings(members: readonly MemberFacts[]): Finding[] {
   const nodes = liveNames(members, ({ ailment }) => ailment === 'loop');
   if (nodes.length === 0) return [];
   const advice = 'It needs more CPU time; another voter takes over as leader if there is one.';
   return [{ severity: 'warning', text: `An overloaded machine is slowing down ${list(nodes)}.`, advice }];
 }
 
-export function applicationFindings(members: readonly FactsOfMember[]): Finding[] {
+export function applicationFindings(members: readonly MemberFacts[]): Finding[] {
   const nodes = liveNames(members, ({ isApplicationDown }) => isApplicationDown === true);
   if (nodes.length === 0) return [];
   const text = `The application check is failing on ${list(nodes)}.`;
@@ -286,7 +288,7 @@ function drainFindings({ members }: ClusterFacts): Finding[] {
   return [{ severity: 'notice', text, advice: `To end a drain: funkctl undrain ${shellOperand(nodes[0] ?? '')}` }];
 }
 
-function liveNames(members: readonly FactsOfMember[], matches: (member: FactsOfMember) => boolean): string[] {
+function liveNames(members: readonly MemberFacts[], matches: (member: MemberFacts) => boolean): string[] {
   return members.filter((member) => member.status === 'alive' && matches(member)).map(({ name }) => name);
 }
 
@@ -312,7 +314,7 @@ function ownFindings({ node, state, stateForMs, leader, members }: ClusterFacts)
   return text === undefined ? [] : [{ severity: 'notice', text: `${node} ${text}.`, advice, forMs: stateForMs }];
 }
 
-function wellFinding(facts: ClusterFacts): Finding {
+function healthyFinding(facts: ClusterFacts): Finding {
   const { members, shardCount } = facts;
   const voters = members.filter(({ isVoter }) => isVoter).length;
   const spare = spareVoters(facts);

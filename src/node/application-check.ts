@@ -74,9 +74,9 @@ export class ApplicationCheck implements Disposable {
       );
   }
 
-  #next(patience: number): State {
-    if (this.#failures >= patience) return 'down';
-    const needed = this.#state === 'down' ? patience : 1;
+  #next(threshold: number): State {
+    if (this.#failures >= threshold) return 'down';
+    const needed = this.#state === 'down' ? threshold : 1;
     if (this.#state === 'starting' || this.#state === 'down')
       return this.#successes >= needed ? undefined : this.#state;
     return this.#failures > 0 ? 'doubt' : undefined;
@@ -103,15 +103,15 @@ export function checkApplication({
 }): () => Promise<void> {
   const { appCheck, appCheckInterval } = config;
   if (appCheck === undefined) return async () => undefined;
-  const probe = probeOf(appCheck, appCheckInterval, () => beats.count);
+  const probe = createProbe(appCheck, appCheckInterval, () => beats.count);
   const check = new ApplicationCheck({ handle, config, probe, logger });
   check.start();
   return async () => check[Symbol.dispose]();
 }
 
 /** Creates the probe for `--app-check`. */
-export function probeOf(check: string, timeoutMs: number, beats: () => number): ApplicationCheckOptions['probe'] {
-  if (/^https?:\/\//.test(check)) return () => askPage(check, timeoutMs);
+export function createProbe(check: string, timeoutMs: number, beats: () => number): ApplicationCheckOptions['probe'] {
+  if (/^https?:\/\//.test(check)) return () => probeUrl(check, timeoutMs);
   if (check !== 'heartbeat') return () => runCommand(check, timeoutMs);
   let seen = beats();
   return async () => {
@@ -121,7 +121,7 @@ export function probeOf(check: string, timeoutMs: number, beats: () => number): 
   };
 }
 
-function askPage(url: string, timeoutMs: number): Promise<string | undefined> {
+function probeUrl(url: string, timeoutMs: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const signal = AbortSignal.timeout(timeoutMs);
     const onFailure = (error: Error): void =>

@@ -13,8 +13,8 @@ import { formatDuration } from '../model/text/durations.ts';
 /** The delay before the first check, by which time the other nodes are known. Later checks run hourly. */
 const FIRST_MS = 10_000;
 const EVERY_MS = 3_600_000;
-const ASKED_MAX = 5;
-const ANSWER_MS = 5_000;
+const SAMPLED_NODES_MAX = 5;
+const REQUEST_TIMEOUT_MS = 5_000;
 /** Smaller differences are harmless. */
 const TOLERANCE_MS = 60_000;
 
@@ -30,7 +30,7 @@ export interface ClockCheckOptions {
 export function checkClock(options: ClockCheckOptions): () => void {
   let logged = '';
   const look = async (): Promise<void> => {
-    const text = (await differenceText(options)) ?? '';
+    const text = (await describeClockSkew(options)) ?? '';
     if (text !== '' && text !== logged) options.logger.log('warn', 'security', { text });
     logged = text;
   };
@@ -44,17 +44,17 @@ export function checkClock(options: ClockCheckOptions): () => void {
 }
 
 /** Returns a warning if most of the other nodes agree on a different time, and undefined otherwise. */
-async function differenceText({ handle, now }: ClockCheckOptions): Promise<string | undefined> {
+async function describeClockSkew({ handle, now }: ClockCheckOptions): Promise<string | undefined> {
   const { id, members } = handle.view();
-  const others = members.filter(({ name, status }) => name !== id && status === 'alive').slice(0, ASKED_MAX);
-  const told = await Promise.all(
+  const others = members.filter(({ name, status }) => name !== id && status === 'alive').slice(0, SAMPLED_NODES_MAX);
+  const samples = await Promise.all(
     others.map(async ({ name, tags }) => {
       const at = parseEndpoint(tags.get(TAG_EP_HTTP) ?? '');
       const theirs = at && (await dateAt(at));
       return theirs === undefined ? undefined : { name, aheadMs: theirs - now() };
     }),
   );
-  const answers = told.filter((one) => one !== undefined).sort((a, b) => a.aheadMs - b.aheadMs);
+  const answers = samples.filter((one) => one !== undefined).sort((a, b) => a.aheadMs - b.aheadMs);
   const middle = answers[Math.floor(answers.length / 2)]?.aheadMs ?? 0;
   const differing = answers.filter(({ aheadMs }) => Math.abs(aheadMs - middle) < TOLERANCE_MS);
   if (Math.abs(middle) <= TOLERANCE_MS || differing.length * 2 <= answers.length) return undefined;
@@ -81,7 +81,7 @@ export function clockText(aheadMs: number): string {
 function dateAt({ host, port }: Endpoint): Promise<number | undefined> {
   return new Promise((resolve) => {
     const options = { host, port, method: 'HEAD', path: '/healthz', agent: false, rejectUnauthorized: false };
-    const asked = request({ ...options, servername: 'funknode', timeout: ANSWER_MS }, (answer) => {
+    const asked = request({ ...options, servername: 'funknode', timeout: REQUEST_TIMEOUT_MS }, (answer) => {
       answer.resume();
       const date = Date.parse(answer.headers.date ?? '');
       resolve(Number.isNaN(date) ? undefined : date);

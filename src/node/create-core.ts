@@ -1,6 +1,6 @@
 /** Creates a node's core from its settings and from the state saved in its data directory. */
 import type { Random } from '../base/random.ts';
-import { clusterConfigOf } from '../config/cluster-config.ts';
+import { toClusterConfig } from '../config/cluster-config.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { Cluster } from '../core/cluster/cluster.ts';
 import type { NodeStorage } from '../io/storage/node-storage.ts';
@@ -24,7 +24,7 @@ export interface CoreOptions {
 
 export async function createCore(config: NodeConfig, options: CoreOptions): Promise<Cluster> {
   const { storage, dataDir, gossip, gossipKeys, remembersPeers, hooks, clock, random } = options;
-  const clusterConfig = clusterConfigOf(config, storage, gossip, {
+  const clusterConfig = toClusterConfig(config, storage, gossip, {
     followed: await readFollowed(dataDir),
     yielded: await readYielded(dataDir),
     dataDir,

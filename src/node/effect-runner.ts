@@ -66,7 +66,7 @@ type StorageEffect = Extract<
   { kind: 'persist' | 'saveSnapshot' | 'installSnapshot' | 'identify' | 'resetLog' }
 >;
 
-export interface IoParts {
+export interface IoDependencies {
   readonly gossip: GossipSockets;
   /** The liveness socket, or undefined on a node that does not take part in liveness checks. */
   readonly liveness: UdpSocket | undefined;
@@ -85,16 +85,16 @@ export interface IoParts {
 }
 
 export class EffectRunner implements Performer {
-  readonly #parts: IoParts;
+  readonly #deps: IoDependencies;
   #savedKeyring: Promise<void> = Promise.resolve();
   #remembered: Promise<void> = Promise.resolve();
 
-  constructor(parts: IoParts) {
-    this.#parts = parts;
+  constructor(parts: IoDependencies) {
+    this.#deps = parts;
   }
 
   perform(effect: IoEffect): void {
-    const { gossip, liveness, links, etcd } = this.#parts;
+    const { gossip, liveness, links, etcd } = this.#deps;
     switch (effect.kind) {
       case 'sendDatagram':
         (effect.channel === 'gossip' ? gossip.udp : liveness)?.send(effect.to, effect.bytes);
@@ -113,7 +113,7 @@ export class EffectRunner implements Performer {
         return;
       case 'askPort':
         void isPortRefused(effect, gossip.udp.local.host).then((isRefused) =>
-          this.#parts.post({ kind: 'portAsked', ask: effect.ask, isRefused }),
+          this.#deps.post({ kind: 'portAsked', ask: effect.ask, isRefused }),
         );
         return;
       case 'sendPeer':
@@ -147,7 +147,7 @@ export class EffectRunner implements Performer {
         etcd.perform(effect.request);
         return;
       case 'stop':
-        this.#parts.stop(effect.reason, effect.exitCode);
+        this.#deps.stop(effect.reason, effect.exitCode);
         return;
       default:
         unreachable(effect);
@@ -155,7 +155,7 @@ export class EffectRunner implements Performer {
   }
 
   flush(): void {
-    this.#parts.links.flush();
+    this.#deps.links.flush();
   }
 
   /**
@@ -165,34 +165,34 @@ export class EffectRunner implements Performer {
   onStorageFailure(error: unknown): void {
     const reason = errorMessage(error);
     if (error instanceof DiskFailedError && isOutOfDescriptors(error.errno))
-      this.#parts.stop(reason, EXIT_NO_DESCRIPTORS);
-    else if (error instanceof StoreBrokenError) this.#parts.stop(reason, EXIT_FAILED);
-    else this.#parts.post({ kind: 'persistFailed', reason });
+      this.#deps.stop(reason, EXIT_NO_DESCRIPTORS);
+    else if (error instanceof StoreBrokenError) this.#deps.stop(reason, EXIT_FAILED);
+    else this.#deps.post({ kind: 'persistFailed', reason });
   }
 
   #useStorage(effect: StorageEffect): void {
     this.#store(effect).then(
-      (input) => this.#parts.post(input),
+      (input) => this.#deps.post(input),
       (error: unknown) => {
         // If there is no space for a snapshot, the only consequence is a longer log (raft.md 11.6).
         if (error instanceof StorageFullError && effect.kind === 'saveSnapshot')
-          this.#parts.post({ kind: 'snapshotRefused', reason: error.message });
+          this.#deps.post({ kind: 'snapshotRefused', reason: error.message });
         else if (error instanceof StorageFullError && effect.kind === 'installSnapshot')
-          this.#parts.post({ kind: 'installRefused', reason: error.message });
+          this.#deps.post({ kind: 'installRefused', reason: error.message });
         else this.onStorageFailure(error);
       },
     );
   }
 
   #saveKeyring({ save, keys }: Extract<ClusterEffect, { kind: 'saveKeyring' }>): void {
-    const { keyringFile } = this.#parts;
+    const { keyringFile } = this.#deps;
     assert(keyringFile !== undefined, 'a core without a keyring file must not save a keyring');
     // Serialize the writes, so that the file ends up with the latest change.
     this.#savedKeyring = this.#savedKeyring
       .then(() => writeKeyringFile(keyringFile, keys))
       .then(
-        () => this.#parts.post({ kind: 'keyringSaved', save, error: undefined }),
-        (error: unknown) => this.#parts.post({ kind: 'keyringSaved', save, error: errorMessage(error) }),
+        () => this.#deps.post({ kind: 'keyringSaved', save, error: undefined }),
+        (error: unknown) => this.#deps.post({ kind: 'keyringSaved', save, error: errorMessage(error) }),
       );
   }
 
@@ -201,14 +201,14 @@ export class EffectRunner implements Performer {
    * does at its first start.
    */
   #remember(name: string, text: string): void {
-    const folder = this.#parts.dataDir();
+    const folder = this.#deps.dataDir();
     if (folder === undefined) return;
     const path = join(folder, name);
     this.#remembered = this.#remembered.then(() => writeDurably(path, text)).catch(() => undefined);
   }
 
   async #store(effect: StorageEffect): Promise<ClusterInput> {
-    const log = this.#parts.log();
+    const log = this.#deps.log();
     switch (effect.kind) {
       case 'persist':
         await log.persist(effect.batch);
@@ -223,7 +223,7 @@ export class EffectRunner implements Performer {
         await log.identify(effect.clusterId);
         return { kind: 'identified', clusterId: effect.clusterId };
       case 'resetLog':
-        return { kind: 'logReset', dataId: await this.#parts.resetLog(effect.abandoned) };
+        return { kind: 'logReset', dataId: await this.#deps.resetLog(effect.abandoned) };
       default:
         return unreachable(effect);
     }

@@ -64,7 +64,7 @@ export class GossipSnapshot {
    * Opens the configured snapshot file, or returns undefined without `--snapshot`. Rejects with {@link ConfigError} if
    * the file cannot be used.
    */
-  static async ofConfig(
+  static async fromConfig(
     { snapshot: path, rejoinAfterLeave: rejoinsAfterLeave }: NodeConfig,
     logger: Logger,
   ): Promise<GossipSnapshot | undefined> {
@@ -185,19 +185,19 @@ export class GossipSnapshot {
   /** Rewrites the file atomically, so that a crash leaves either the old file or the new one. */
   async #compact(): Promise<void> {
     const { path } = this.#options;
-    const beside = `${path}.compact`;
+    const temporaryPath = `${path}.compact`;
     const text = wholeSnapshot(this.#members, this.#times);
-    const fresh = await open(beside, 'w');
+    const fresh = await open(temporaryPath, 'w');
     try {
       await fresh.appendFile(text);
       await fresh.sync();
       // Windows cannot replace an open file.
       await this.#file?.close();
       this.#file = undefined;
-      await renameAsync(beside, path);
+      await renameAsync(temporaryPath, path);
     } catch (error) {
       await fresh.close();
-      await unlink(beside).catch(() => undefined);
+      await unlink(temporaryPath).catch(() => undefined);
       this.#file ??= await open(path, 'a');
       throw error;
     }

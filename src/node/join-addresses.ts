@@ -22,7 +22,7 @@ export async function resolveAddresses(addresses: readonly string[]): Promise<Re
   const urls = addresses.filter((address) => URL_TEXT.test(address));
   const [plain, asked] = await Promise.all([
     resolveJoin(addresses.filter((address) => !URL_TEXT.test(address))),
-    Promise.all(urls.map(gossipOf)),
+    Promise.all(urls.map(resolveRaftUrl)),
   ]);
   if (urls.length === 0) return plain;
   const found = asked.flatMap(({ addresses: of }) => of);
@@ -35,7 +35,7 @@ export async function resolveAddresses(addresses: readonly string[]): Promise<Re
   };
 }
 
-async function gossipOf(name: string): Promise<JoinName> {
+async function resolveRaftUrl(name: string): Promise<JoinName> {
   try {
     const raft = parseEndpoint(URL_TEXT.exec(name)?.[1] ?? '');
     if (raft === undefined) throw new Error('not http://host:port');

@@ -166,14 +166,14 @@ export class LocalNodeHandle extends NodeHandle {
   #request(request: ClusterRequest, options: CallOptions | undefined): Promise<unknown> {
     return abortable(options?.signal, (resolve, reject) => {
       const requestId = this.#loop.request(request, (outcome) => {
-        if (outcome.kind === 'refused') reject(errorOf(outcome, 'node' in request ? request.node : undefined));
-        else resolve(this.#answerOf(request, outcome));
+        if (outcome.kind === 'refused') reject(toRequestError(outcome, 'node' in request ? request.node : undefined));
+        else resolve(this.#toAnswer(request, outcome));
       });
       return () => this.#loop.abandon(requestId);
     });
   }
 
-  #answerOf(request: ClusterRequest, outcome: Exclude<ClusterOutcome, { kind: 'refused' }>): unknown {
+  #toAnswer(request: ClusterRequest, outcome: Exclude<ClusterOutcome, { kind: 'refused' }>): unknown {
     switch (outcome.kind) {
       case 'done':
         return request.kind === 'join' ? outcome.count : undefined;
@@ -191,7 +191,7 @@ export class LocalNodeHandle extends NodeHandle {
   }
 }
 
-function errorOf(outcome: Extract<ClusterOutcome, { kind: 'refused' }>, node = '' as NodeId): Error {
+function toRequestError(outcome: Extract<ClusterOutcome, { kind: 'refused' }>, node = '' as NodeId): Error {
   switch (outcome.code) {
     case 'NOT_LEADER':
       return new NotLeaderError(outcome.leader);

@@ -20,7 +20,7 @@ import { type ReloadReport, withProblems } from '../model/reload-report.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { AddressWatch } from '../config/address-watch.ts';
 import { ConfigError, emptyDirectoryProblem, openRpcProblem, ownLogProblem } from '../config/config-error.ts';
-import { standingOn } from '../config/options/endpoints.ts';
+import { withInterface } from '../config/options/endpoints.ts';
 import type { HostInterface } from '../config/host-interface.ts';
 import { idPrefixOf } from '../config/service-node.ts';
 import { createCore } from './create-core.ts';
@@ -34,7 +34,7 @@ import type { TlsMaterial } from '../io/tls/tls-identity.ts';
 import { bindAny } from '../io/transport/bind.ts';
 import { GossipSnapshot } from './gossip-snapshot.ts';
 import { LocalNodeHandle } from './local-node-handle.ts';
-import { accessBy, LocalStoreAccess } from './local-store-access.ts';
+import { createUserAccess, LocalStoreAccess } from './local-store-access.ts';
 import { LoopDelay } from '../io/loop-delay.ts';
 import { checkApplication } from './application-check.ts';
 import { NodeLoop } from './node-loop.ts';
@@ -49,11 +49,11 @@ import { SystemRandom } from '../io/system-random.ts';
 import { seekJoin } from './join-addresses.ts';
 import { managementTls } from './security/management-tls.ts';
 import { openHttp } from './open-http.ts';
-import { identityHome, keptNodeId } from './security/open-security.ts';
+import { identityHome, storedNodeId } from './security/open-security.ts';
 import { openHistory } from './open-history.ts';
 import { ownTags } from './own-tags.ts';
 import { reloadNode } from './reload.ts';
-import { takeRootPassword } from './security/root-password.ts';
+import { applyPendingRootPassword } from './security/root-password.ts';
 import { SecuredNode } from './security/secured-node.ts';
 import { runStandIns, type StandInHooks } from './stand-ins.ts';
 import { SerfAgent } from './serf-agent.ts';
@@ -102,7 +102,7 @@ export class LocalNode implements NodeRunner {
   readonly #onReloadFailed = (): void => void this.#reloadFailures++;
   readonly #beats: { count: number } = { count: 0 };
   /** Aborts the wait for a cluster to issue a certificate to this node. */
-  readonly #stopAsked: AbortController = new AbortController();
+  readonly #stopRequested: AbortController = new AbortController();
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
 
@@ -125,7 +125,7 @@ export class LocalNode implements NodeRunner {
   }
 
   stop(): Promise<void> {
-    this.#stopAsked.abort(new NotRunningError('the node was stopped before it joined a cluster'));
+    this.#stopRequested.abort(new NotRunningError('the node was stopped before it joined a cluster'));
     this.#stopping ??= this.#stop();
     return this.#stopping;
   }
@@ -188,7 +188,7 @@ export class LocalNode implements NodeRunner {
     const clock = new SystemClock();
     const random = new SystemRandom();
     const storage = await this.#openStorage();
-    const snapshot = await GossipSnapshot.ofConfig(this.#config, this.#logger('gossip'));
+    const snapshot = await GossipSnapshot.fromConfig(this.#config, this.#logger('gossip'));
     if (snapshot !== undefined) this.#closers.push(() => snapshot.close());
     const remembered = [...(await readPeers(this.dataDir)), ...(snapshot?.othersThan(storage.nodeId) ?? [])];
     const isBlank = storage.log.clusterId === undefined && remembered.length === 0;
@@ -251,19 +251,21 @@ export class LocalNode implements NodeRunner {
     this.#closers.push(checkApplication({ handle, config, beats: this.#beats, logger: this.#logger('application') }));
     if (config.zeroconf) await this.#discover(random, storage.nodeId, endpoints);
     this.#followAddresses(handle, loop);
-    this.#takeRootPassword();
+    this.#applyRootPassword();
     const host = { handle, dataDir: this.dataDir, logger: this.#logger('cluster'), Node: LocalNode };
-    this.#closers.push(await runStandIns({ ...host, config: () => standingOn(this.#given, this.#config.interface) }));
+    this.#closers.push(
+      await runStandIns({ ...host, config: () => withInterface(this.#given, this.#config.interface) }),
+    );
   }
 
   heartbeat(): void {
     this.#beats.count += 1;
   }
 
-  #takeRootPassword(): void {
+  #applyRootPassword(): void {
     const [store, logins, { dataDir }] = [this.#store, this.#access, this];
     if (dataDir === undefined || store === undefined || logins === undefined) return;
-    const end = takeRootPassword(dataDir, { store, logins, logger: this.#logger('access') });
+    const end = applyPendingRootPassword(dataDir, { store, logins, logger: this.#logger('access') });
     this.#closers.push(async () => end());
   }
 
@@ -284,7 +286,7 @@ export class LocalNode implements NodeRunner {
       now: () => clock.wall(),
       certificateLifeMs: this.#hooks.certificateLifeMs,
       onReloadFailed: this.#onReloadFailed,
-      signal: this.#stopAsked.signal,
+      signal: this.#stopRequested.signal,
     });
     this.#closers.push(async () => secured?.[Symbol.dispose]());
     this.#secured = secured;
@@ -331,7 +333,7 @@ export class LocalNode implements NodeRunner {
     this.#history = history;
     this.#closers.push(close);
     this.#store = new LocalStoreAccess(loop, this.#secured === undefined || this.#config.kind === 'voter');
-    this.#access = accessBy(this.#store, this.#config, this.dataDir, {
+    this.#access = createUserAccess(this.#store, this.#config, this.dataDir, {
       identity: this.#secured?.identity,
       logger: this.#logger('access'),
       handle,
@@ -423,7 +425,7 @@ export class LocalNode implements NodeRunner {
     const opened = await CurrentStorage.open({
       ...this.#config,
       inMemory: inMemory || kind !== 'voter',
-      nodeId: this.#config.nodeId ?? keptNodeId(this.#config),
+      nodeId: this.#config.nodeId ?? storedNodeId(this.#config),
       idPrefix: idPrefixOf(this.#config),
       lock: this.#hooks.lock,
     });
@@ -471,7 +473,7 @@ export class LocalNode implements NodeRunner {
 
   async #moveTo(to: HostInterface, handle: LocalNodeHandle, loop: NodeLoop): Promise<void> {
     const [config, listening] = [
-      standingOn(this.#config, to),
+      withInterface(this.#config, to),
       present(this.#endpoints, 'a running node must have listeners'),
     ];
     await listening.moveTo(config);
@@ -480,7 +482,7 @@ export class LocalNode implements NodeRunner {
     await new Promise((resolve) => loop.request({ kind: 'readdress', gossip, endpoints }, resolve));
     await this.#discovery?.moveTo(to, announced(endpoints));
     await this.#serfAgent.discover(handle, gossip, this.#logger('discovery'), to);
-    await this.#secured?.readdressed();
+    await this.#secured?.onAddressChanged();
   }
 
   #onEvent(event: NodeEvent): void {

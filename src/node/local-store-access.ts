@@ -17,7 +17,7 @@ import { type EnforcementMemory, UserAccess } from '../servers/access/user-acces
 import type { NodeLoop } from './node-loop.ts';
 
 /** Creates this node's access control, based on the users in its store. */
-export function accessBy(
+export function createUserAccess(
   store: LocalStoreAccess,
   { kind, auditFile: file }: NodeConfig,
   dataDir: string | undefined,
@@ -50,7 +50,7 @@ export function accessBy(
     signsLogins: store.mayChangeUsers,
     wall,
     audit,
-    memory: dataDir === undefined ? undefined : memoryIn(dataDir, logger),
+    memory: dataDir === undefined ? undefined : openEnforcementMemory(dataDir, logger),
   });
 }
 
@@ -59,22 +59,22 @@ export function accessBy(
  * user can authenticate in that case.
  */
 function warnOfLostIdentity(store: LocalStoreAccess, logger: Logger): void {
-  const look = (): void => {
+  const check = (): void => {
     const { isEnabled, users } = store.auth;
     if (!isEnabled || users.some(({ passwordHash }) => passwordHash !== '')) return;
-    forget();
+    unsubscribe();
     const text =
       'this data belongs to a secured cluster, but the certificates are missing, so no one can ' +
       "log in: restore this node's tls/ directory to its data directory, or start it with " +
       '--secure, which creates new certificates for the whole cluster';
     logger.log('warn', 'security', { text });
   };
-  const forget = store.onAuthChange(look);
-  look();
+  const unsubscribe = store.onAuthChange(check);
+  check();
 }
 
 /** Persists whether authentication is enforced, using a file that exists only while it is. */
-function memoryIn(dataDir: string, logger: Logger): EnforcementMemory {
+function openEnforcementMemory(dataDir: string, logger: Logger): EnforcementMemory {
   const path = join(dataDir, 'ENFORCED');
   let saved = Promise.resolve();
   return {

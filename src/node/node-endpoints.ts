@@ -24,14 +24,14 @@ const TAGS: Readonly<Record<EndpointName, string>> = {
   client: TAG_EP_CLIENT,
 };
 
-interface Part {
+interface MovableListener {
   /** Returns the bound address, or undefined if the node does not open this endpoint. */
   readonly local: () => Endpoint | undefined;
   readonly moveTo: (wanted: WantedEndpoint) => Promise<void>;
 }
 
 export class NodeEndpoints {
-  readonly #parts: Map<EndpointName, Part> = new Map();
+  readonly #listeners: Map<EndpointName, MovableListener> = new Map();
 
   constructor(sockets: {
     readonly gossip: GossipSockets;
@@ -39,14 +39,14 @@ export class NodeEndpoints {
     readonly links: PeerLinks;
   }) {
     const { gossip, liveness, links } = sockets;
-    this.#parts.set('serf', { local: () => gossip.udp.local, moveTo: (wanted) => moveGossip(gossip, wanted) });
+    this.#listeners.set('serf', { local: () => gossip.udp.local, moveTo: (wanted) => moveGossip(gossip, wanted) });
     this.add('raft', links, () => links.local);
     if (liveness !== undefined) this.add('liveness', liveness, () => liveness.local);
   }
 
   /** Adds a server that listens at `local`. */
-  add(name: EndpointName, server: { moveTo(at: Endpoint): Promise<void> }, local: Part['local']): void {
-    this.#parts.set(name, {
+  add(name: EndpointName, server: { moveTo(at: Endpoint): Promise<void> }, local: MovableListener['local']): void {
+    this.#listeners.set(name, {
       local,
       moveTo: (wanted) => bindAny(`${name}-endpoint`, wanted, (at) => server.moveTo(at)),
     });
@@ -59,10 +59,10 @@ export class NodeEndpoints {
 
   /** Returns the published endpoints, keyed by tag. */
   published({ endpoints }: NodeConfig): ReadonlyMap<string, Endpoint> {
-    const names = (Object.keys(TAGS) as EndpointName[]).filter((name) => this.#parts.has(name));
+    const names = (Object.keys(TAGS) as EndpointName[]).filter((name) => this.#listeners.has(name));
     return new Map(
       names.flatMap((name) => {
-        const [{ advertise }, bound] = [endpoints[name], this.#parts.get(name)?.local()];
+        const [{ advertise }, bound] = [endpoints[name], this.#listeners.get(name)?.local()];
         if (bound === undefined) return [];
         return [[TAGS[name], { host: advertise.host, port: advertise.port === 0 ? bound.port : advertise.port }]];
       }),
@@ -74,7 +74,7 @@ export class NodeEndpoints {
    * own address do not move. If it rejects with `EndpointUnusableError`, another call moves the remaining endpoints.
    */
   async moveTo({ endpoints }: NodeConfig): Promise<void> {
-    for (const [name, { local, moveTo }] of this.#parts) {
+    for (const [name, { local, moveTo }] of this.#listeners) {
       const [{ bind, isPortSet }, from] = [endpoints[name], local()];
       if (from === undefined || from.host === bind.host) continue;
       await moveTo({ bind: { host: bind.host, port: from.port }, isPortSet });

@@ -85,7 +85,7 @@ export class NodeLoop {
   readonly #authListeners: Set<() => void> = new Set();
   /** The authentication state that listeners were last notified of. */
   #auth: AuthView;
-  #hasToldClients = false;
+  #hasClientOutput = false;
   #turnWaiters: (() => void)[] = [];
   #lastRequestId = 0;
   #nextDeadline: MonotonicMs = Number.POSITIVE_INFINITY;
@@ -288,7 +288,7 @@ export class NodeLoop {
     }
     this.#isRunning = false;
     this.#contain('peer', 'sending to peers', () => this.#performer.flush?.());
-    if (this.#hasToldClients) this.#endTurn();
+    if (this.#hasClientOutput) this.#endTurn();
     if (this.#turnWaiters.length > 0) for (const resolve of this.#turnWaiters.splice(0)) resolve();
     if (this.#isStopped) return;
     if (this.#inbox.length > 0) this.#schedule();
@@ -319,10 +319,10 @@ export class NodeLoop {
       this.#perform(effect);
     }
     this.watches.onTurnOver();
-    this.#tellAuth();
+    this.#notifyAuthListeners();
   }
 
-  #tellAuth(): void {
+  #notifyAuthListeners(): void {
     const { auth } = this.#cluster;
     if (auth === this.#auth) return;
     this.#auth = auth;
@@ -338,12 +338,12 @@ export class NodeLoop {
         for (const { requestId, answer } of effect.answers) this.#answerKv(requestId, answer);
         return;
       case 'kvWatched':
-        this.watches.give(effect.outputs);
-        this.#hasToldClients = true;
+        this.watches.deliver(effect.outputs);
+        this.#hasClientOutput = true;
         return;
       case 'storeAnswers':
         for (const { requestId, answer } of effect.answers) this.#answerStore(requestId, answer);
-        this.#hasToldClients = true;
+        this.#hasClientOutput = true;
         return;
       case 'notify':
         this.#emit(effect.event);
@@ -391,7 +391,7 @@ export class NodeLoop {
   }
 
   #endTurn(): void {
-    this.#hasToldClients = false;
+    this.#hasClientOutput = false;
     for (const listener of this.#turnListeners) this.#contain('other', 'flushing replies', listener);
   }
 

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type { NodeConfig } from '../config/node-config.ts';
 import { type AccessControl, OPEN_ACCESS } from '../api/access/access-control.ts';
-import type { AskManagement } from '../api/local-calls.ts';
+import type { CallManagement } from '../api/local-calls.ts';
 import type { NodeHandle } from '../api/node-handle.ts';
 import type { StoreAccess } from '../api/store-access.ts';
 import { packageVersion } from '../io/package-version.ts';
@@ -20,7 +20,7 @@ import type { ServerStats } from '../servers/metrics/server-stats.ts';
 import type { ContainedFailures } from '../model/contained-failures.ts';
 import type { ConnectionBudget } from '../model/connection-budget.ts';
 
-export interface HttpParts {
+export interface HttpDependencies {
   readonly handle: NodeHandle;
   readonly config: NodeConfig;
   readonly dataDir: string | undefined;
@@ -32,7 +32,7 @@ export interface HttpParts {
   readonly failures: ContainedFailures;
   readonly connections: ConnectionBudget;
   /** Calls the management server. It is undefined if there is no management port. */
-  readonly ask: AskManagement | undefined;
+  readonly ask: CallManagement | undefined;
   /** The statistics of the other servers. */
   readonly servers: ServerStats;
 }
@@ -43,7 +43,7 @@ export interface OpenHttp {
   readonly metrics: NodeMetrics | undefined;
 }
 
-export async function openHttp(parts: HttpParts): Promise<OpenHttp> {
+export async function openHttp(parts: HttpDependencies): Promise<OpenHttp> {
   const { handle, config, dataDir, access, store, history, identity, logger, ask } = parts;
   const clock = new SystemClock();
   const wall = (): number => clock.wall();

@@ -10,7 +10,7 @@ import type { NodeLoop } from './node-loop.ts';
 import { ownTags } from './own-tags.ts';
 import type { SecuredNode } from './security/secured-node.ts';
 
-export interface ReloadParts {
+export interface ReloadDependencies {
   readonly handle: Pick<NodeHandle, 'setTags'>;
   readonly loop: Pick<NodeLoop, 'cluster' | 'request'>;
   readonly secured: SecuredNode | undefined;
@@ -33,7 +33,7 @@ interface Findings {
  * settings. The result includes the settings to pass as `given` in the next reload.
  */
 export async function reloadNode(
-  parts: ReloadParts,
+  parts: ReloadDependencies,
   given: NodeConfig,
   next: NodeConfig,
 ): Promise<{ readonly report: ReloadReport; readonly given: NodeConfig }> {
@@ -76,7 +76,7 @@ function pickTags({ tags, shardWeight, leaderPriority }: NodeConfig): Partial<No
   return { tags, shardWeight, leaderPriority };
 }
 
-async function readKeys({ loop, config }: ReloadParts, { changed, refused }: Findings): Promise<void> {
+async function readKeys({ loop, config }: ReloadDependencies, { changed, refused }: Findings): Promise<void> {
   if (config.keyringFile === undefined) return;
   const keys = readGossipKeys({ encrypt: undefined, keyringFile: config.keyringFile, isReload: true });
   if (typeof keys === 'string') {

@@ -29,10 +29,10 @@ export class RoutingTally {
     for (const { destination, method, count } of report.requests) {
       const row = { service, destination, method };
       const rest = { service: OTHER, destination: OTHER, method: OTHER };
-      raise(this.#requests, { row, rest, rowsMax: ROWS_MAX, count });
+      incrementRow(this.#requests, { row, rest, rowsMax: ROWS_MAX, count });
     }
     for (const { reason, count } of report.refusals)
-      raise(this.#refusals, {
+      incrementRow(this.#refusals, {
         row: { service, reason },
         rest: { service: OTHER, reason: OTHER },
         rowsMax: REFUSALS_MAX,
@@ -67,7 +67,7 @@ export class RoutingTally {
   }
 }
 
-function raise<Row extends object>(
+function incrementRow<Row extends object>(
   rows: Map<string, Counted<Row>>,
   {
     row,
@@ -80,5 +80,5 @@ function raise<Row extends object>(
   const held = rows.get(key);
   if (held !== undefined) held.count += count;
   else if (rows.size < rowsMax || row === rest) rows.set(key, { ...row, count });
-  else raise(rows, { row: rest, rest, rowsMax, count });
+  else incrementRow(rows, { row: rest, rest, rowsMax, count });
 }

@@ -54,7 +54,7 @@ export class StoreWatches {
     const watch: OpenWatch = { listener, given: Math.min(revision, startRevision - 1) };
     this.#open.set(id, watch);
     const reason = this.#host.isStopped ? STOPPED : this.#host.keysRefusal;
-    if (reason !== undefined) setImmediate(() => this.give([{ watches: [id], outcome: { kind: 'ended', reason } }]));
+    if (reason !== undefined) setImmediate(() => this.deliver([{ watches: [id], outcome: { kind: 'ended', reason } }]));
     else this.#change({ kind: 'open', watch: id, request: { ...request, startRevision } });
     const progress = (): Revision => this.#progressOf(id, watch);
     return {
@@ -80,7 +80,7 @@ export class StoreWatches {
     this.#isInTurn = false;
   }
 
-  give(outputs: readonly WatchOutput[]): void {
+  deliver(outputs: readonly WatchOutput[]): void {
     for (const { watches, outcome } of outputs) {
       for (const id of watches) {
         const watch = this.#open.get(id);
@@ -108,7 +108,7 @@ export class StoreWatches {
 
   /** Cancels all watches, for example because the node has stopped. */
   end(reason: string): void {
-    this.give([{ watches: [...this.#open.keys()], outcome: { kind: 'ended', reason } }]);
+    this.deliver([{ watches: [...this.#open.keys()], outcome: { kind: 'ended', reason } }]);
   }
 
   #progressOf(id: WatchId, watch: OpenWatch): Revision {

@@ -3,7 +3,7 @@ import { EMPTY_BYTES } from '../base/bytes.ts';
 import { TimedOutError } from '../client/client-errors.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';
-import { joinLine } from './line.ts';
+import { joinWaitQueue } from './line.ts';
 import { putting, reading } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
@@ -27,21 +27,21 @@ async function arrive(
   { name, count }: { readonly name: string; readonly count: number },
   waiting: Waiting,
 ): Promise<void> {
-  const room = context.room('barrier', name);
-  const open = `${room}open`;
+  const keyPrefix = context.room('barrier', name);
+  const open = `${keyPrefix}open`;
   const { store } = context;
-  const joined = await joinLine(context, { name, room: `${room}here/`, value: context.me });
+  const joined = await joinWaitQueue(context, { name, room: `${keyPrefix}here/`, value: context.me });
   await using here = joined.hold;
   for (;;) {
     // Start the wait at this revision, because another process may open the barrier and leave before the next read.
     const { kvs: opened, revision } = await store.read(reading(open));
     if (opened.length > 0) return;
-    const { kvs } = await store.read(reading({ prefix: `${room}here/` }, { keysOnly: true }));
+    const { kvs } = await store.read(reading({ prefix: `${keyPrefix}here/` }, { keysOnly: true }));
     if (kvs.length >= count) {
       await context.write([], [putting(open, EMPTY_BYTES)]);
       return;
     }
-    const range = reading({ prefix: room });
+    const range = reading({ prefix: keyPrefix });
     if (!(await waiting.event({ ...range, after: revision, without: 'delete' }, here.signal)))
       throw new TimedOutError(`barrier ${name}: only ${kvs.length} of ${count} participants arrived in time`);
   }

@@ -40,7 +40,7 @@ export class Context {
   readonly store: Store;
   /** A human-readable name for this process. It is stored as the value of the keys that the process holds. */
   readonly me: string = `${hostname()}:${process.pid}`;
-  readonly #parts: ContextParts;
+  readonly #deps: ContextParts;
   readonly #closed: AbortController = manyListeners(new AbortController());
   /** The work that `close` waits for. */
   readonly #unfinished: Set<Promise<unknown>> = new Set();
@@ -49,7 +49,7 @@ export class Context {
   #opening: Promise<Session> | undefined;
 
   constructor(parts: ContextParts) {
-    this.#parts = parts;
+    this.#deps = parts;
     this.store = parts.store;
   }
 
@@ -64,19 +64,19 @@ export class Context {
   }
 
   get ttlMs(): number {
-    return this.#parts.ttlSeconds * 1_000;
+    return this.#deps.ttlSeconds * 1_000;
   }
 
   get clocks(): Clocks {
-    return this.#parts.clocks;
+    return this.#deps.clocks;
   }
 
   get processes(): LocalProcesses | undefined {
-    return this.#parts.processes;
+    return this.#deps.processes;
   }
 
   get timers(): Timers {
-    return timersOf(this.#parts);
+    return timersOf(this.#deps);
   }
 
   /**
@@ -89,7 +89,7 @@ export class Context {
 
   /** Returns the full store key for one of the application's keys. */
   key(name: string): string {
-    return `${this.#parts.namespace}/${name}`;
+    return `${this.#deps.namespace}/${name}`;
   }
 
   /**
@@ -97,7 +97,7 @@ export class Context {
    * escaped, because `a/b` would otherwise fall under the prefix of `a`.
    */
   room(recipe: string, name: string): string {
-    return `${this.#parts.namespace}/.${recipe}/${name.replace(/[%/]/g, encodeURIComponent)}/`;
+    return `${this.#deps.namespace}/.${recipe}/${name.replace(/[%/]/g, encodeURIComponent)}/`;
   }
 
   /**
@@ -172,7 +172,7 @@ export class Context {
   }
 
   async #open(): Promise<Session> {
-    const { store, clocks, timers, ttlSeconds } = this.#parts;
+    const { store, clocks, timers, ttlSeconds } = this.#deps;
     this.#session = await Session.open({ store, clocks, timers, lease: newLeaseId(), lanes: this.#lanes }, ttlSeconds);
     return this.#session;
   }

@@ -42,7 +42,7 @@ import { Schedule, type ScheduledJob, type ScheduleOptions } from './schedule.ts
 import { semaphore } from './semaphore.ts';
 import { announce, track } from './services.ts';
 import { type Service, Singleton, type SingletonOptions } from './singleton.ts';
-import { processesBeside, resolveSource, SOURCE, type StoreSource } from './source.ts';
+import { localProcessesFor, resolveSource, SOURCE, type StoreSource } from './source.ts';
 import { type Transaction, transaction, type TransactionOptions } from './transaction.ts';
 import { WAIT_CHECKS, WAIT_OPTIONS, type WaitOptions } from './waiting.ts';
 
@@ -274,7 +274,7 @@ export function coordination(source: StoreSource, options: CoordinationOptions):
       new Context({
         store: new EtcdStore(find),
         clocks: new SystemClock(),
-        processes: processesBeside(source),
+        processes: localProcessesFor(source),
         ...settings,
       }),
   );

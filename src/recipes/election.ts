@@ -39,8 +39,8 @@ export async function* leaders(
   name: string,
   options?: FollowOptions,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
-  const room = context.room('election', name);
-  using candidates = await Mirror.open(context, { prefix: room, base: room }, options);
+  const keyPrefix = context.room('election', name);
+  using candidates = await Mirror.open(context, { prefix: keyPrefix, base: keyPrefix }, options);
   let last: string | undefined = '';
   for await (const [first] of candidates.changes(options)) {
     // Include the key, because a restored etcd reuses revisions.

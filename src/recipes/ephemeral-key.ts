@@ -2,7 +2,7 @@
 import { textOrBytes } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { TimedOutError } from '../client/client-errors.ts';
-import { bytesOf, type KvBytes } from '../api/kv/kv-arguments.ts';
+import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
 import type { Context } from './context.ts';
 import type { LostError } from './errors.ts';
 import { callGuarded } from './failure-reports.ts';
@@ -12,7 +12,7 @@ import type { Session } from './session.ts';
 import { created, putting, reading } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
-const AGAIN_MS = 1_000;
+const RETRY_MS = 1_000;
 
 export interface EphemeralOptions extends WaitOptions {
   /**
@@ -44,7 +44,7 @@ export class EphemeralKey implements AsyncDisposable {
     value: KvBytes,
     options: EphemeralOptions = {},
   ): Promise<EphemeralKey> {
-    const made = new EphemeralKey(context, { key, value: bytesOf(value), options });
+    const made = new EphemeralKey(context, { key, value: toKvBytes(value), options });
     await made.#make(new Waiting(context, options));
     return made;
   }
@@ -61,7 +61,7 @@ export class EphemeralKey implements AsyncDisposable {
 
   /** Changes the value. If the key is currently lost, it gets the latest value when it is recreated. */
   async set(value: KvBytes): Promise<void> {
-    this.#value = bytesOf(value);
+    this.#value = toKvBytes(value);
     const [session, hold] = [this.#session, this.#hold];
     if (session === undefined || hold?.held() !== true) return;
     try {
@@ -124,7 +124,7 @@ export class EphemeralKey implements AsyncDisposable {
       } catch {
         // The store is unreachable or is temporarily rejecting requests. `onLost` has already been called, so there is
         // nothing more to report.
-        await pause(this.#context, AGAIN_MS);
+        await pause(this.#context, RETRY_MS);
       }
     }
   }

@@ -6,8 +6,8 @@ import type * as grpc from '@grpc/grpc-js';
 import { backoffMs } from '../base/backoff.ts';
 import { UnreachableError } from '../client/client-errors.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
-import { shownNode } from '../io/tls/shown-authority.ts';
-import { type EtcdMember, EtcdMembers, type Patience } from '../io/etcd-client/etcd-members.ts';
+import { fetchPresentedNode } from '../io/tls/shown-authority.ts';
+import { type EtcdMember, EtcdMembers, type HedgeTimeouts } from '../io/etcd-client/etcd-members.ts';
 import { type EtcdFailure, OLD_TOKEN } from '../io/etcd-client/etcd-failures.ts';
 import {
   type CallResult,
@@ -23,17 +23,17 @@ import type { ResolvedSource } from './source.ts';
 import { NO_LOG, openStoreTls, type StoreTls } from './store-tls.ts';
 
 /** The timeouts of one attempt. Another endpoint is tried after `hedgeMs`. */
-const PATIENCE: Patience = { hedgeMs: 500, limitMs: 3_000 };
-const PAUSE_MS = 50;
-const PAUSE_MS_MAX = 1_000;
+const ATTEMPT_TIMEOUTS: HedgeTimeouts = { hedgeMs: 500, limitMs: 3_000 };
+const BACKOFF_MS = 50;
+const BACKOFF_MS_MAX = 1_000;
 const TLS_PROBE_MS = 2_000;
 /**
  * A response from a different cluster is accepted if all endpoints agree on that cluster, as they do after a restore,
  * or if the known cluster has not responded for this long.
  */
-const STRANGER_AFTER_MS = 30_000;
+const CLUSTER_SWITCH_AFTER_MS = 30_000;
 
-export interface Terms {
+export interface EtcdCallOptions {
   /** How long the request is retried while no endpoint responds. */
   readonly limitMs: number;
   /**
@@ -56,7 +56,7 @@ interface Tally {
   doubtful: number;
 }
 
-interface Question<Path extends EtcdPath> {
+interface PendingCall<Path extends EtcdPath> {
   readonly path: Path;
   readonly request: RequestFor<Path>;
   readonly until: number;
@@ -76,7 +76,7 @@ export class EtcdCalls {
   #opening: Promise<Opened> | undefined;
   #token: string | undefined;
   #cluster: string | undefined;
-  #heardAt = 0;
+  #lastResponseAt = 0;
   /** The ID of the cluster that each endpoint last responded for, keyed by URL. */
   readonly #clusters: Map<string, string> = new Map();
   #isClosed = false;
@@ -93,14 +93,14 @@ export class EtcdCalls {
   async ask<Path extends EtcdPath>(
     path: Path,
     request: RequestFor<Path>,
-    { limitMs, isWrite = false }: Terms,
+    { limitMs, isWrite = false }: EtcdCallOptions,
   ): Promise<Answered<ResponseFor<Path>>> {
     const until = performance.now() + limitMs;
     const tally: Tally = { doubtful: 0 };
     for (let retries = 0; ; retries++) {
-      const pauseMs = backoffMs(retries, PAUSE_MS, PAUSE_MS_MAX);
+      const pauseMs = backoffMs(retries, BACKOFF_MS, BACKOFF_MS_MAX);
       const { address } = await this.#open();
-      const answer = (await this.#introduce(address, until)) ?? (await this.#once({ path, request, until }, tally));
+      const answer = (await this.#logIn(address, until)) ?? (await this.#once({ path, request, until }, tally));
       if (answer.kind === 'answer')
         return { response: answer.response, isRepeated: tally.doubtful > 1, wasDelayed: retries > 0 };
       if (answer.isRefused && OLD_TOKEN.test(answer.reason) && address.user !== undefined) this.#token = undefined;
@@ -164,7 +164,7 @@ export class EtcdCalls {
    * Exchanges the user name and password for a token, which the store may later invalidate. Resolves with the failure,
    * if there is one.
    */
-  async #introduce({ user, password = '' }: ResolvedSource, until: number): Promise<EtcdFailure | undefined> {
+  async #logIn({ user, password = '' }: ResolvedSource, until: number): Promise<EtcdFailure | undefined> {
     if (user === undefined || this.#token !== undefined) return undefined;
     const answer = await this.#once({ path: RPC.authenticate, request: { name: user, password }, until });
     if (answer.kind === 'failed') return { ...answer, reason: `user ${user}: ${answer.reason}` };
@@ -174,14 +174,14 @@ export class EtcdCalls {
 
   /** Tries the endpoints in turn until one responds. */
   async #once<Path extends EtcdPath>(
-    { path, request, until }: Question<Path>,
+    { path, request, until }: PendingCall<Path>,
     tally: Tally = { doubtful: 0 },
   ): Promise<CallResult<Path>> {
     const { members } = await this.#open();
     const unsupported: EtcdFailure[] = [];
     const answer = await new Promise<CallResult<Path>>((resolve) => {
       members.ask<CallResult<Path>>(
-        patience(until),
+        timeoutsUntil(until),
         (member, deadline, onEnd) => {
           tally.doubtful += 1;
           callEtcd(member.brief, path, request, { deadline, token: this.#token }, (received) => {
@@ -216,7 +216,7 @@ export class EtcdCalls {
       this.#cluster !== undefined &&
       cluster !== this.#cluster &&
       !isAgreed &&
-      now - this.#heardAt < STRANGER_AFTER_MS
+      now - this.#lastResponseAt < CLUSTER_SWITCH_AFTER_MS
     )
       return {
         kind: 'failed',
@@ -224,7 +224,7 @@ export class EtcdCalls {
         isRefused: false,
       };
     this.#cluster = cluster;
-    this.#heardAt = now;
+    this.#lastResponseAt = now;
     return { kind: 'answer', response };
   }
 }
@@ -237,14 +237,14 @@ async function adviseTls({ endpoints }: ResolvedSource, reason: string): Promise
   const plain = endpoints.find((url) => url.startsWith('http:'));
   const at = plain === undefined ? undefined : parseEndpoint(plain.slice('http://'.length));
   if (at === undefined || /ECONNREFUSED|ENOTFOUND|the attempt timed out/.test(reason)) return '';
-  const isSecured = await shownNode(at, AbortSignal.timeout(TLS_PROBE_MS)).then(
+  const isSecured = await fetchPresentedNode(at, AbortSignal.timeout(TLS_PROBE_MS)).then(
     () => true,
     () => false,
   );
   return isSecured ? `; ${formatEndpoint(at)} requires TLS: pass credentials, or caFile, certFile and keyFile` : '';
 }
 
-function patience(until: number): Patience {
+function timeoutsUntil(until: number): HedgeTimeouts {
   const leftMs = Math.max(1, Math.ceil(until - performance.now()));
-  return { ...PATIENCE, limitMs: Math.min(leftMs, PATIENCE.limitMs) };
+  return { ...ATTEMPT_TIMEOUTS, limitMs: Math.min(leftMs, ATTEMPT_TIMEOUTS.limitMs) };
 }

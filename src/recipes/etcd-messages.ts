@@ -19,7 +19,7 @@ import type {
   StoreQuery,
   StoreTransaction,
 } from '../model/kv.ts';
-import type { Given } from '../wire/etcd/message-codec.ts';
+import type { MessageInit } from '../wire/etcd/message-codec.ts';
 
 const ORDERS = { ascend: 'ASCEND', descend: 'DESCEND' } as const;
 const TARGETS = {
@@ -36,7 +36,7 @@ const RELATIONS: Readonly<Record<KvRelation, 'EQUAL' | 'NOT_EQUAL' | 'LESS' | 'G
   greater: 'GREATER',
 };
 
-export function rangeRequest({ order, target, ...same }: StoreQuery): Given<RangeRequest> {
+export function rangeRequest({ order, target, ...same }: StoreQuery): MessageInit<RangeRequest> {
   return {
     ...same,
     ...(order !== undefined && { sortOrder: ORDERS[order] }),
@@ -44,11 +44,11 @@ export function rangeRequest({ order, target, ...same }: StoreQuery): Given<Rang
   };
 }
 
-export function txnRequest({ compares, success, failure }: StoreTransaction): Given<TxnRequest> {
-  return { compare: compares.map(compareOf), success: success.map(requestOf), failure: failure.map(requestOf) };
+export function txnRequest({ compares, success, failure }: StoreTransaction): MessageInit<TxnRequest> {
+  return { compare: compares.map(toCompare), success: success.map(toRequestOp), failure: failure.map(toRequestOp) };
 }
 
-function requestOf(operation: StoreOperation): Given<RequestOp> {
+function toRequestOp(operation: StoreOperation): MessageInit<RequestOp> {
   switch (operation.kind) {
     case 'put': {
       const { kind: _, ...requestPut } = operation;
@@ -69,7 +69,7 @@ function requestOf(operation: StoreOperation): Given<RequestOp> {
   }
 }
 
-function compareOf({ key, rangeEnd, relation, ...rest }: StoreCompare): Given<Compare> {
+function toCompare({ key, rangeEnd, relation, ...rest }: StoreCompare): MessageInit<Compare> {
   const common = { key, rangeEnd, result: RELATIONS[relation] };
   switch (rest.target) {
     case 'version':
@@ -87,33 +87,33 @@ function compareOf({ key, rangeEnd, relation, ...rest }: StoreCompare): Given<Co
   }
 }
 
-export function resultOf(answer: ResponseOp): KvResult {
+export function toKvResult(answer: ResponseOp): KvResult {
   const { responseRange, responsePut, responseDeleteRange, responseTxn } = answer;
   if (responseRange) {
     const { kvs, more, count } = responseRange;
-    return { kind: 'range', kvs: kvs.map(keyValueOf), more, count };
+    return { kind: 'range', kvs: kvs.map(toKeyValue), more, count };
   }
   if (responseDeleteRange) {
     const { deleted, prevKvs } = responseDeleteRange;
-    return { kind: 'delete', deleted, prevs: prevKvs.map(keyValueOf) };
+    return { kind: 'delete', deleted, prevs: prevKvs.map(toKeyValue) };
   }
   if (responseTxn)
-    return { kind: 'txn', succeeded: responseTxn.succeeded, results: responseTxn.responses.map(resultOf) };
-  return { kind: 'put', prev: responsePut?.prevKv ? keyValueOf(responsePut.prevKv) : undefined };
+    return { kind: 'txn', succeeded: responseTxn.succeeded, results: responseTxn.responses.map(toKvResult) };
+  return { kind: 'put', prev: responsePut?.prevKv ? toKeyValue(responsePut.prevKv) : undefined };
 }
 
-export function keyValueOf({ key, value, createRevision, modRevision, version, lease }: KeyValueMessage): KeyValue {
+export function toKeyValue({ key, value, createRevision, modRevision, version, lease }: KeyValueMessage): KeyValue {
   const kv = { key, value, createRevision, modRevision, version };
   return lease === '0' ? kv : { ...kv, lease };
 }
 
-export function eventOf({ type, kv, prevKv }: Event): KvEvent {
-  const told = kv === undefined ? NOTHING : keyValueOf(kv);
-  return { kind: type === 'PUT' ? 'put' : 'delete', kv: told, ...(prevKv && { prev: keyValueOf(prevKv) }) };
+export function toKvEvent({ type, kv, prevKv }: Event): KvEvent {
+  const current = kv === undefined ? EMPTY_KEY_VALUE : toKeyValue(kv);
+  return { kind: type === 'PUT' ? 'put' : 'delete', kv: current, ...(prevKv && { prev: toKeyValue(prevKv) }) };
 }
 
 /** A fallback for a field that is optional in protobuf, although etcd always sends it. */
-const NOTHING: KeyValue = {
+const EMPTY_KEY_VALUE: KeyValue = {
   key: new Uint8Array(0),
   value: new Uint8Array(0),
   createRevision: 0,

@@ -4,15 +4,15 @@ import { RPC } from '../io/etcd-client/etcd-rpc.ts';
 import type { LeaseId, StoreQuery, StoreTransaction } from '../model/kv.ts';
 import type { WatchRequest } from '../model/store-request.ts';
 import { StoreRefusedError } from './errors.ts';
-import { EtcdCalls, type Terms } from './etcd-calls.ts';
-import { keyValueOf, rangeRequest, resultOf, txnRequest } from './etcd-messages.ts';
+import { EtcdCalls, type EtcdCallOptions } from './etcd-calls.ts';
+import { toKeyValue, rangeRequest, toKvResult, txnRequest } from './etcd-messages.ts';
 import { EtcdWatch } from './etcd-watch.ts';
 import type { ResolvedSource } from './source.ts';
 import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from './store.ts';
 
-const TERMS: Terms = { limitMs: 10_000 };
+const DEFAULT_OPTIONS: EtcdCallOptions = { limitMs: 10_000 };
 /** Revoking uses a shorter timeout, so that it does not delay shutdown. */
-const REVOKE_TERMS: Terms = { limitMs: 2_000 };
+const REVOKE_OPTIONS: EtcdCallOptions = { limitMs: 2_000 };
 
 export class EtcdStore implements Store {
   readonly #calls: EtcdCalls;
@@ -25,26 +25,26 @@ export class EtcdStore implements Store {
     });
   }
 
-  async read(query: StoreQuery, limitMs: number = TERMS.limitMs): Promise<ReadAnswer> {
+  async read(query: StoreQuery, limitMs: number = DEFAULT_OPTIONS.limitMs): Promise<ReadAnswer> {
     const { response } = await this.#calls.ask(RPC.range, rangeRequest(query), { limitMs });
-    return { revision: response.header?.revision ?? 0, kvs: response.kvs.map(keyValueOf) };
+    return { revision: response.header?.revision ?? 0, kvs: response.kvs.map(toKeyValue) };
   }
 
-  async txn(transaction: StoreTransaction, limitMs: number = TERMS.limitMs): Promise<TxnAnswer> {
-    const terms = { limitMs, isWrite: true };
-    const { response, isRepeated } = await this.#calls.ask(RPC.txn, txnRequest(transaction), terms);
+  async txn(transaction: StoreTransaction, limitMs: number = DEFAULT_OPTIONS.limitMs): Promise<TxnAnswer> {
+    const callOptions = { limitMs, isWrite: true };
+    const { response, isRepeated } = await this.#calls.ask(RPC.txn, txnRequest(transaction), callOptions);
     const { succeeded, responses, header } = response;
-    return { revision: header?.revision ?? 0, succeeded, results: responses.map(resultOf), isRepeated };
+    return { revision: header?.revision ?? 0, succeeded, results: responses.map(toKvResult), isRepeated };
   }
 
   async grant(lease: LeaseId, ttlSeconds: number): Promise<number> {
     try {
-      const { response } = await this.#calls.ask(RPC.leaseGrant, { ID: lease, TTL: ttlSeconds }, TERMS);
+      const { response } = await this.#calls.ask(RPC.leaseGrant, { ID: lease, TTL: ttlSeconds }, DEFAULT_OPTIONS);
       return response.TTL;
     } catch (error) {
       // An earlier attempt succeeded, but its response was lost.
       if (!(error instanceof StoreRefusedError && LEASE_EXISTS.test(error.message))) throw error;
-      return await this.renew(lease, TERMS.limitMs);
+      return await this.renew(lease, DEFAULT_OPTIONS.limitMs);
     }
   }
 
@@ -54,14 +54,14 @@ export class EtcdStore implements Store {
 
   async revoke(lease: LeaseId): Promise<void> {
     try {
-      await this.#calls.ask(RPC.leaseRevoke, { ID: lease }, REVOKE_TERMS);
+      await this.#calls.ask(RPC.leaseRevoke, { ID: lease }, REVOKE_OPTIONS);
     } catch (error) {
       if (!(error instanceof StoreRefusedError && NO_LEASE.test(error.message))) throw error;
     }
   }
 
   async keysOf(lease: LeaseId): Promise<readonly Uint8Array[]> {
-    const { response } = await this.#calls.ask(RPC.leaseTimeToLive, { ID: lease, keys: true }, TERMS);
+    const { response } = await this.#calls.ask(RPC.leaseTimeToLive, { ID: lease, keys: true }, DEFAULT_OPTIONS);
     return response.keys;
   }
 
@@ -69,7 +69,7 @@ export class EtcdStore implements Store {
     const watch = new EtcdWatch(request, {
       member: async () => {
         const probe = { key: request.key, limit: 1, keysOnly: true };
-        const { response, wasDelayed } = await this.#calls.ask(RPC.range, probe, TERMS);
+        const { response, wasDelayed } = await this.#calls.ask(RPC.range, probe, DEFAULT_OPTIONS);
         const isBehind = (response.header?.revision ?? 0) < request.startRevision - 1;
         return { member: await this.#calls.member(), mayBeRestored: wasDelayed || isBehind };
       },

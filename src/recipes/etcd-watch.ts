@@ -7,13 +7,13 @@ import type { EtcdMember } from '../io/etcd-client/etcd-members.ts';
 import { type WatchEnd, watchEtcd } from '../io/etcd-client/etcd-rpc.ts';
 import type { WatchRequest } from '../model/store-request.ts';
 import { StoreRefusedError } from './errors.ts';
-import { eventOf } from './etcd-messages.ts';
+import { toKvEvent } from './etcd-messages.ts';
 import type { StoreWatchOutcome } from './store.ts';
 
-const AGAIN_MS = 100;
-const AGAIN_MS_MAX = 2_000;
+const RETRY_MS = 100;
+const RETRY_MS_MAX = 2_000;
 
-export interface WatchParts {
+export interface WatchDependencies {
   /**
    * Resolves with the first endpoint that responds. Rejects if the endpoint rejects the request, or if none responds in
    * time.
@@ -25,16 +25,16 @@ export interface WatchParts {
 
 export class EtcdWatch {
   readonly #request: WatchRequest;
-  readonly #parts: WatchParts;
+  readonly #deps: WatchDependencies;
   #cancel: (() => void) | undefined;
-  #again: NodeJS.Timeout | undefined;
+  #retryTimer: NodeJS.Timeout | undefined;
   #retries = 0;
   #wasInterrupted = false;
   #isOver = false;
 
-  constructor(request: WatchRequest, parts: WatchParts) {
+  constructor(request: WatchRequest, parts: WatchDependencies) {
     this.#request = request;
-    this.#parts = parts;
+    this.#deps = parts;
     void this.#open();
   }
 
@@ -48,14 +48,14 @@ export class EtcdWatch {
 
   close(): void {
     this.#isOver = true;
-    clearTimeout(this.#again);
+    clearTimeout(this.#retryTimer);
     this.#cancel?.();
   }
 
   async #open(): Promise<void> {
     let member: EtcdMember;
     try {
-      const found = await this.#parts.member();
+      const found = await this.#deps.member();
       if (this.#wasInterrupted || found.mayBeRestored) return this.#end({ kind: 'reconnected' });
       member = found.member;
     } catch (error) {
@@ -68,10 +68,10 @@ export class EtcdWatch {
     const filters = without.map((kind) => (kind === 'put' ? ('NOPUT' as const) : ('NODELETE' as const)));
     const request = { key, rangeEnd, prevKv, filters, startRevision };
     this.#cancel = watchEtcd(member.bulk, request, {
-      token: this.#parts.token(),
+      token: this.#deps.token(),
       // This makes the endpoint cancel the watch if it is cut off from the other members.
       requiresLeader: true,
-      onEvents: (events, revision) => this.#parts.onOutcome({ kind: 'events', revision, events: events.map(eventOf) }),
+      onEvents: (events, revision) => this.#deps.onOutcome({ kind: 'events', revision, events: events.map(toKvEvent) }),
       onEnd: (end) => this.#onStreamEnd(end),
     });
   }
@@ -87,12 +87,12 @@ export class EtcdWatch {
   #openLater(): void {
     if (this.#isOver) return;
     this.#wasInterrupted = true;
-    this.#again = setTimeout(() => void this.#open(), backoffMs(this.#retries++, AGAIN_MS, AGAIN_MS_MAX));
+    this.#retryTimer = setTimeout(() => void this.#open(), backoffMs(this.#retries++, RETRY_MS, RETRY_MS_MAX));
   }
 
   #end(outcome: StoreWatchOutcome): void {
     if (this.#isOver) return;
     this.close();
-    this.#parts.onOutcome(outcome);
+    this.#deps.onOutcome(outcome);
   }
 }

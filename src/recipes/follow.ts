@@ -4,13 +4,13 @@
  */
 import { type Check, fields, optional, signal } from '../base/arguments.ts';
 import { binaryText, utf8 } from '../base/bytes.ts';
-import { entryOf, type KvText } from '../api/kv/kv-entries.ts';
+import { toKvEntry, type KvText } from '../api/kv/kv-entries.ts';
 import type { KeyValue, Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
-import { patiently } from './patience.ts';
+import { retryDuringOutage } from './patience.ts';
 import { isMissingRevision, reading, type StoreWatchOutcome } from './store.ts';
-import { ToldState } from './told-state.ts';
+import { ReportedState } from './told-state.ts';
 
 /** A key in the store, with the namespace removed. `keyText` and `text` are the key and the value as strings. */
 export type KeyEntry = KeyValue & KvText;
@@ -52,15 +52,15 @@ export async function* follow(
   { signal }: FollowOptions = {},
 ): AsyncGenerator<KeyChange, void, undefined> {
   const cut = utf8(base).length;
-  const entry = (kv: KeyValue): KeyEntry => entryOf({ ...kv, key: kv.key.subarray(cut) });
+  const entry = (kv: KeyValue): KeyEntry => toKvEntry({ ...kv, key: kv.key.subarray(cut) });
   let compacted: Revision | 'unknown' | undefined;
   for (;;) {
-    const now = await patiently(context, () => context.store.read(reading({ prefix })), signal);
+    const now = await retryDuringOutage(context, () => context.store.read(reading({ prefix })), signal);
     if (now === undefined) return;
     if (compacted !== undefined)
       yield { kind: 'compacted', revision: compacted === 'unknown' ? now.revision : compacted };
     yield { kind: 'list', entries: now.kvs.map(entry), revision: now.revision };
-    const told = new ToldState(now.kvs);
+    const reportedState = new ReportedState(now.kvs);
     const position = { prefix, revision: now.revision };
     for (compacted = undefined; compacted === undefined; ) {
       for await (const outcome of outcomes(context, position, signal)) {
@@ -69,14 +69,17 @@ export async function* follow(
         if (outcome.kind !== 'events') break;
         position.revision = outcome.revision;
         for (const event of outcome.events) {
-          told.apply(event);
+          reportedState.apply(event);
           const [changed, revision] = [entry(event.kv), event.kv.modRevision];
           const { kind } = event;
           yield kind === 'put' ? { kind, entry: changed, revision } : { kind, keyText: changed.keyText, revision };
         }
       }
       if (context.closed.aborted) return;
-      if (compacted === undefined && !(await patiently(context, () => isStillAt(context, position, told), signal)))
+      if (
+        compacted === undefined &&
+        !(await retryDuringOutage(context, () => isHistoryIntact(context, position, reportedState), signal))
+      )
         compacted = 'unknown';
     }
   }
@@ -92,9 +95,13 @@ interface Position {
  * Checks that the store's history still matches what was reported. A watch cannot detect a restored etcd. It would wait
  * for revisions that were already used once, or continue with changes from a different history.
  */
-async function isStillAt({ store }: Context, { prefix, revision }: Position, told: ToldState): Promise<boolean> {
+async function isHistoryIntact(
+  { store }: Context,
+  { prefix, revision }: Position,
+  reportedState: ReportedState,
+): Promise<boolean> {
   try {
-    return told.matches((await store.read(reading({ prefix }, { revision }))).kvs);
+    return reportedState.matches((await store.read(reading({ prefix }, { revision }))).kvs);
   } catch (error) {
     if (isMissingRevision(error)) return false;
     throw error;

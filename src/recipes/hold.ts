@@ -96,6 +96,6 @@ export class Hold implements Term, AsyncDisposable {
 }
 
 /** Returns the error that explains why a hold was lost. */
-export function lossOf(hold: Hold): LostError {
+export function toLostError(hold: Hold): LostError {
   return hold.signal.aborted ? (hold.signal.reason as LostError) : new LostError('its key was deleted');
 }

@@ -16,7 +16,7 @@ export interface Instant {
 export class LeaseClock {
   readonly #clocks: Clocks;
   #renewed: Instant;
-  #lastsMs = 0;
+  #validForMs = 0;
 
   constructor(clocks: Clocks) {
     this.#clocks = clocks;
@@ -30,7 +30,7 @@ export class LeaseClock {
   /** Records a renewal. The store starts the TTL no earlier than `asked`, the time at which the request was sent. */
   renewed(asked: Instant, ttlSeconds: number): void {
     this.#renewed = asked;
-    this.#lastsMs = ttlSeconds * 1_000 * (1 - MARGIN);
+    this.#validForMs = ttlSeconds * 1_000 * (1 - MARGIN);
   }
 
   /**
@@ -41,6 +41,6 @@ export class LeaseClock {
     const { monotonic, wall } = this.now();
     // The monotonic clock stops while a machine is suspended, whereas the wall clock jumps ahead.
     const passed = Math.max(monotonic - this.#renewed.monotonic, wall - this.#renewed.wall - NOISE_MS);
-    return this.#lastsMs - passed;
+    return this.#validForMs - passed;
   }
 }

@@ -5,16 +5,16 @@
 import { EMPTY_BYTES } from '../base/bytes.ts';
 import { TimedOutError } from '../client/client-errors.ts';
 import { abortable } from '../api/abortable.ts';
-import { bytesOf, type KvBytes } from '../api/kv/kv-arguments.ts';
-import { entryOf } from '../api/kv/kv-entries.ts';
+import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
+import { toKvEntry } from '../api/kv/kv-entries.ts';
 import type { Revision, StoreQuery } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';
-import { Hold, lossOf } from './hold.ts';
+import { Hold, toLostError } from './hold.ts';
 import { putting, type ReadAnswer, reading, type Store } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 
-export interface Place {
+export interface Waiter {
   /** A description for messages, such as `lock invoice-17`. */
   readonly what: string;
   readonly name: string;
@@ -32,10 +32,10 @@ export interface Place {
  * Resolves when it is this waiter's turn. If the session is lost in the meantime, the waiter loses its position and
  * rejoins at the back of the queue.
  */
-export async function takeTurn(context: Context, place: Place, options?: WaitOptions): Promise<Hold> {
+export async function takeTurn(context: Context, waiter: Waiter, options?: WaitOptions): Promise<Hold> {
   const waiting = new Waiting(context, options);
   for (;;) {
-    const joining = joinLine(context, place);
+    const joining = joinWaitQueue(context, waiter);
     const { hold, nearest } = await abortable<Joined>(options?.signal, (resolve, reject) => {
       joining.then(resolve, reject);
       // If the caller aborts in the meantime, remove the key once it has been created.
@@ -46,8 +46,8 @@ export async function takeTurn(context: Context, place: Place, options?: WaitOpt
         );
     });
     try {
-      if (await isTurnOf(context, { hold, nearest, place, waiting })) return hold;
-      throw new TimedOutError(`${place.what} ${await holderOf(context, place)}`);
+      if (await waitForTurn(context, { hold, nearest, place: waiter, waiting })) return hold;
+      throw new TimedOutError(`${waiter.what} ${await describeHolder(context, waiter)}`);
     } catch (error) {
       await hold.release();
       context.closed.throwIfAborted();
@@ -63,16 +63,16 @@ interface Joined {
 }
 
 /** Resolves when this waiter's key has been created at the back of the queue. */
-export async function joinLine(
+export async function joinWaitQueue(
   context: Context,
-  place: Pick<Place, 'name' | 'room' | 'value' | 'before' | 'permits'>,
+  waiter: Pick<Waiter, 'name' | 'room' | 'value' | 'before' | 'permits'>,
 ): Promise<Joined> {
-  const { name, room, value, before = room, permits = 1 } = place;
+  const { name, room, value, before = room, permits = 1 } = waiter;
   for (;;) {
     const session = await context.session();
     const number = session.takeNumber();
     const key = `${room}${session.lease}-${number}`;
-    const put = putting(key, bytesOf(value), session.lease);
+    const put = putting(key, toKvBytes(value), session.lease);
     try {
       const { revision, results } = await session.commit([], [put, { kind: 'range', ...newest(before, permits + 1) }]);
       const seen = results[1];
@@ -91,13 +91,13 @@ function newest(prefix: string, limit: number, maxCreateRevision: Revision = 0):
 }
 
 interface Turn extends Joined {
-  readonly place: Place;
+  readonly place: Waiter;
   readonly waiting: Waiting;
 }
 
 /** Waits for this waiter's turn. Resolves with false on timeout. */
-async function isTurnOf({ store }: Context, { hold, nearest, place, waiting }: Turn): Promise<boolean> {
-  const { room, before = room, permits = 1 } = place;
+async function waitForTurn({ store }: Context, { hold, nearest, place: waiter, waiting }: Turn): Promise<boolean> {
+  const { room, before = room, permits = 1 } = waiter;
   for (let seen = nearest; ; seen = undefined) {
     // Read the waiters directly ahead. Waiting for the closest one means that a release wakes one waiter rather than
     // all of them.
@@ -118,11 +118,11 @@ async function isTurnOf({ store }: Context, { hold, nearest, place, waiting }: T
 
 async function checkStillThere(store: Store, hold: Hold): Promise<void> {
   const [own] = (await store.read(reading(hold.key, { keysOnly: true }))).kvs;
-  if (own?.createRevision !== hold.token) throw lossOf(hold);
+  if (own?.createRevision !== hold.token) throw toLostError(hold);
 }
 
-async function holderOf({ store }: Context, { room, before = room }: Place): Promise<string> {
+async function describeHolder({ store }: Context, { room, before = room }: Waiter): Promise<string> {
   const oldest = reading({ prefix: before }, { target: 'createRevision', order: 'ascend', limit: 1 });
   const [holder] = (await store.read(oldest)).kvs;
-  return holder === undefined ? 'did not become available in time' : `is held by ${entryOf(holder).text}`;
+  return holder === undefined ? 'did not become available in time' : `is held by ${toKvEntry(holder).text}`;
 }

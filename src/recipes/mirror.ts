@@ -65,10 +65,10 @@ export class Mirror implements Disposable {
    * iteration ends when the mirror is closed.
    */
   async *changes({ signal }: FollowOptions = {}): AsyncGenerator<readonly KeyEntry[], void, undefined> {
-    let shown = -1;
+    let yieldedVersion = -1;
     const take = (): readonly KeyEntry[] | undefined => {
-      if (shown === this.#version) return undefined;
-      shown = this.#version;
+      if (yieldedVersion === this.#version) return undefined;
+      yieldedVersion = this.#version;
       return this.entries();
     };
     const subscribe = (onChange: () => void): (() => void) => this.#changed.add(onChange);

@@ -1,8 +1,8 @@
 /** Runs a job once, in whichever process gets to it first. */
 import { utf8 } from '../base/bytes.ts';
-import { entryOf } from '../api/kv/kv-entries.ts';
+import { toKvEntry } from '../api/kv/kv-entries.ts';
 import type { Context } from './context.ts';
-import { lossOf, type Term } from './hold.ts';
+import { toLostError, type Term } from './hold.ts';
 import { takeTurn } from './line.ts';
 import { created, putting, reading } from './store.ts';
 import type { WaitOptions } from './waiting.ts';
@@ -19,17 +19,17 @@ export interface OnceResult {
 export type OnceJob = (term: Term) => Promise<string | void> | string | void;
 
 export async function once(context: Context, name: string, job: OnceJob, options?: WaitOptions): Promise<OnceResult> {
-  const room = context.room('once', name);
-  const doneKey = `${room}done`;
+  const keyPrefix = context.room('once', name);
+  const doneKey = `${keyPrefix}done`;
   const former = async (): Promise<OnceResult | undefined> => {
     const [done] = (await context.store.read(reading(doneKey))).kvs;
-    return done && { ranHere: false, result: entryOf(done).text };
+    return done && { ranHere: false, result: toKvEntry(done).text };
   };
   const before = await former();
   if (before !== undefined) return before;
   await using turn = await takeTurn(
     context,
-    { what: `once ${name}`, name, room: `${room}line/`, value: context.me },
+    { what: `once ${name}`, name, room: `${keyPrefix}line/`, value: context.me },
     options,
   );
   const meanwhile = await former();
@@ -38,6 +38,6 @@ export async function once(context: Context, name: string, job: OnceJob, options
   // The job may have returned early because of its signal, even though the store still has the key.
   turn.signal.throwIfAborted();
   const isStillHeld = await context.write([created(turn.key, turn.token)], [putting(doneKey, utf8(result))]);
-  if (!isStillHeld) throw lossOf(turn);
+  if (!isStillHeld) throw toLostError(turn);
   return { ranHere: true, result };
 }

@@ -5,13 +5,13 @@ import { UnreachableError } from '../client/client-errors.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';
 
-const AGAIN_MS = 500;
+const RETRY_MS = 500;
 
 /**
  * Retries `work` until the store responds. Resolves with undefined if the coordination is closed. Rejections by the
  * store and other errors are rethrown.
  */
-export async function patiently<T>(
+export async function retryDuringOutage<T>(
   context: Context,
   work: () => Promise<T>,
   signal?: AbortSignal,
@@ -23,7 +23,7 @@ export async function patiently<T>(
     } catch (error) {
       if (context.closed.aborted) return undefined;
       if (!isOutage(error)) throw error;
-      await pause(context, AGAIN_MS, signal);
+      await pause(context, RETRY_MS, signal);
     }
   }
   return undefined;

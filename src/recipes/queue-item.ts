@@ -5,7 +5,7 @@ import type { Context } from './context.ts';
 import { LostError, WorkFailedError } from './errors.ts';
 import { describeError, type ErrorListener } from './failure-reports.ts';
 import type { KeyEntry } from './follow.ts';
-import { type Hold, lossOf, type Term } from './hold.ts';
+import { type Hold, toLostError, type Term } from './hold.ts';
 import { isOutage } from './patience.ts';
 import { formatLog, type QueueKeys } from './queue-keys.ts';
 import { backoffMs, type RetryOptions } from './retry-policy.ts';
@@ -73,7 +73,7 @@ export class QueueItem implements Term, AsyncDisposable {
     if (this.#ending === 'done') return;
     if (this.#ending === 'released') throw new LostError('the item was already released');
     const { key, token } = this.#claim;
-    if (!(await this.#context.write([unchanged(key, token)], this.#deletions()))) throw lossOf(this.#claim);
+    if (!(await this.#context.write([unchanged(key, token)], this.#deletions()))) throw toLostError(this.#claim);
     this.#ending = 'done';
     await this.#claim.release();
   }
@@ -128,7 +128,7 @@ export class QueueItem implements Term, AsyncDisposable {
   async #writeIfClaimed(success: readonly StoreOperation[]): Promise<void> {
     const compares = [unchanged(this.#claim.key, this.token)];
     const { succeeded, isRepeated } = await this.#context.store.txn({ kind: 'txn', compares, success, failure: [] });
-    if (!succeeded && !isRepeated) throw lossOf(this.#claim);
+    if (!succeeded && !isRepeated) throw toLostError(this.#claim);
   }
 
   #deletions(): StoreOperation[] {

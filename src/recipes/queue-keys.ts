@@ -4,7 +4,7 @@
  * process's clock is involved.
  */
 import { utf8 } from '../base/bytes.ts';
-import { entryOf } from '../api/kv/kv-entries.ts';
+import { toKvEntry } from '../api/kv/kv-entries.ts';
 import type { KeyValue } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { isInteger, parseDetails } from './run-record.ts';
@@ -44,7 +44,7 @@ export function queueKeys(context: Context, name: string): QueueKeys {
 }
 
 export function idIn(kv: KeyValue, prefix: string): string {
-  return entryOf(kv).keyText.slice(prefix.length);
+  return toKvEntry(kv).keyText.slice(prefix.length);
 }
 
 export function formatLog(log: AttemptLog): Uint8Array {
@@ -52,6 +52,6 @@ export function formatLog(log: AttemptLog): Uint8Array {
 }
 
 export function parseLog(kv: KeyValue | undefined): AttemptLog {
-  const { attempts, error } = kv === undefined ? {} : parseDetails(entryOf(kv).text);
+  const { attempts, error } = kv === undefined ? {} : parseDetails(toKvEntry(kv).text);
   return { attempts: isInteger(attempts) ? attempts : 0, error: typeof error === 'string' ? error : '' };
 }

@@ -5,14 +5,14 @@
 import { fields, optional, textOrBytes, wholeNumber } from '../base/arguments.ts';
 import { TimedOutError } from '../client/client-errors.ts';
 import { checkArguments } from '../api/checked-methods.ts';
-import { bytesOf, type KvBytes } from '../api/kv/kv-arguments.ts';
-import { entryOf } from '../api/kv/kv-entries.ts';
+import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
+import { toKvEntry } from '../api/kv/kv-entries.ts';
 import type { KeyValue } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { errorReporter } from './failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from './follow.ts';
 import { Hold } from './hold.ts';
-import { isOutage, patiently } from './patience.ts';
+import { isOutage, retryDuringOutage } from './patience.ts';
 import { QueueItem, type QueueSettings } from './queue-item.ts';
 import { formatLog, idIn, parseLog, queueKeys } from './queue-keys.ts';
 import type { RetryOptions } from './retry-policy.ts';
@@ -82,7 +82,7 @@ export class Queue implements AsyncIterable<QueueItem> {
 
   async put(value: KvBytes): Promise<void> {
     const session = await this.#context.session();
-    await this.#context.write([], [putting(session.newKey(this.#settings.keys.items), bytesOf(value))]);
+    await this.#context.write([], [putting(session.newKey(this.#settings.keys.items), toKvBytes(value))]);
   }
 
   /**
@@ -116,7 +116,7 @@ export class Queue implements AsyncIterable<QueueItem> {
    */
   async *items({ signal }: FollowOptions = {}): AsyncGenerator<QueueItem, void, undefined> {
     for (;;) {
-      const item = await patiently(this.#context, () => this.take(signal && { signal }), signal);
+      const item = await retryDuringOutage(this.#context, () => this.take(signal && { signal }), signal);
       if (item === undefined) return;
       try {
         yield item;
@@ -145,7 +145,7 @@ export class Queue implements AsyncIterable<QueueItem> {
     const logById = new Map(logs.kvs.map((kv) => [idIn(kv, keys.errors), kv]));
     return kvs.map((kv) => {
       const id = idIn(kv, keys.failed);
-      const { keyText, value, text } = entryOf(kv);
+      const { keyText, value, text } = toKvEntry(kv);
       const isListed = [unchanged(keyText, kv.modRevision)];
       const removal = [deleting(keyText), deleting(`${keys.errors}${id}`)];
       return {
@@ -184,7 +184,7 @@ export class Queue implements AsyncIterable<QueueItem> {
     const [logKey, key] = [`${keys.attempts}${id}`, `${keys.taken}${id}`];
     const [item, log] = await Promise.all([this.#get(`${keys.items}${id}`), this.#get(logKey)]);
     if (item === undefined) return undefined;
-    const entry = entryOf(item);
+    const entry = toKvEntry(item);
     const { attempts, error } = parseLog(log);
     const isExhausted = attempts >= maxAttempts;
     const attempt = isExhausted ? attempts : attempts + 1;
@@ -192,7 +192,7 @@ export class Queue implements AsyncIterable<QueueItem> {
     const { succeeded, revision } = await session.commit(
       [created(key, 0), created(entry.keyText, item.createRevision), unchanged(logKey, log?.modRevision ?? 0)],
       [
-        putting(key, bytesOf(this.#context.me), session.lease),
+        putting(key, toKvBytes(this.#context.me), session.lease),
         ...(isExhausted ? [] : [putting(logKey, formatLog({ attempts: attempt, error: '' }))]),
       ],
     );

@@ -3,7 +3,7 @@
  * the same way.
  */
 import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
-import { entryOf } from '../api/kv/kv-entries.ts';
+import { toKvEntry } from '../api/kv/kv-entries.ts';
 import type { Revision, StoreCompare, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { Hold } from './hold.ts';
@@ -86,7 +86,7 @@ export class ScheduleKeys {
 
   async read(): Promise<ScheduleState> {
     const { kvs, revision } = await this.#context.store.read(reading({ prefix: this.prefix }));
-    const entries = kvs.map(entryOf);
+    const entries = kvs.map(toKvEntry);
     const last = entries.find(({ keyText }) => keyText === this.#last);
     return {
       revision,
@@ -123,7 +123,7 @@ export class ScheduleKeys {
 
   async claimRequested(state: ScheduleState, at: number): Promise<Attempt | undefined> {
     const [entry] = (await this.#context.store.read(reading(this.#failedKey(at)))).kvs;
-    const attempt = (entry === undefined ? 0 : this.#parseFailed(at, entryOf(entry).text).attempts) + 1;
+    const attempt = (entry === undefined ? 0 : this.#parseFailed(at, toKvEntry(entry).text).attempts) + 1;
     return await this.#claim(
       state,
       { at, attempt, failures: 0, missedAfter: at - 1, history: [] },
@@ -165,7 +165,7 @@ export class ScheduleKeys {
   /** Returns the failed runs, oldest first. */
   async failed(): Promise<FailedRun[]> {
     const { kvs } = await this.#context.store.read(reading({ prefix: this.#failed }));
-    return kvs.map(entryOf).flatMap(({ keyText, text }) => {
+    return kvs.map(toKvEntry).flatMap(({ keyText, text }) => {
       const at = timeIn(keyText, this.#failed);
       return at === undefined ? [] : [this.#parseFailed(at, text)];
     });
@@ -234,7 +234,7 @@ export class ScheduleKeys {
     const success = kvs
       .slice(0, -FAILED_RUNS_MAX)
       .slice(0, FAILED_RUNS_MAX)
-      .map((kv) => deleting(entryOf(kv).keyText));
+      .map((kv) => deleting(toKvEntry(kv).keyText));
     if (success.length > 0) await store.txn({ kind: 'txn', compares: [], success, failure: [] });
   }
 

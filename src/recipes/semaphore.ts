@@ -5,6 +5,6 @@ import { takeTurn } from './line.ts';
 import type { WaitOptions } from './waiting.ts';
 
 export function semaphore(context: Context, name: string, permits: number, options?: WaitOptions): Promise<Hold> {
-  const room = context.room('semaphore', name);
-  return takeTurn(context, { what: `semaphore ${name}`, name, room, permits, value: context.me }, options);
+  const keyPrefix = context.room('semaphore', name);
+  return takeTurn(context, { what: `semaphore ${name}`, name, room: keyPrefix, permits, value: context.me }, options);
 }

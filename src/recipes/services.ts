@@ -22,7 +22,7 @@ export async function* track(
   service: string,
   options?: FollowOptions,
 ): AsyncGenerator<readonly KeyEntry[], void, undefined> {
-  const room = context.room('service', service);
-  using instances = await Mirror.open(context, { prefix: room, base: room }, options);
+  const keyPrefix = context.room('service', service);
+  using instances = await Mirror.open(context, { prefix: keyPrefix, base: keyPrefix }, options);
   yield* instances.changes(options);
 }

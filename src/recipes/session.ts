@@ -13,12 +13,12 @@ import { created, deleting, putting, reading, type Store, type TxnAnswer, unchan
 /** The lease is renewed when this fraction of its TTL has passed. */
 const RENEW_AFTER = 1 / 3;
 /** The delay between attempts for operations that are retried until the lease expires. */
-const AGAIN_MS = 250;
+const RETRY_MS = 250;
 /** The maximum number of attempts per write. Each attempt may take the lease's whole remaining time. */
 const WRITE_TRIES = 3;
 const NO_LEASE_TEXT = /requested lease not found/;
 
-export interface SessionParts {
+export interface SessionDependencies {
   readonly store: Store;
   readonly clocks: Clocks;
   /** The timers to use. Default: the process's timers. */
@@ -51,7 +51,7 @@ export interface Committed {
 
 export class Session {
   readonly lease: LeaseId;
-  readonly #parts: SessionParts;
+  readonly #deps: SessionDependencies;
   readonly #clock: LeaseClock;
   readonly #lost: AbortController = manyListeners(new AbortController());
   /** For each guarded key, the callback to call when the store no longer has the key. */
@@ -64,23 +64,23 @@ export class Session {
   readonly #numbers: number[] = [];
   #numberCount = 0;
   #renewal: Timer | undefined;
-  #end: Timer | undefined;
+  #expiryTimer: Timer | undefined;
 
   /** Rejects if the store is unreachable or rejects the request. */
-  static async open(parts: SessionParts, ttlSeconds: number): Promise<Session> {
+  static async open(parts: SessionDependencies, ttlSeconds: number): Promise<Session> {
     const clock = new LeaseClock(parts.clocks);
-    const asked = clock.now();
+    const sentAt = clock.now();
     const granted = await parts.store.grant(parts.lease, ttlSeconds);
-    clock.renewed(asked, granted);
+    clock.renewed(sentAt, granted);
     return new Session(parts, clock, granted);
   }
 
-  private constructor(parts: SessionParts, clock: LeaseClock, ttlSeconds: number) {
-    this.#parts = parts;
+  private constructor(parts: SessionDependencies, clock: LeaseClock, ttlSeconds: number) {
+    this.#deps = parts;
     this.lease = parts.lease;
     this.#clock = clock;
     this.#renewLater(this.#untilRenewal(ttlSeconds));
-    this.#watchEnd();
+    this.#watchExpiry();
   }
 
   /** Aborted with a {@link LostError} when the lease is lost. */
@@ -124,7 +124,7 @@ export class Session {
    */
   async commit(compares: readonly StoreCompare[], operations: readonly StoreOperation[]): Promise<Committed> {
     if (!this.held()) throw this.#reason;
-    const lane = this.#lanes.pop() ?? { key: this.newKey(this.#parts.lanes), revision: 0 };
+    const lane = this.#lanes.pop() ?? { key: this.newKey(this.#deps.lanes), revision: 0 };
     const transaction: StoreTransaction = {
       kind: 'txn',
       compares: [unchanged(lane.key, lane.revision), ...compares],
@@ -156,10 +156,10 @@ export class Session {
   guard(key: string, onGone: (error: LostError) => void): () => void {
     const name = binaryText(utf8(key));
     this.#keys.set(name, onGone);
-    this.#end?.keepAlive(true);
+    this.#expiryTimer?.keepAlive(true);
     return () => {
       this.#keys.delete(name);
-      if (this.#keys.size === 0) this.#end?.keepAlive(false);
+      if (this.#keys.size === 0) this.#expiryTimer?.keepAlive(false);
     };
   }
 
@@ -180,13 +180,13 @@ export class Session {
     } as const;
     while (this.held()) {
       try {
-        const { succeeded } = await this.#parts.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
+        const { succeeded } = await this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
         if (succeeded) this.#audit.deleted(key, createRevision);
         return;
       } catch {
         // The store is unreachable, out of space, or has no leader. If renewals fail too, the lease will expire.
         await new Promise<void>((resolve) => {
-          timersOf(this.#parts).after(AGAIN_MS, resolve);
+          timersOf(this.#deps).after(RETRY_MS, resolve);
         });
       }
     }
@@ -200,7 +200,7 @@ export class Session {
     this.#stop(new LostError('the coordination was closed'));
     await beforeRevoke?.();
     // If the store does not respond, the lease expires on its own.
-    await this.#parts.store.revoke(this.lease).catch(() => undefined);
+    await this.#deps.store.revoke(this.lease).catch(() => undefined);
   }
 
   get #reason(): LostError {
@@ -215,7 +215,7 @@ export class Session {
     let doubt: OutcomeUnknownError | undefined;
     for (let tries = 1; ; tries++) {
       try {
-        const answer = await this.#parts.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
+        const answer = await this.#deps.store.txn(transaction, Math.max(1, this.#clock.remainingMs()));
         return doubt === undefined ? answer : { ...answer, isRepeated: true };
       } catch (error) {
         if (error instanceof OutcomeUnknownError) doubt = error;
@@ -240,29 +240,29 @@ export class Session {
   }
 
   #renewLater(ms: number): void {
-    this.#renewal = timersOf(this.#parts).after(ms, () => void this.#renew());
+    this.#renewal = timersOf(this.#deps).after(ms, () => void this.#renew());
     this.#renewal.keepAlive(false);
   }
 
   async #renew(): Promise<void> {
-    const { store } = this.#parts;
-    const asked = this.#clock.now();
+    const { store } = this.#deps;
+    const sentAt = this.#clock.now();
     try {
       const ttlSeconds = await store.renew(this.lease, Math.max(1, this.#clock.remainingMs()));
       if (!this.held()) return;
       if (ttlSeconds === 0) return this.#lose(GONE);
-      this.#clock.renewed(asked, ttlSeconds);
+      this.#clock.renewed(sentAt, ttlSeconds);
       this.#renewLater(this.#untilRenewal(ttlSeconds));
       if (!this.#isAuditing) void this.#auditKeys();
     } catch {
       // The cause does not matter, because either a later attempt succeeds or the lease expires.
-      if (this.held()) this.#renewLater(AGAIN_MS);
+      if (this.held()) this.#renewLater(RETRY_MS);
     }
   }
 
   /** Runs independently of the renewals, so that a slow read cannot cause the lease to expire. */
   async #auditKeys(): Promise<void> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     const guarded = [...this.#keys];
     this.#isAuditing = true;
     try {
@@ -280,15 +280,15 @@ export class Session {
       if (!names.has(name) && this.#keys.get(name) === onGone) onGone(new LostError('its key was deleted'));
   }
 
-  #watchEnd(): void {
-    const timers = timersOf(this.#parts);
-    this.#end = timers.after(Math.max(1, Math.ceil(this.#clock.remainingMs())), () =>
+  #watchExpiry(): void {
+    const timers = timersOf(this.#deps);
+    this.#expiryTimer = timers.after(Math.max(1, Math.ceil(this.#clock.remainingMs())), () =>
       // If the event loop was blocked, the store's response may be waiting in a socket, so let it be read first.
       timers.soon(() => {
-        if (this.held()) this.#watchEnd();
+        if (this.held()) this.#watchExpiry();
       }),
     );
-    if (this.#keys.size === 0) this.#end.keepAlive(false);
+    if (this.#keys.size === 0) this.#expiryTimer.keepAlive(false);
   }
 
   #lose(why: string): void {
@@ -296,12 +296,12 @@ export class Session {
     this.#stop(new LostError(why));
     // Revoke the lease, so that other processes need not wait for it to expire in the store, which may take longer. If
     // this fails, it expires anyway.
-    this.#parts.store.revoke(this.lease).catch(() => undefined);
+    this.#deps.store.revoke(this.lease).catch(() => undefined);
   }
 
   #stop(error: LostError): void {
     this.#renewal?.cancel();
-    this.#end?.cancel();
+    this.#expiryTimer?.cancel();
     this.#lost.abort(error);
   }
 }

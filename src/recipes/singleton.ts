@@ -10,7 +10,7 @@ import { backoffMs } from './retry-policy.ts';
  * The delay before this process rejoins the queue after its service has ended, so that the next process gets its turn
  * first.
  */
-const AGAIN_MS = 1_000;
+const REJOIN_DELAY_MS = 1_000;
 /** A service that ran for at least this long before it failed is restarted with the shortest back-off. */
 const STABLE_MS = 60_000;
 
@@ -57,12 +57,12 @@ export class Singleton implements AsyncDisposable {
     const report = errorReporter(`singleton ${this.name}`, onError);
     const { clocks } = this.#context;
     const { signal } = this.#ended;
-    const place = { what: `singleton ${this.name}`, name: this.name, value: this.#context.me };
-    const room = this.#context.room('singleton', this.name);
+    const waiter = { what: `singleton ${this.name}`, name: this.name, value: this.#context.me };
+    const keyPrefix = this.#context.room('singleton', this.name);
     for (let failures = 0; !signal.aborted && !this.#context.closed.aborted; ) {
       let startedAt: number | undefined;
       try {
-        await using turn = await takeTurn(this.#context, { ...place, room }, { signal });
+        await using turn = await takeTurn(this.#context, { ...waiter, room: keyPrefix }, { signal });
         this.#turn = turn;
         startedAt = clocks.monotonic();
         await this.#serve(turn, service);
@@ -74,7 +74,7 @@ export class Singleton implements AsyncDisposable {
           report(error);
         }
       }
-      const delayMs = Math.max(AGAIN_MS, backoffMs(failures));
+      const delayMs = Math.max(REJOIN_DELAY_MS, backoffMs(failures));
       if (!signal.aborted) await pause(this.#context, delayMs, signal).catch(() => undefined);
     }
   }

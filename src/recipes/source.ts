@@ -16,7 +16,7 @@ import type { ClusterCredentials } from '../client/client-options.ts';
 import { type LocalProcesses, localProcesses } from '../io/platform/local-processes.ts';
 import type { ClusterTls } from '../io/tls/secure-options.ts';
 import type { EtcdCertificateFiles } from '../io/etcd-client/etcd-certificates.ts';
-import { type Endpoint, formatEndpoint, noEndpoint, parseEndpoint } from '../model/endpoint.ts';
+import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
 import { TAG_EP_CLIENT, TAG_EP_SERF } from '../model/tags.ts';
 
 export interface StoreAddress extends EtcdCertificateFiles {
@@ -94,7 +94,7 @@ export function resolveSource(source: StoreSource, credentials?: ClusterCredenti
 }
 
 /** Returns undefined for a remote store, whose clients may run on machines that look identical. */
-export function processesBeside(source: StoreSource): LocalProcesses | undefined {
+export function localProcessesFor(source: StoreSource): LocalProcesses | undefined {
   return isNode(source) ? localProcesses(() => source.view().endpoints.get(TAG_EP_SERF)?.host) : undefined;
 }
 
@@ -108,7 +108,7 @@ function resolveAddress(given: StoreAddress): ResolvedSource {
   const hasFiles = caFile !== undefined || certFile !== undefined;
   const hasAuthorities = credentials !== undefined && credentials.authorities.length > 0;
   if (hasFiles && hasAuthorities) throw new InvalidArgumentError('pass credentials or certificate files, not both');
-  const endpoints = given.endpoints.map((endpoint) => urlOf(endpoint, hasFiles || hasAuthorities));
+  const endpoints = given.endpoints.map((endpoint) => toEndpointUrl(endpoint, hasFiles || hasAuthorities));
   const plain = endpoints.find((endpoint) => endpoint.startsWith('http:'));
   if (hasAuthorities && plain !== undefined)
     throw new InvalidArgumentError(`${plain} does not use TLS, which the credentials require: remove "http://"`);
@@ -123,9 +123,9 @@ function resolveNode(node: NodeWithClients): ResolvedSource {
   return { endpoints: [`https://${formatEndpoint(endpoint)}`], nodeTls: () => node.tls };
 }
 
-function urlOf(endpoint: string, isSecure: boolean): string {
+function toEndpointUrl(endpoint: string, isSecure: boolean): string {
   const [, scheme, rest = ''] = /^(https?:\/\/)?(.*?)\/?$/.exec(endpoint) ?? [];
   const parsed = parseEndpoint(rest, CLIENT_PORT);
-  if (parsed === undefined || parsed.port === 0) throw new InvalidArgumentError(noEndpoint(rest));
+  if (parsed === undefined || parsed.port === 0) throw new InvalidArgumentError(invalidEndpointMessage(rest));
   return `${scheme ?? (isSecure ? 'https://' : 'http://')}${formatEndpoint(parsed)}`;
 }

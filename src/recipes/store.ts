@@ -1,6 +1,6 @@
 /** The interface that recipes use to access an etcd-compatible store. Tests use an in-memory implementation. */
 import { EMPTY_BYTES, utf8 } from '../base/bytes.ts';
-import { rangeOf } from '../api/kv/kv-arguments.ts';
+import { toKeyRange } from '../api/kv/kv-arguments.ts';
 import type {
   KeyValue,
   KvResult,
@@ -70,7 +70,7 @@ export function isMissingRevision(error: unknown): boolean {
 
 /** Builds a query for one key, or for all keys that start with a prefix. */
 export function reading(keys: string | { readonly prefix: string }, more: Partial<StoreQuery> = {}): StoreQuery {
-  return { ...rangeOf(keys), limit: 0, keysOnly: false, countOnly: false, ...more };
+  return { ...toKeyRange(keys), limit: 0, keysOnly: false, countOnly: false, ...more };
 }
 
 export function putting(key: string, value: Uint8Array, lease?: LeaseId): StoreOperation {

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { binaryText } from '../base/bytes.ts';
 import type { KeyValue, KvEvent } from '../model/kv.ts';
 
-export class ToldState {
+export class ReportedState {
   readonly #digests: Map<string, string>;
 
   constructor(kvs: readonly KeyValue[]) {

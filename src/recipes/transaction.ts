@@ -2,19 +2,19 @@
 import { anything, text, textOrBytes } from '../base/arguments.ts';
 import { checkArguments } from '../api/checked-methods.ts';
 import { randomInt } from 'node:crypto';
-import { bytesOf, type KvBytes } from '../api/kv/kv-arguments.ts';
-import { entryOf } from '../api/kv/kv-entries.ts';
+import { toKvBytes, type KvBytes } from '../api/kv/kv-arguments.ts';
+import { toKvEntry } from '../api/kv/kv-entries.ts';
 import { backoffMs } from '../base/backoff.ts';
 import type { Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import type { KeyEntry } from './follow.ts';
-import { type Hold, lossOf } from './hold.ts';
+import { type Hold, toLostError } from './hold.ts';
 import { pause } from './patience.ts';
 import { created, deleting, isMissingRevision, putting, reading, unchanged } from './store.ts';
 
 /** The initial back-off after a conflict, so that the competing transactions do not all retry at the same time. */
-const AFTER_RACE_MS = 5;
-const AFTER_RACE_MS_MAX = 200;
+const CONFLICT_BACKOFF_MS = 5;
+const CONFLICT_BACKOFF_MS_MAX = 200;
 
 export interface TransactionOptions {
   /** Aborts the call, which then rejects with the signal's abort reason. */
@@ -56,13 +56,13 @@ class OpenTransaction implements Transaction {
     const { store } = this.#context;
     const { kvs, revision } = await store.read(reading(this.#context.key(key), { revision: this.#revision }));
     if (this.#revision === 0) this.#revision = revision;
-    const entry = kvs[0] && entryOf(kvs[0]);
+    const entry = kvs[0] && toKvEntry(kvs[0]);
     this.#read.set(key, entry);
     return entry;
   }
 
   put(key: string, value: KvBytes): void {
-    this.#written.set(key, bytesOf(value));
+    this.#written.set(key, toKvBytes(value));
   }
 
   delete(key: string): void {
@@ -89,7 +89,7 @@ export async function transaction<T>(
 ): Promise<T> {
   for (let retries = 0; ; retries++) {
     signal?.throwIfAborted();
-    if (holding?.held() === false) throw lossOf(holding);
+    if (holding?.held() === false) throw toLostError(holding);
     const tx = new OpenTransaction(context);
     try {
       const result = await run(tx);
@@ -98,7 +98,7 @@ export async function transaction<T>(
       if (!isMissingRevision(error)) throw error;
     }
     if (holding !== undefined && (await context.store.read(reading(holding.key))).kvs.length === 0)
-      throw lossOf(holding);
-    await pause(context, randomInt(backoffMs(retries, AFTER_RACE_MS, AFTER_RACE_MS_MAX)), signal);
+      throw toLostError(holding);
+    await pause(context, randomInt(backoffMs(retries, CONFLICT_BACKOFF_MS, CONFLICT_BACKOFF_MS_MAX)), signal);
   }
 }

@@ -4,7 +4,7 @@
  */
 import { assert } from '../base/assert.ts';
 import type { Random } from '../base/random.ts';
-import { clusterConfigOf } from '../config/cluster-config.ts';
+import { toClusterConfig } from '../config/cluster-config.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { Cluster } from '../core/cluster/cluster.ts';
 import { ContainedFailures } from '../model/contained-failures.ts';
@@ -154,7 +154,7 @@ export class NodeProcess implements NodeRunner {
 function createCore(config: NodeConfig, hooks: NodeRunnerHooks, environment: ProcessEnvironment): Cluster {
   const { id, host, seeds, data, clock, random } = environment;
   const identity = { nodeId: id, dataId: data.dataId, abandonedClusters: data.abandonedClusters };
-  const settings = clusterConfigOf(
+  const settings = toClusterConfig(
     config,
     identity,
     { host, port: PORTS.gossip },

@@ -11,7 +11,7 @@ import type { StoreAnswer, StoreRefusal, StoreRequest, StoreResult, WatchRequest
 import type { NodeLoop } from '../node/node-loop.ts';
 import { StoreRefusedError } from '../recipes/errors.ts';
 import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../recipes/store.ts';
-import { errorOfAnswer } from '../servers/etcd-api/store-answers.ts';
+import { answerToEtcdError } from '../servers/etcd-api/store-answers.ts';
 import { STORE_ERRORS } from '../wire/kv/store-errors.ts';
 
 const LIMIT_MS = 10_000;
@@ -119,7 +119,7 @@ export class NodeStore implements Store {
       }
       isRepeated ||= answer.kind === 'unknown';
       const isInDoubt = isRepeated && kind === 'txn';
-      const { message } = errorOfAnswer(answer);
+      const { message } = answerToEtcdError(answer);
       if (answer.kind === 'refused' && !TRANSIENT.includes(answer.code))
         throw isInDoubt
           ? new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${message}`)

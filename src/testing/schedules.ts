@@ -3,7 +3,7 @@
  * next scheduled time. The production code then decides which node runs the job. The clock starts at the previous
  * scheduled time, so a job never runs early just because the test happened to start shortly before the hour.
  */
-import { InvalidArgumentError, shown } from '../base/arguments.ts';
+import { InvalidArgumentError, describeValue } from '../base/arguments.ts';
 import { abortable } from '../api/abortable.ts';
 import type { FunkNode } from '../node/library/funk-node.ts';
 import { NotReadyError } from '../node/library/node-ready.ts';
@@ -130,10 +130,10 @@ export class Schedules {
     const candidates = this.#all.filter((one) => namespace === undefined || one.namespace === namespace);
     const [found, ...others] = candidates.filter((one) => one.name === name);
     if (found === undefined) {
-      const where = namespace === undefined ? '' : ` in namespace ${shown(namespace)}`;
+      const where = namespace === undefined ? '' : ` in namespace ${describeValue(namespace)}`;
       const names = [...new Set(candidates.map((one) => `"${one.name}"`))].join(', ');
       const advice = names === '' ? 'create it with coordination(node, …).schedule(…)' : `the schedules are ${names}`;
-      throw new InvalidArgumentError(`no node has a schedule ${shown(name)}${where}; ${advice}`);
+      throw new InvalidArgumentError(`no node has a schedule ${describeValue(name)}${where}; ${advice}`);
     }
     if (others.length === 0) return found;
     const namespaces = [found, ...others].map((one) => `"${one.namespace}"`).join(', ');

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { CallRefusedError } from '../../src/client/client-errors.ts';
-import { certificateByToken, renewedCertificate } from '../../src/client/certificate-request.ts';
-import { identityOf } from '../../src/io/tls/identity-folder.ts';
+import { certificateByToken, requestRenewedCertificate } from '../../src/client/certificate-request.ts';
+import { parseCertificateIdentity } from '../../src/io/tls/identity-folder.ts';
 import { NodeNotReachedError, WrongAuthorityError } from '../../src/io/tls/shown-authority.ts';
 import type { TlsIdentity } from '../../src/io/tls/tls-identity.ts';
 import { newToken } from '../../src/io/tls/token-text.ts';
@@ -58,19 +58,22 @@ describe('a certificate requested with a token', () => {
   it('authenticates its own renewal, and keeps its node ID and role regardless of the requested name', async () => {
     const at = await secured(ours.node('n1'));
     const follower = ours.node('n9', 'non-voter').material;
-    const renewed = await renewedCertificate(
+    const renewed = await requestRenewedCertificate(
       at,
       follower,
       { ...SUBJECT, nodeId: 'n1', nodeRole: 'voter' },
       { now: Date.now() },
     );
     assert.notEqual(renewed.material.key, follower.key);
-    const named = identityOf(renewed.material.certificate);
+    const named = parseCertificateIdentity(renewed.material.certificate);
     assert.deepEqual(named, { kind: 'node', domain: ours.domain, role: 'non-voter', nodeId: 'n9' });
     assert.equal(renewed.authority, undefined);
     const foreign = new TestAuthority(ours.domain).node('n9').material;
     const pretended = { ...foreign, authorities: follower.authorities };
-    await assert.rejects(renewedCertificate(at, pretended, SUBJECT, { now: Date.now() }), /present the certificate/);
+    await assert.rejects(
+      requestRenewedCertificate(at, pretended, SUBJECT, { now: Date.now() }),
+      /present the certificate/,
+    );
   });
 
   it('is refused with the reason that the cluster gave', async () => {

@@ -6,7 +6,7 @@ import { ClusterReader, openClusterReader, ReaderClosedError } from '../../src/c
 import type { EndpointChange } from '../../src/model/endpoint-table.ts';
 import type { NodeId } from '../../src/model/ids.ts';
 import { InvalidEndpointError } from '../../src/client/client-errors.ts';
-import { readerOfNode } from '../../src/node/library/node-reader.ts';
+import { createNodeReader } from '../../src/node/library/node-reader.ts';
 import { FakeNodeHandle, fakeMember, fakeShardMap, fakeView } from '../fake-node-handle.ts';
 import { FakeSource } from './routing/fake-source.ts';
 
@@ -160,7 +160,7 @@ describe('a cluster reader', () => {
 describe('a node’s own reader', () => {
   it('shows what the node sees, and closes when the node stops', async () => {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2' }));
-    const reader = readerOfNode(handle);
+    const reader = createNodeReader(handle);
     assert.deepEqual([reader.leader, reader.members.length], ['n2', 3]);
     assert.equal(reader.shardMap, handle.view().shardMap);
     const leaders = reader.leaders();

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { CallRefusedError, connectKv, connectManagement, openClusterReader, readCredential } from '../../src/client.ts';
-import { endOf } from '../../src/client/login.ts';
+import { credentialExpiry } from '../../src/client/login.ts';
 import { signerOf } from '../../src/io/tls/authority-exchange.ts';
 import { writeCredential } from '../../src/io/tls/credential-file.ts';
 import type { TlsMaterial } from '../../src/io/tls/tls-identity.ts';
@@ -14,7 +14,7 @@ import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
 /** Generous timeouts for busy machines. */
-const PATIENT = { timeoutMs: 100_000, connectTimeoutMs: 100_000 };
+const LONG_TIMEOUTS = { timeoutMs: 100_000, connectTimeoutMs: 100_000 };
 const ours = new TestAuthority();
 const folder = tempDir('renewed-credentials');
 const path = join(folder, 'shop.json');
@@ -57,7 +57,7 @@ it('a client whose clock is far behind gets an error that says to set the clock'
   });
   const { material: credentials } = ours.user('root');
   await assert.rejects(
-    connectManagement(address, { ...PATIENT, credentials }),
+    connectManagement(address, { ...LONG_TIMEOUTS, credentials }),
     /not valid yet according to this machine's clock, .* correct the clock on one of the two machines/,
   );
   await server.close();
@@ -66,8 +66,8 @@ it('a client whose clock is far behind gets an error that says to set the clock'
 describe('the credentials of a long-running client', { timeout: 120_000 }, () => {
   it('are renewed while the client is in use', async () => {
     keep(ours.user('root', { lifeMs: 3_600_000 }).material);
-    using client = await connectManagement(node.address, { ...PATIENT, credentials: readCredential(path) });
-    while (endOf(readCredential(path)).endsAt < Date.now() + 86_400_000) await client.status();
+    using client = await connectManagement(node.address, { ...LONG_TIMEOUTS, credentials: readCredential(path) });
+    while (credentialExpiry(readCredential(path)).endsAt < Date.now() + 86_400_000) await client.status();
     await client.status();
   });
 
@@ -77,7 +77,7 @@ describe('the credentials of a long-running client', { timeout: 120_000 }, () =>
     const { material } = next.node('n1');
     identity.replace({ ...material, authorities: [ours.authority.certificate, next.authority.certificate] });
     issuer.authority = next.authority;
-    using client = await connectManagement(node.address, { ...PATIENT, credentials: readCredential(path) });
+    using client = await connectManagement(node.address, { ...LONG_TIMEOUTS, credentials: readCredential(path) });
     while (signerOf(readCredential(path).certificate, [next.authority.certificate]) === undefined)
       await client.status();
   });
@@ -86,7 +86,7 @@ describe('the credentials of a long-running client', { timeout: 120_000 }, () =>
     keep(ours.user('root').material);
     identity.replace(ours.node('n1').material);
     const credentials = readCredential(path);
-    using client = await connectManagement(node.address, { ...PATIENT, credentials });
+    using client = await connectManagement(node.address, { ...LONG_TIMEOUTS, credentials });
     await using kv = connectKv(node.address, { credentials });
     await Promise.all([client.status(), kv.put('a', '1')]);
     const next = new TestAuthority(ours.domain);
@@ -97,7 +97,7 @@ describe('the credentials of a long-running client', { timeout: 120_000 }, () =>
     // The timeout is much longer than the call needs.
     await assert.rejects(kv.get('a', { timeoutMs: 100_000 }), isClear);
     await assert.rejects(client.status(), isClear);
-    await assert.rejects(connectManagement(node.address, { ...PATIENT, credentials }), isClear);
+    await assert.rejects(connectManagement(node.address, { ...LONG_TIMEOUTS, credentials }), isClear);
     keep(next.user('root').material);
     await untilDone(() => kv.get('a'));
     await untilDone(() => client.status());

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   type ClusterReading,
-  findingsIn,
+  runChecks,
   type NodeReading,
   type Thresholds,
-  worstOf,
+  worstGrade,
 } from '../../cmd/funkctl/checks.ts';
 import { plainLines } from '../../cmd/funkctl/commands/check.ts';
 import type { ClusterMember, NodeStatus } from '../../src/client.ts';
@@ -49,9 +49,9 @@ function grades(
     nodes,
     owners: names.map((nodeId) => ({ nodeId, boot: 7, shardCount: 10 })),
   };
-  const findings = findingsIn(reading, LIMITS);
+  const findings = runChecks(reading, LIMITS);
   const bad = findings.filter(({ grade }) => grade !== 'ok').map(({ name, grade }) => [name, grade]);
-  return { all: worstOf(findings), ...Object.fromEntries(bad) };
+  return { all: worstGrade(findings), ...Object.fromEntries(bad) };
 }
 
 describe('the cluster check', () => {

@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { endOf } from '../../src/client/login.ts';
+import { credentialExpiry } from '../../src/client/login.ts';
 import { readCredential, writeCredential } from '../../src/io/tls/credential-file.ts';
 import { formatEndpoint } from '../../src/model/endpoint.ts';
 import { newToken } from '../../src/io/tls/token-text.ts';
@@ -16,7 +16,7 @@ import { tempDir } from '../support/temp-dir.ts';
 import type { Ended } from '../tools/hosted-program.ts';
 import { type ServedNode, serve } from '../servers/management/cluster-of-two.ts';
 import { FakeAuthStore } from '../servers/management/fake-auth-store.ts';
-import { again } from './funkctl-program.ts';
+import { runHosted } from './funkctl-program.ts';
 import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 
 const ours = new TestAuthority();
@@ -25,7 +25,7 @@ const store = new FakeAuthStore();
 let node: ServedNode;
 
 function funkctl(...words: string[]): Promise<Ended> {
-  return again(['-e', node.address, ...words], { XDG_CONFIG_HOME: home });
+  return runHosted(['-e', node.address, ...words], { XDG_CONFIG_HOME: home });
 }
 
 function tokenFor(user: string): string {
@@ -86,7 +86,7 @@ describe('funkctl with a secured node', () => {
     assert.deepEqual(held.endpoints, [node.address, formatEndpoint(other)], 'the first may be gone next time');
     writeCredential({ ...held, ...ours.user('root', { lifeMs: 3_600_000 }).material }, held.path);
     assert.equal((await funkctl('status')).code, 0);
-    const days = (endOf(readCredential(held.path)).endsAt - Date.now()) / 86_400_000;
+    const days = (credentialExpiry(readCredential(held.path)).endsAt - Date.now()) / 86_400_000;
     assert.equal(Math.round(days), 90, 'a certificate is renewed once half of its time is over');
     assert.match((await funkctl('token', 'create', '--once')).out, /^fnk1-[a-z2-7-]+\n$/);
     assert.match((await funkctl('token', 'list')).out, /^\w{8} node voter 23h59m +once$/m);
@@ -105,7 +105,7 @@ describe('funkctl with a secured node', () => {
     const elsewhere = join(home, 'elsewhere');
     const held = { ...ours.user('ann').material, domain: ours.domain, clusterName: 'shop', user: 'ann' };
     writeCredential({ ...held, endpoints: [address] }, join(elsewhere, 'funkctl/shop.json'));
-    const ask = (): Promise<Ended> => again(['-e', address, 'status'], { XDG_CONFIG_HOME: elsewhere });
+    const ask = (): Promise<Ended> => runHosted(['-e', address, 'status'], { XDG_CONFIG_HOME: elsewhere });
     const open = await ask();
     assert.equal(open.code, 1);
     assert.match(open.err, /does not respond over TLS.*shop\.json .*secured cluster/);

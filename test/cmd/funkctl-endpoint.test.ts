@@ -14,7 +14,7 @@ import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import type { Ended } from '../tools/hosted-program.ts';
 import { serve } from '../servers/management/cluster-of-two.ts';
-import { again } from './funkctl-program.ts';
+import { runHosted } from './funkctl-program.ts';
 
 const ALPHA = `alpha-${process.pid}`;
 
@@ -31,7 +31,7 @@ describe('funkctl with the wrong endpoint', () => {
     assert.ok(endpoint !== undefined, name);
     return formatEndpoint(endpoint);
   };
-  const ask = (endpoint: string, ...words: string[]): Promise<Ended> => again(['-e', endpoint, ...words]);
+  const ask = (endpoint: string, ...words: string[]): Promise<Ended> => runHosted(['-e', endpoint, ...words]);
 
   before(async () => {
     await node.start();
@@ -89,7 +89,7 @@ describe('funkctl without a leader', () => {
       served.handle.answers.copy = () => ({ ...copy, takenBy: 'n1' as NodeId, takenAt: 1, ledBy: leader as NodeId });
       for (const more of [[], ['--json']]) {
         const file = join(folder, `by-${leader}${more.join('')}`);
-        const { code, out, err } = await again(['-e', served.address, 'backup', file, ...more]);
+        const { code, out, err } = await runHosted(['-e', served.address, 'backup', file, ...more]);
         assert.deepEqual([code, /^Warning: .* a restore would lose them/.test(err)], [0, isWarned], err);
         if (more.length > 0) assert.equal(JSON.parse(out).mayLackChanges, isWarned);
       }
@@ -109,7 +109,7 @@ describe('funkctl without a leader', () => {
       stopGraceMs: 1,
     });
     served.handle.answers.drain = () => new Promise(() => undefined);
-    const { code, err } = await again(['-e', served.address, '--timeout', '2s', 'drain']);
+    const { code, err } = await runHosted(['-e', served.address, '--timeout', '2s', 'drain']);
     await served.server.close();
     assert.equal(code, 4);
     assert.match(err, /funkctl: the cluster of n9 has no leader: start n1 with its data: one more voter is needed\n$/);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { clusterOfTwo } from '../servers/management/cluster-of-two.ts';
-import { again, run } from './funkctl-program.ts';
+import { runHosted, run } from './funkctl-program.ts';
 
 describe('funkctl keys', () => {
   it('prints the summary to stdout and member messages to stderr, and signals failure with the exit code', async () => {
@@ -28,7 +28,7 @@ describe('funkctl keys', () => {
     });
     answers.gossip = async () => ({ ...base, primaryKeys: new Map() });
     assert.equal(
-      (await again(['-e', cluster.leader.address, 'keys', 'use', 'AA=='])).out,
+      (await runHosted(['-e', cluster.leader.address, 'keys', 'use', 'AA=='])).out,
       'Primary key changed on 3 of 3 nodes\n',
     );
     const request = { kind: 'keys', operation: 'use', relayFactor: 0, key: 'AA==' };
@@ -43,15 +43,15 @@ describe('funkctl keys', () => {
       cluster.leader.handle.emit({ kind: 'queryAck', query: asked.query, from: 'n1' });
       return { kind: 'queryEnded', acks: 1, responses: 0 };
     };
-    const silent = await again(['-e', cluster.leader.address, 'keys', 'install', 'AA==', '--json']);
+    const silent = await runHosted(['-e', cluster.leader.address, 'keys', 'install', 'AA==', '--json']);
     const missing =
       'funkctl: 2 of 3 nodes responded; no response from n2. Repeat this command when all nodes are back, and keep the old key until then\n';
     assert.deepEqual([silent.code, silent.err], [1, missing]);
     assert.equal(JSON.parse(silent.out).responses, 2);
     answers.gossip = async () => ({ kind: 'refused', reason: 'the key is not base64' });
-    const refused = await again(['-e', cluster.leader.address, 'keys', 'install', '!']);
+    const refused = await runHosted(['-e', cluster.leader.address, 'keys', 'install', '!']);
     assert.deepEqual([refused.code, refused.err], [1, 'funkctl: the key is not base64\n']);
-    const [one, other] = await Promise.all([run(['keygen']), again(['keygen'])]);
+    const [one, other] = await Promise.all([run(['keygen']), runHosted(['keygen'])]);
     assert.match(one.out, /^[A-Za-z0-9+/]{43}=\n$/);
     assert.notEqual(one.out, other.out);
   });

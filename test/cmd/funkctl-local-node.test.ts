@@ -10,7 +10,7 @@ import { freshClusterName, FUNKCTL, type NodeProcess, Scratch } from '../e2e/nod
 import { kill } from '../e2e/program-runs.ts';
 import type { Ended } from '../tools/hosted-program.ts';
 
-const CARD = `${addressOf(1)}:7948`;
+const INTERFACE_ENDPOINT = `${addressOf(1)}:7948`;
 
 async function askIn(netns: string, ...args: readonly string[]): Promise<Ended> {
   const { FUNKCTL_ENDPOINT: _, ...env } = process.env;
@@ -28,7 +28,7 @@ describe('funkctl without --endpoint', { skip: skipWithoutNamespaces() }, () => 
     const onCard = await start('n1', null);
     const status = await askIn(netns, 'status', '--json');
     assert.equal(status.code, 0, status.err);
-    assert.deepEqual(JSON.parse(status.out).endpoints['ep.clusterfunk.management'], CARD);
+    assert.deepEqual(JSON.parse(status.out).endpoints['ep.clusterfunk.management'], INTERFACE_ENDPOINT);
 
     const onLoopback = await start('n2', '127.0.0.1');
     const both = await askIn(netns, 'status', '--json');
@@ -36,14 +36,17 @@ describe('funkctl without --endpoint', { skip: skipWithoutNamespaces() }, () => 
 
     const other = await askIn(netns, '-n', 'other', '-z=false', 'status');
     assert.equal(other.code, 3);
-    assert.match(other.err, new RegExp(`^funkctl: 127\\.0\\.0\\.1:7948 is a node of cluster .*, ${CARD} is a node of`));
+    assert.match(
+      other.err,
+      new RegExp(`^funkctl: 127\\.0\\.0\\.1:7948 is a node of cluster .*, ${INTERFACE_ENDPOINT} is a node of`),
+    );
     await Promise.all([onCard, onLoopback].map(kill));
     const silent = await askIn(netns, 'status');
     assert.equal(silent.code, 3);
     assert.match(
       silent.err,
       new RegExp(
-        `no node responds at 127\\.0\\.0\\.1:7948 or ${CARD}, and mDNS .*; set --endpoint .* management address`,
+        `no node responds at 127\\.0\\.0\\.1:7948 or ${INTERFACE_ENDPOINT}, and mDNS .*; set --endpoint .* management address`,
       ),
     );
   });

@@ -14,7 +14,7 @@ const hosted = new HostedProgram(PROGRAM, INHERITED);
 /**
  * Works like {@link run}, but reuses an existing process. Every command is also tested in its own process elsewhere.
  */
-export function again(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Ended> {
+export function runHosted(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Ended> {
   return hosted.run(args, env);
 }
 

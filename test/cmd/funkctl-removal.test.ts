@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { OutcomeUnknownError, RefusedError } from '../../src/api/handle-errors.ts';
 import { clusterOfTwo } from '../servers/management/cluster-of-two.ts';
-import { again } from './funkctl-program.ts';
+import { runHosted } from './funkctl-program.ts';
 
 it('removes the node that it is connected to, even if that node is the leader or the response is lost', async () => {
   await using cluster = await clusterOfTwo();
@@ -15,13 +15,13 @@ it('removes the node that it is connected to, even if that node is the leader or
     throw new RefusedError('it is the leader');
   };
   const removed = { code: 0, out: 'Node n1 removed from cluster\n', err: '' };
-  assert.deepEqual(await again(['-e', cluster.leader.address, 'node', 'rm', 'n1']), removed);
+  assert.deepEqual(await runHosted(['-e', cluster.leader.address, 'node', 'rm', 'n1']), removed);
   assert.ok(calls.some(({ name }) => name === 'stepDown'));
   const { handle, address } = cluster.follower;
   handle.change({ ...handle.view(), isRemoved: true });
   handle.answers.removeNode = () => {
     throw new OutcomeUnknownError('the connection was closed');
   };
-  assert.equal((await again(['-e', address, 'node', 'rm', 'n2'])).code, 0);
-  assert.match((await again(['-e', address, 'members'])).out, /^n2 .* removed /m);
+  assert.equal((await runHosted(['-e', address, 'node', 'rm', 'n2'])).code, 0);
+  assert.match((await runHosted(['-e', address, 'members'])).out, /^n2 .* removed /m);
 });

@@ -6,7 +6,7 @@ import { connectManagement } from '../../src/client.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import type { Ended } from '../tools/hosted-program.ts';
 import { type ClusterOfTwo, clusterOfTwo, serve } from '../servers/management/cluster-of-two.ts';
-import { again } from './funkctl-program.ts';
+import { runHosted } from './funkctl-program.ts';
 
 describe('funkctl', () => {
   let cluster: ClusterOfTwo;
@@ -18,7 +18,7 @@ describe('funkctl', () => {
     await client.status();
   });
   after(() => cluster[Symbol.asyncDispose]());
-  const ask = (...args: string[]): Promise<Ended> => again(['-e', cluster.follower.address, ...args]);
+  const ask = (...args: string[]): Promise<Ended> => runHosted(['-e', cluster.follower.address, ...args]);
 
   it('status: lists only features that are on or blocked by older nodes', async (t) => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n9' })));
@@ -26,7 +26,7 @@ describe('funkctl', () => {
     const featureLine = async (isOn: boolean, older: readonly string[]): Promise<string | undefined> => {
       const lagging = older.map((id) => fakeView({ id }).id);
       node.handle.change({ features: [{ name: 'store', since: '0.2.0', isOn, lagging }] });
-      const { code, out, err } = await again(['-e', node.address, 'status']);
+      const { code, out, err } = await runHosted(['-e', node.address, 'status']);
       assert.equal(code, 0, err);
       return /^Feature: +(.*)$/m.exec(out)?.[1];
     };
@@ -45,7 +45,7 @@ describe('funkctl', () => {
     assert.deepEqual(await ask('leader'), { code: 0, out: 'n1\n', err: '' });
     assert.equal(JSON.parse((await ask('leader', '--json')).out).leaderId, 'n1');
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n9', state: 'Voting' })));
-    const { code, out, err } = await again(['-e', node.address, 'leader']);
+    const { code, out, err } = await runHosted(['-e', node.address, 'leader']);
     await node.server.close();
     assert.deepEqual([code, out], [1, '']);
     assert.match(err, /n9 .*no leader/);

@@ -14,7 +14,7 @@ import { Discovery } from '../../src/servers/discovery/discovery.ts';
 import { FakeNodeHandle, fakeMember, fakeView } from '../fake-node-handle.ts';
 import { type ClusterOfTwo, clusterOfTwo, type ServedNode, serve } from '../servers/management/cluster-of-two.ts';
 import type { Ended } from '../tools/hosted-program.ts';
-import { again, PROGRAM, run, start } from './funkctl-program.ts';
+import { runHosted, PROGRAM, run, start } from './funkctl-program.ts';
 
 /** A name that no running cluster uses. */
 const NO_CLUSTER = `funkctl-test-${process.pid}`;
@@ -34,7 +34,7 @@ describe('funkctl: read-only commands', () => {
   });
   after(() => cluster[Symbol.asyncDispose]());
   const ask = (...args: string[]): Promise<Ended> => run(['-e', cluster.follower.address, ...args]);
-  const askAgain = (...args: string[]): Promise<Ended> => again(['-e', cluster.follower.address, ...args]);
+  const askHosted = (...args: string[]): Promise<Ended> => runHosted(['-e', cluster.follower.address, ...args]);
 
   it('status: prints an aligned list', async () => {
     const { code, out, err } = await ask('status');
@@ -64,16 +64,16 @@ describe('funkctl: read-only commands', () => {
   it('status: reports what the node is waiting for and what to do', async () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n9', state: 'Voting' })));
     const nodes = [fakeView({ id: 'n1' }).id];
-    const calm = await again(['-e', node.address, 'status']);
+    const calm = await runHosted(['-e', node.address, 'status']);
     assert.match(calm.out, /Voters: +3: 1 can fail\n/);
     const dead = node.handle
       .view()
       .members.map((one) => (one.name === 'n3' ? { ...one, status: 'failed' as const } : one));
     node.handle.change({ members: dead });
-    const one = await again(['-e', node.address, 'status']);
+    const one = await runHosted(['-e', node.address, 'status']);
     assert.match(one.out, /Voters: +3: 1 is down, and no further failure can be tolerated\n/);
     node.handle.change({ waiting: { reason: 'quorum', nodes, since: 57_000, advice: 'start n1 again' } });
-    const { code, out } = await again(['-e', node.address, 'status']);
+    const { code, out } = await runHosted(['-e', node.address, 'status']);
     assert.equal(code, 0);
     assert.match(out, /Voters: +3: 1 missing, no majority\n/);
     assert.match(out, /Waiting for: +a quorum of voters: n1 \(3s\); start n1 again\n/);
@@ -112,7 +112,7 @@ describe('funkctl: read-only commands', () => {
       ['n2', 'Follower', '50s', 'alive', cluster.follower.address, '0.0s'],
       ['n3', 'Follower', '50s', 'failed', '-', '0.5s'],
     ]);
-    const tagged = rows((await askAgain('members', '--tags')).out);
+    const tagged = rows((await askHosted('members', '--tags')).out);
     assert.deepEqual(tagged[0]?.slice(-2), ['ADDRESS', 'TAGS']);
     assert.match(tagged[3]?.at(-1) ?? '', /ep\.raft=10\.0\.0\.3:7947,/);
   });
@@ -120,12 +120,12 @@ describe('funkctl: read-only commands', () => {
   it('members: explains why an eligible node is not a voter', async () => {
     const members = [{ name: 'n1' }, { name: 'n2', raft: 'Staging' as const }];
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1', members })));
-    const { out, err } = await again(['-e', node.address, 'members']);
+    const { out, err } = await runHosted(['-e', node.address, 'members']);
     assert.equal(rows(out)[2]?.[1], 'NonVoter');
     assert.match(err, /^Waiting to become voters: n2\. .* odd, .*another node must join.*\n$/);
     const nobodyVotes = members.map((member) => ({ ...member, raft: 'Staging' as const }));
     node.handle.change({ ...fakeView({ id: 'n1', members: nobodyVotes }), role: 'NonVoter' });
-    assert.equal((await again(['-e', node.address, 'members'])).err, '');
+    assert.equal((await runHosted(['-e', node.address, 'members'])).err, '');
     await node.server.close();
   });
 
@@ -134,7 +134,7 @@ describe('funkctl: read-only commands', () => {
     const node = await serve(
       new FakeNodeHandle({ ...view, members: view.members.filter(({ name }) => name === 'n1') }),
     );
-    const { out } = await again(['-e', node.address, 'members']);
+    const { out } = await runHosted(['-e', node.address, 'members']);
     assert.deepEqual(rows(out)[2], ['n2', 'Follower', '-', 'unknown', '-', '-']);
     await node.server.close();
   });
@@ -143,7 +143,7 @@ describe('funkctl: read-only commands', () => {
     const view = fakeView({ id: 'n1', members: [{ name: 'n1' }] });
     const evil = { ...fakeMember({ name: 'n2' }), name: 'a\u001b[2Jb\r' };
     const node = await serve(new FakeNodeHandle({ ...view, members: [...view.members, evil] }));
-    const { out } = await again(['-e', node.address, 'members']);
+    const { out } = await runHosted(['-e', node.address, 'members']);
     assert(!out.includes('\u001b') && !out.includes('\r'));
     assert(out.includes('a\\x1b[2Jb\\x0d'));
     await node.server.close();
@@ -157,21 +157,21 @@ describe('funkctl: read-only commands', () => {
       `${rule}\nNode: n1, Service: demo\n  \\- ep.raft -> 10.0.0.1:7947\n${rule}\nNode: n2, Service: demo\n  \\- ep.raft -> 10.0.0.2:7947\n`,
     );
     assert.match(
-      (await askAgain('endpoints')).out,
+      (await askHosted('endpoints')).out,
       /\n {2}\|- ep\.raft -> 10\.0\.0\.1:7947\n {2}\\- ep\.serf -> 127\.0\.0\.1:7946\n/,
     );
-    assert.deepEqual(rows((await askAgain('endpoints', 'serf', '--format=plain')).out), [
+    assert.deepEqual(rows((await askHosted('endpoints', 'serf', '--format=plain')).out), [
       ['Node', 'Service', 'Name', 'Endpoint'],
       ['n1', 'demo', 'ep.serf', '127.0.0.1:7946'],
       ['n2', 'demo', 'ep.serf', '127.0.0.1:7946'],
     ]);
     assert.equal(
-      (await askAgain('endpoints', 'serf', '--format', 'namevalue', '--show-inactive')).out,
+      (await askHosted('endpoints', 'serf', '--format', 'namevalue', '--show-inactive')).out,
       'n1.demo.ep.serf=127.0.0.1:7946\nn2.demo.ep.serf=127.0.0.1:7946\nn3.demo.ep.serf=10.0.0.3:7946\n',
     );
     const json = { nodeId: 'n1', service: 'demo', endpoints: [{ name: 'ep.raft', listenAddress: '10.0.0.1:7947' }] };
-    assert.deepEqual(JSON.parse((await askAgain('endpoints', 'raft', '--format=json')).out).n1, json);
-    assert.equal((await askAgain('endpoints', '--service', 'other')).out, '');
+    assert.deepEqual(JSON.parse((await askHosted('endpoints', 'raft', '--format=json')).out).n1, json);
+    assert.equal((await askHosted('endpoints', '--service', 'other')).out, '');
   });
 
   it('shards: prints the count and percentage per node, and then the total', async () => {
@@ -191,7 +191,7 @@ describe('funkctl: read-only commands', () => {
 
   it('prints JSON with stable field names for every command', async () => {
     const keys = async (...args: string[]): Promise<string[]> => {
-      const { code, out } = await askAgain(...args, '--json');
+      const { code, out } = await askHosted(...args, '--json');
       assert.equal(code, 0);
       return Object.keys(JSON.parse(out)).sort();
     };
@@ -207,10 +207,10 @@ describe('funkctl: read-only commands', () => {
       'version',
     ]);
     assert.deepEqual(await keys('endpoints', 'raft'), ['n1', 'n2']);
-    const status = JSON.parse((await askAgain('--json', 'status')).out);
+    const status = JSON.parse((await askHosted('--json', 'status')).out);
     assert.equal(status.state, 'Operational');
     assert.equal(status.endpoints['ep.clusterfunk.management'], cluster.follower.address);
-    const members = JSON.parse((await askAgain('members', '--json')).out);
+    const members = JSON.parse((await askHosted('members', '--json')).out);
     assert.equal(members.members[0].tags['ep.raft'], '10.0.0.1:7947');
   });
 });
@@ -221,7 +221,7 @@ describe('funkctl: administrative commands', () => {
       const joiner = { name: 'n4', raft: '', tags: { 'ep.raft': '10.0.0.4:7947' } } as const;
       await using cluster = await clusterOfTwo([joiner]);
       const endpoint = ['--endpoint', cluster.follower.address];
-      const give = flag.length === 0 ? run : again;
+      const give = flag.length === 0 ? run : runHosted;
       const added = await give([...endpoint, 'node', 'add', ...flag, 'n4']);
       assert.deepEqual(added, { code: 0, out: 'Node n4 added to cluster\n', err: '' });
       const removed = await give(['node', 'rm', ...flag, 'n4', '-z', ...endpoint]);
@@ -240,9 +240,9 @@ describe('funkctl: administrative commands', () => {
     assert.equal((await run(['-e', cluster.follower.address, 'drain', 'n1'])).out, 'Node n1 is drained\n');
     assert.equal(cluster.leader.handle.view().state, 'Draining');
     assert.equal(cluster.follower.handle.view().state, 'Operational');
-    const json = await again(['-e', cluster.follower.address, 'drain', '--json']);
+    const json = await runHosted(['-e', cluster.follower.address, 'drain', '--json']);
     assert.deepEqual(JSON.parse(json.out), { nodeId: 'n2', drained: true });
-    const unknown = await again(['-e', cluster.follower.address, 'drain', 'nobody']);
+    const unknown = await runHosted(['-e', cluster.follower.address, 'drain', 'nobody']);
     assert.deepEqual([unknown.code, unknown.out], [1, '']);
   });
 
@@ -255,7 +255,7 @@ describe('funkctl: administrative commands', () => {
       throw new JoinFailedError(`${address?.host}:7946: connect ECONNREFUSED`);
     };
     const join = (...addresses: string[]): Promise<Ended> =>
-      again(['-e', cluster.leader.address, 'join', ...addresses]);
+      runHosted(['-e', cluster.leader.address, 'join', ...addresses]);
     const refused = '10.9.9.8:7946: connect ECONNREFUSED';
     const some = await join('10.9.9.9', '10.9.9.8');
     assert.deepEqual(some, { code: 0, out: '1 of 2 addresses responded\n', err: `${refused}\n` });
@@ -311,7 +311,7 @@ describe('funkctl: exit codes', () => {
     ];
     // Both Commander and funkctl itself can exit with this code, so the first and last cases run in their own process.
     for (const [at, args] of wrong.entries()) {
-      const { code, out, err } = await (at === 0 || at === wrong.length - 1 ? run : again)(args);
+      const { code, out, err } = await (at === 0 || at === wrong.length - 1 ? run : runHosted)(args);
       assert.deepEqual([code, out], [2, ''], args.join(' '));
       assert(err.length > 0);
     }
@@ -321,7 +321,7 @@ describe('funkctl: exit codes', () => {
     const dead = await run(['-e', '127.0.0.1:1', 'status']);
     assert.deepEqual([dead.code, dead.out], [3, '']);
     oneLine(dead.err);
-    const none = await again(['-n', NO_CLUSTER, '--interface', '127.0.0.1', '-z=false', 'status']);
+    const none = await runHosted(['-n', NO_CLUSTER, '--interface', '127.0.0.1', '-z=false', 'status']);
     assert.equal(none.code, 3);
     oneLine(none.err);
     assert.match(none.err, /--endpoint/);
@@ -343,7 +343,7 @@ describe('funkctl: exit codes', () => {
     const node = await serve(new FakeNodeHandle(fakeView({ id: 'n1' })), { stopGraceMs: 1 });
     node.handle.answers.drain = () => new Promise(() => undefined);
     // The node loads its request handlers on the first connection.
-    await again(['-e', node.address, 'status']);
+    await runHosted(['-e', node.address, 'status']);
     const { code, err } = await run(['-e', node.address, '--timeout', '3s', 'drain']);
     await node.server.close();
     assert.equal(code, 4);
@@ -393,7 +393,7 @@ describe('funkctl: finding a node', () => {
     await using cluster = await clusterOfTwo();
     const env = { FUNKCTL_ENDPOINT: cluster.follower.address };
     assert.equal(JSON.parse((await run(['status', '--json'], env)).out).nodeId, 'n2');
-    const named = await again(['status', '--json', '-e', cluster.leader.address], env);
+    const named = await runHosted(['status', '--json', '-e', cluster.leader.address], env);
     assert.equal(JSON.parse(named.out).nodeId, 'n1');
   });
 
@@ -425,7 +425,7 @@ describe('funkctl: finding a node', () => {
       ],
     );
     await Promise.all([dead.stop(), alive.stop()]);
-    const none = await again([...options, 'status']);
+    const none = await runHosted([...options, 'status']);
     assert.deepEqual([none.code, none.out], [3, '']);
     assert.match(none.err, /mDNS/);
     await node.server.close();

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { bannerText } from '../../cmd/funknode/banner.ts';
 import { exitCodeOf } from '../../cmd/funknode/exit-codes.ts';
 import type { Log } from '../../cmd/funknode/logging.ts';
-import { lineOf, type Narrated, Narrator, sharesOf } from '../../cmd/funknode/narrator.ts';
+import { toLogLine, type NarratedNode, Narrator, formatShares } from '../../cmd/funknode/narrator.ts';
 import { listenForStop } from '../../cmd/funknode/signals.ts';
 import type { LogIndex, NodeId, ShardId, Term } from '../../src/model/ids.ts';
 import type { Member } from '../../src/model/member.ts';
@@ -39,7 +39,7 @@ class Lines implements Log {
   }
 }
 
-class Told implements Narrated {
+class FakeNarratedNode implements NarratedNode {
   shown: Partial<NodeView> = {};
   dataDir: string | undefined;
   waiting: Waiting | undefined;
@@ -83,13 +83,13 @@ function mapOf(owners: readonly string[], shares: readonly number[]): ShardMap {
 
 describe("the node's log", () => {
   it('has one line per change of state, role, leader and map, after the banner', () => {
-    const node = new Told();
+    const node = new FakeNarratedNode();
     const log = new Lines();
     const narrator = new Narrator(node, log);
     narrator.start();
     node.emit({ kind: 'stateChanged', from: 'Starting', to: 'Joining' });
     assert.deepEqual(log.lines, [], 'the banner comes first');
-    narrator.tell();
+    narrator.startLogging();
     node.emit({ kind: 'leaderChanged', leader: 'n1' as NodeId, term: 3 as Term });
     node.emit({ kind: 'shardMapChanged', map: mapOf(['n1', 'n2'], [5, 4]) });
     node.emit({ kind: 'shardMapProposed', version: 9 as LogIndex });
@@ -104,11 +104,11 @@ describe("the node's log", () => {
   });
 
   it('has more detail in verbose mode, with counts instead of lists', () => {
-    const node = new Told();
+    const node = new FakeNarratedNode();
     const log = new Lines();
     using narrator = new Narrator(node, log);
     narrator.start();
-    narrator.tell();
+    narrator.startLogging();
     const shards = [1, 2, 3] as unknown as ShardId[];
     const endpoint = { host: '10.0.0.1', port: 80 };
     node.emit({ kind: 'endpointChanged', change: 'added', node: 'n2', name: 'ep.shop', endpoint });
@@ -125,11 +125,11 @@ describe("the node's log", () => {
   });
 
   it('immediately reports what the node is waiting for, for how long and what to do, and repeats it only after a change', () => {
-    const node = new Told();
+    const node = new FakeNarratedNode();
     const log = new Lines();
     using narrator = new Narrator(node, log);
     narrator.start();
-    narrator.tell();
+    narrator.startLogging();
     node.waiting = { reason: 'quorum', nodes: ['n2', 'n3'] as NodeId[], since: 2_000, advice: 'start one of them' };
     node.emit({ kind: 'waiting', text: 'x' });
     node.emit({ kind: 'waiting', text: 'x' });
@@ -140,21 +140,21 @@ describe("the node's log", () => {
   });
 
   it('counts dropped messages instead of logging each one', () => {
-    const node = new Told();
+    const node = new FakeNarratedNode();
     const log = new Lines();
     using narrator = new Narrator(node, log);
     narrator.start();
-    narrator.tell();
+    narrator.startLogging();
     for (let i = 0; i < 50; i++) node.emit({ kind: 'dropped', where: 'gossip', reason: 'checksum' });
     assert.deepEqual(log.lines, ['warn dropped dropped from gossip: checksum']);
   });
 
   it('explains what a failure means and what to do', () => {
-    const node = new Told();
+    const node = new FakeNarratedNode();
     const log = new Lines();
     using narrator = new Narrator(node, log);
     narrator.start();
-    narrator.tell();
+    narrator.startLogging();
     const lineFor = (event: NodeEvent): string => {
       log.lines.length = 0;
       node.emit(event);
@@ -180,11 +180,11 @@ describe("the node's log", () => {
   });
 
   it('does not report waiting for nodes that are present, and names etcd if it is unavailable', () => {
-    const node = new Told();
+    const node = new FakeNarratedNode();
     const log = new Lines();
     using narrator = new Narrator(node, log);
     narrator.start();
-    narrator.tell();
+    narrator.startLogging();
     for (const reason of ['members', 'quorum', 'conflict'] as const) {
       node.waiting = { reason, nodes: [], since: 2_000, advice: 'do this' };
       node.emit({ kind: 'waiting', text: 'x' });
@@ -197,11 +197,11 @@ describe("the node's log", () => {
   });
 
   it('does not treat a lost lease as a problem once a stop has been requested', () => {
-    const node = new Told();
+    const node = new FakeNarratedNode();
     const log = new Lines();
     using narrator = new Narrator(node, log);
     narrator.start();
-    narrator.tell();
+    narrator.startLogging();
     node.emit({ kind: 'leaseLost' });
     narrator.isStopping = true;
     node.emit({ kind: 'leaseLost' });
@@ -215,11 +215,11 @@ describe("the node's log", () => {
   });
 
   it('reports a warning only once if it recurs on every attempt', () => {
-    const node = new Told();
+    const node = new FakeNarratedNode();
     const log = new Lines();
     using narrator = new Narrator(node, log);
     narrator.start();
-    narrator.tell();
+    narrator.startLogging();
     for (const text of ['gossip was not merged', 'gossip was not merged', 'another'])
       node.emit({ kind: 'warning', text });
     assert.deepEqual(log.lines, ['warn warning gossip was not merged', 'warn warning another']);
@@ -227,10 +227,10 @@ describe("the node's log", () => {
 
   it('abbreviates a large cluster, and reports a foreign cluster as an error', () => {
     const many = Array.from({ length: 50 }, (_, i) => `n${i}`);
-    assert.match(sharesOf(mapOf(many, new Array(50).fill(2))), /^n0 2, .*n7 2 and 42 more of 100 shards$/);
-    const conflict = lineOf({ kind: 'clusterConflict', ours: 'a', theirs: 'b', node: 'n9' } as unknown as NodeEvent);
+    assert.match(formatShares(mapOf(many, new Array(50).fill(2))), /^n0 2, .*n7 2 and 42 more of 100 shards$/);
+    const conflict = toLogLine({ kind: 'clusterConflict', ours: 'a', theirs: 'b', node: 'n9' } as unknown as NodeEvent);
     assert.equal(conflict?.level, 'error');
-    assert.equal(lineOf({ kind: 'stopped', reason: 'disk', exitCode: 74 })?.level, 'error');
+    assert.equal(toLogLine({ kind: 'stopped', reason: 'disk', exitCode: 74 })?.level, 'error');
   });
 });
 

@@ -1,12 +1,12 @@
 /** `funkctl check`, `funkctl top` and the console give the same cluster the same severity and the same wording. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findingsIn, type Thresholds, worstOf } from '../../cmd/funkctl/checks.ts';
+import { runChecks, type Thresholds, worstGrade } from '../../cmd/funkctl/checks.ts';
 import { TopState } from '../../cmd/funkctl/top-screen.ts';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
-import { type Finding, findingsOf } from '../../src/model/verdict.ts';
-import { factsOf } from '../../src/servers/console/view/picture.ts';
+import { type Finding, diagnoseCluster } from '../../src/model/verdict.ts';
+import { toClusterFacts } from '../../src/servers/console/view/picture.ts';
 import { memberMessages, shardMapMessage, statusMessage } from '../../src/servers/management/node-messages.ts';
 import { type FakeMember, fakeShardMap, fakeView } from '../fake-node-handle.ts';
 import { pictureOf } from '../servers/console/view/pictures.ts';
@@ -46,11 +46,11 @@ function judge(n3: Omit<FakeMember, 'name'>, owners: readonly string[]) {
       const status = { ...statusOf(viewAt(name)), ...own, loopDelayMs: own.ailment === 'loop' ? 300 : 0 };
       return [name, { status, aheadMs: 0, roundTripMs: 0 }] as const;
     });
-  const reading = { members, nodes: new Map(readings), owners: map.owners } as Parameters<typeof findingsIn>[0];
+  const reading = { members, nodes: new Map(readings), owners: map.owners } as Parameters<typeof runChecks>[0];
   return {
-    check: findingsIn(reading, DEFAULTS),
-    top: findingsOf(top.facts(0) ?? assert.fail()),
-    page: findingsOf(factsOf(pictureOf(view))),
+    check: runChecks(reading, DEFAULTS),
+    top: diagnoseCluster(top.facts(0) ?? assert.fail()),
+    page: diagnoseCluster(toClusterFacts(pictureOf(view))),
   };
 }
 
@@ -72,7 +72,7 @@ describe('check, top and the console', () => {
       const { check, top, page } = judge(n3, owners);
       assert.deepEqual(top, page);
       assert.equal(top[0].severity, severity);
-      assert.equal(worstOf(check), GRADES[severity]);
+      assert.equal(worstGrade(check), GRADES[severity]);
       for (const finding of top.filter((one) => GRADES[one.severity] !== 'ok')) {
         const same = check.find(({ text }) => text.includes(finding.text.slice(0, -1)));
         assert.equal(same?.grade, GRADES[finding.severity], finding.text);

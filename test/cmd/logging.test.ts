@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { sentenceOf } from '../../cmd/funknode/logging.ts';
+import { formatMessage } from '../../cmd/funknode/logging.ts';
 
 it('the message of a JSON log line is a sentence, not the event name', () => {
-  assert.equal(sentenceOf('security', { text: 'the cluster is secured' }), 'the cluster is secured');
-  assert.equal(sentenceOf('audit', { method: 'Drain' }), 'management or user request');
+  assert.equal(formatMessage('security', { text: 'the cluster is secured' }), 'the cluster is secured');
+  assert.equal(formatMessage('audit', { method: 'Drain' }), 'management or user request');
 });

@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { forceOnce } from '../../cmd/funknode/commands/forced-start.ts';
-import { askForUpgrade } from '../../cmd/funknode/commands/upgrade.ts';
+import { requestUpgrade } from '../../cmd/funknode/commands/upgrade.ts';
 import { ConfigError, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 import { openDataDirectory } from '../../src/io/storage/data-directory.ts';
 import { runningProcess } from '../../src/offline.ts';
@@ -36,14 +36,14 @@ describe('--signal-upgrade', () => {
     const folder = join(root, 'unlocked');
     await (await openDataDirectory(folder)).release();
     const config = resolveNodeConfig({ interface: '127.0.0.1', dataDir: folder, bootstrap: true });
-    assert.match(await refusal(askForUpgrade(config)), /^signal-upgrade: no node is running on .*unlocked$/);
+    assert.match(await refusal(requestUpgrade(config)), /^signal-upgrade: no node is running on .*unlocked$/);
   });
 
   it('requires --data-dir if several nodes are running', { skip: skipOnWindows('SIGUSR2') }, async () => {
     const folders = ['1', '2'].map((slot) => join(root, 'state/funknode/shop', slot));
     const open = await Promise.all(folders.map((folder) => openDataDirectory(folder)));
     const config = resolveNodeConfig({ interface: '127.0.0.1', bootstrap: true });
-    const said = await refusal(askForUpgrade({ ...config, dataRoot: join(root, 'state') }));
+    const said = await refusal(requestUpgrade({ ...config, dataRoot: join(root, 'state') }));
     assert.match(said, /several nodes .* on .*1, .*2: .*--data-dir/);
     await Promise.all(open.map((data) => data.release()));
   });

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import type { NodeEvent, NodeView } from '../../src/index.ts';
-import { tellSystemd } from '../../cmd/funknode/systemd.ts';
+import { notifySystemd } from '../../cmd/funknode/systemd.ts';
 import { fakeView } from '../fake-node-handle.ts';
 
-class Told {
+class NotificationRecorder {
   readonly lines: string[] = [];
   view: NodeView = fakeView({ id: 'n1', leader: 'n2', state: 'Joining' });
   #listener: (event: NodeEvent) => void = () => undefined;
@@ -21,7 +21,7 @@ class Told {
   };
 
   run(environment: Readonly<Record<string, string>>): () => void {
-    return tellSystemd(this.node, { environment, pid: 7, send: (lines) => this.lines.push(...lines) });
+    return notifySystemd(this.node, { environment, pid: 7, send: (lines) => this.lines.push(...lines) });
   }
 
   enter(state: 'Operational' | 'Voting'): void {
@@ -33,7 +33,7 @@ class Told {
 describe('systemd', () => {
   it('is notified of the start, each lasting state, watchdog pings and the stop', (t) => {
     t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
-    const told = new Told();
+    const told = new NotificationRecorder();
     const stop = told.run({ NOTIFY_SOCKET: '/run/systemd/notify', WATCHDOG_USEC: '30000000', WATCHDOG_PID: '7' });
     told.enter('Voting');
     told.enter('Operational');
@@ -59,9 +59,9 @@ describe('systemd', () => {
 
   it('receives no pings if the watchdog is for another process, and nothing without NOTIFY_SOCKET', (t) => {
     t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
-    const other = new Told();
+    const other = new NotificationRecorder();
     other.run({ NOTIFY_SOCKET: '@x', WATCHDOG_USEC: '1000000', WATCHDOG_PID: '8' });
-    const none = new Told();
+    const none = new NotificationRecorder();
     none.run({ WATCHDOG_USEC: '1000000' })();
     t.mock.timers.tick(5_000);
     assert.deepEqual([other.lines.length, none.lines], [2, []]);

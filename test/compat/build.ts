@@ -35,7 +35,7 @@ export async function importEntry<T>({ root, manifest }: Build, entry: string): 
 }
 
 /** Creates a key-value client with the build's own `funknode/client`. */
-export async function connectKvOf(build: Build, endpoints: string | readonly string[]): Promise<KvClient> {
+export async function connectKvWithBuild(build: Build, endpoints: string | readonly string[]): Promise<KvClient> {
   const client = await importEntry<{ connectKv(endpoints: string | readonly string[]): KvClient }>(build, './client');
   return client.connectKv(endpoints);
 }

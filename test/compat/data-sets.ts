@@ -109,7 +109,7 @@ function sha256(bytes: Uint8Array | string): string {
 /**
  * Summarizes a store. Individual keys are listed separately, and each series of numbered keys is reduced to one digest.
  */
-export function summaryOf({ lines, revision }: Pick<Store, 'lines' | 'revision'>): StoreSummary {
+export function summarizeStore({ lines, revision }: Pick<Store, 'lines' | 'revision'>): StoreSummary {
   const keys: Record<string, string> = {};
   const numbered = new Map<string, string[]>();
   for (const [key, line] of lines) {
@@ -121,7 +121,7 @@ export function summaryOf({ lines, revision }: Pick<Store, 'lines' | 'revision'>
   return { revision, keys, series: Object.fromEntries(series) as StoreSummary['series'] };
 }
 
-export async function factsOf(node: NodeRun): Promise<ClusterFacts> {
+export async function readClusterFacts(node: NodeRun): Promise<ClusterFacts> {
   const { clusterName, clusterId, createdMs, shardCount } = await node.json<NodeStatusJson>(['status']);
   const settings = await node.json<Record<string, unknown>>(['shards', 'settings']);
   return { clusterName, clusterId, createdMs, shardCount, settings };

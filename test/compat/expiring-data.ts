@@ -19,9 +19,9 @@ const ROOT_PASSWORD = 'root-secret';
 const EXIT_UNREACHABLE = 3;
 const LEASE_SECONDS = 86_400;
 /** The same data is written twice: once before the snapshot, and once after it so that it exists only in the log. */
-const PLACES = ['snapshot', 'log'] as const;
-type Place = (typeof PLACES)[number];
-const LEASES: Readonly<Record<Place, string>> = { snapshot: '4021608128172777322', log: '77' };
+const LOCATIONS = ['snapshot', 'log'] as const;
+type StorageLocation = (typeof LOCATIONS)[number];
+const LEASES: Readonly<Record<StorageLocation, string>> = { snapshot: '4021608128172777322', log: '77' };
 const ALL_KEYS = { key: btoa('\0'), range_end: btoa('\0') };
 
 /** A node that can run either build. */
@@ -110,17 +110,17 @@ async function writeEverything(site: Site): Promise<readonly number[]> {
     for (let count = 0; count < mebibytes; count += 1) await root.put('filler', 'x'.repeat(2 ** 20));
   };
   await fill(28);
-  const inSnapshot = await writePlace(site, root, 'snapshot');
+  const inSnapshot = await writeToLocation(site, root, 'snapshot');
   await fill(21);
   const snapshots = join(site.folder, 'data', 'snap');
   await until('a snapshot is written', async () => readdirSync(snapshots).some((name) => name.endsWith('.snap')));
   await root.call('kv/deleterange', { key: btoa('filler') });
-  const inLog = await writePlace(site, root, 'log');
+  const inLog = await writeToLocation(site, root, 'log');
   await root.call('kv/compaction', { revision: inSnapshot[1] });
   return [...inSnapshot, ...inLog];
 }
 
-async function writePlace(site: Site, root: EtcdGateway, place: Place): Promise<readonly number[]> {
+async function writeToLocation(site: Site, root: EtcdGateway, place: StorageLocation): Promise<readonly number[]> {
   await root.call('auth/role/add', { name: place });
   const perm = { permType: 'READWRITE', key: btoa(`${place}/`), range_end: btoa(`${place}0`) };
   await root.call('auth/role/grant', { name: place, perm });
@@ -152,7 +152,7 @@ async function observe(site: Site, revisions: readonly number[]): Promise<Observ
   seen['leases'] = await read('lease/leases');
   seen['an anonymous read'] =
     (await new EtcdGateway(site.clientPort).post('kv/range', ALL_KEYS).catch(() => undefined))?.status === 200;
-  for (const place of PLACES) {
+  for (const place of LOCATIONS) {
     const keys = { key: btoa(`${place}/`), range_end: btoa(`${place}0`) };
     const [compacted, ...kept] = revisions;
     if (compacted !== undefined)
@@ -174,7 +174,7 @@ async function observe(site: Site, revisions: readonly number[]): Promise<Observ
     readonly pauses: readonly { readonly holder: string; readonly reason: string; readonly endsInMs: number }[];
   };
   seen['pauses'] = pauses.map(({ holder, reason, endsInMs }) => [holder, reason, endsInMs > 23 * 3_600_000]);
-  if (pauses.length !== PLACES.length) throw new Error(`${pauses.length} pauses instead of ${PLACES.length}`);
+  if (pauses.length !== LOCATIONS.length) throw new Error(`${pauses.length} pauses instead of ${LOCATIONS.length}`);
   return seen;
 }
 
@@ -194,7 +194,7 @@ async function joinWithToken(findings: Findings, { node }: Site, token: string):
 
 async function revokeLeases(findings: Findings, site: Site): Promise<void> {
   const root = await rootGateway(site);
-  for (const place of PLACES) {
+  for (const place of LOCATIONS) {
     await root.call('lease/revoke', { ID: LEASES[place] });
     const { kvs } = await root.call('kv/range', { key: btoa(`${place}/leased`) });
     findings.same(`revoking the lease in the ${place} deletes its key`, kvs, undefined);

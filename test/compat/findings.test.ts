@@ -1,7 +1,7 @@
 /** Tests the compatibility checks themselves, because nothing else would catch a change that they miss. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type ExpectedSet, type Store, summaryOf } from './data-sets.ts';
+import { type ExpectedSet, type Store, summarizeStore } from './data-sets.ts';
 import { Findings } from './findings.ts';
 import { compareStore } from './open-data-sets.ts';
 import { acceptedNames, compareSurfaces, releasedSurfaces, type Section, type Sections } from './surface/surface.ts';
@@ -83,7 +83,7 @@ describe('the compatibility check', () => {
       revision: 4,
       isWhole: true,
     };
-    const expected = { ...summaryOf(whole), facts: {}, stamps: {}, mapVersion: 1 } as unknown as ExpectedSet;
+    const expected = { ...summarizeStore(whole), facts: {}, stamps: {}, mapVersion: 1 } as unknown as ExpectedSet;
     const linesFor = (store: Store): string[] => {
       const findings = new Findings('data');
       compareStore(findings, 'single', store, expected);

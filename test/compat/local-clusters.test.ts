@@ -9,10 +9,10 @@ import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import { resolveNodeConfig } from '../../src/config/node-config.ts';
 import { FunkNode } from '../../src/index.ts';
-import { freshClusterName, PATIENCE_MS } from '../e2e/node-process.ts';
+import { freshClusterName, E2E_TIMEOUT_MS } from '../e2e/node-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
-import { connectKvOf } from './build.ts';
+import { connectKvWithBuild } from './build.ts';
 import { RELEASES, type Release, releasedBuildOrSkip } from './released-build.ts';
 
 describe('three killed nodes on one machine', { concurrency: true }, () => {
@@ -40,10 +40,10 @@ describe('three killed nodes on one machine', { concurrency: true }, () => {
         rmSync(dataRoot, { recursive: true, force: true });
       });
       for (const node of old)
-        await until('three voters', () => /"voters \w+ \w+ \w+"/.test(node.output) || node.output, PATIENCE_MS);
+        await until('three voters', () => /"voters \w+ \w+ \w+"/.test(node.output) || node.output, E2E_TIMEOUT_MS);
       const management = /"ep.clusterfunk.management":"([^"]+)"/.exec(old[0]?.output ?? '')?.[1] ?? '';
-      const kv = await connectKvOf(released, management);
-      await kv.put('order', 'paid', { timeoutMs: PATIENCE_MS });
+      const kv = await connectKvWithBuild(released, management);
+      await kv.put('order', 'paid', { timeoutMs: E2E_TIMEOUT_MS });
       await kv.close();
       await killAll();
 
@@ -52,9 +52,9 @@ describe('three killed nodes on one machine', { concurrency: true }, () => {
         dataRoot,
       });
       await node.start();
-      await node.ready({ timeoutMs: PATIENCE_MS });
+      await node.ready({ timeoutMs: E2E_TIMEOUT_MS });
       const voters = (): number => node.view().configuration.voters.length;
-      await until('one voter', () => voters() === 1 || `${voters()} voters`, PATIENCE_MS);
-      assert.equal((await node.kv.get('order', { timeoutMs: PATIENCE_MS }))?.text, 'paid');
+      await until('one voter', () => voters() === 1 || `${voters()} voters`, E2E_TIMEOUT_MS);
+      assert.equal((await node.kv.get('order', { timeoutMs: E2E_TIMEOUT_MS }))?.text, 'paid');
     });
 });

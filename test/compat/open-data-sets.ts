@@ -3,19 +3,19 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '../support/until.ts';
 import type { Build } from './build.ts';
-import { connectKvOf } from './build.ts';
+import { connectKvWithBuild } from './build.ts';
 import {
   type ClusterFacts,
   DATA,
   type ExpectedSet,
   type ExpectedSets,
-  factsOf,
+  readClusterFacts,
   type NodeStatusJson,
   nodeOfSet,
   readStore,
   type SetName,
   type Store,
-  summaryOf,
+  summarizeStore,
   unpack,
   VOTERS,
 } from './data-sets.ts';
@@ -23,7 +23,7 @@ import { Findings } from './findings.ts';
 import { NodeRun, type RunResult, runHosted, scratchFolder } from './program-runs.ts';
 
 /** An unpacked data set from one release. */
-interface Opened {
+interface OpenedDataSet {
   readonly build: Build;
   readonly findings: Findings;
   readonly what: string;
@@ -40,7 +40,7 @@ export async function openDataSets(build: Build, from: string = DATA): Promise<F
   const later = readdirSync(from, { withFileTypes: true }).filter((entry) => entry.isDirectory());
   for (const release of [from, ...later.map(({ name }) => join(from, name))]) {
     const expected = JSON.parse(readFileSync(join(release, 'expected.json'), 'utf8')) as ExpectedSets;
-    const open = (set: SetName, check: (opened: Opened) => Promise<void>): Promise<void> => {
+    const open = (set: SetName, check: (opened: OpenedDataSet) => Promise<void>): Promise<void> => {
       const what = release === from ? set : `${expected.version} ${set}`;
       return findings.part(what, async () => {
         const folder = join(scratchFolder(), set);
@@ -55,7 +55,7 @@ export async function openDataSets(build: Build, from: string = DATA): Promise<F
   return findings;
 }
 
-async function checkSingle({ build, findings, what, folder, expected }: Opened): Promise<void> {
+async function checkSingle({ build, findings, what, folder, expected }: OpenedDataSet): Promise<void> {
   await runOffline({ build, findings, what }, [
     ['wal', 'verify', join(folder, 'ada')],
     ['snap', 'verify', join(folder, 'ada')],
@@ -66,7 +66,7 @@ async function checkSingle({ build, findings, what, folder, expected }: Opened):
   node.start();
   await node.ready();
   compareStore(findings, what, await storeOf(build, [node]), expected);
-  compareFacts(findings, what, await factsOf(node), expected.facts);
+  compareFacts(findings, what, await readClusterFacts(node), expected.facts);
   await compareIdentity(findings, what, [node], expected);
   const { members } = await node.json<{ members: readonly { readonly tags: Record<string, string> }[] }>([
     'members',
@@ -93,25 +93,25 @@ async function checkSingle({ build, findings, what, folder, expected }: Opened):
   const whatRestored = `${what}, restored from a backup`;
   compareStore(findings, whatRestored, await storeOf(build, [restored]), expected, { hasOwnRevisions: true });
   const { clusterId, createdMs: _, ...facts } = expected.facts;
-  const came = await factsOf(restored);
+  const came = await readClusterFacts(restored);
   const settings = { ...facts.settings, version: came.settings['version'] };
   compareFacts(findings, whatRestored, came, { ...facts, settings });
   findings.holds(`${whatRestored}: it is another cluster`, came.clusterId !== clusterId, clusterId);
   await restored.stop();
 }
 
-async function checkKilled({ build, findings, what, folder, expected }: Opened): Promise<void> {
+async function checkKilled({ build, findings, what, folder, expected }: OpenedDataSet): Promise<void> {
   await runOffline({ build, findings, what }, [['wal', 'verify', join(folder, 'grace')]]);
   const node = await nodeOfSet(build, { set: 'killed', name: 'grace', folder });
   node.start();
   await node.ready();
   compareStore(findings, what, await storeOf(build, [node]), expected);
-  compareFacts(findings, what, await factsOf(node), expected.facts);
+  compareFacts(findings, what, await readClusterFacts(node), expected.facts);
   await compareIdentity(findings, what, [node], expected);
   await node.stop();
 }
 
-async function checkVoters(opened: Opened): Promise<void> {
+async function checkVoters(opened: OpenedDataSet): Promise<void> {
   const { build, findings, what, folder, expected } = opened;
   const nodes = await Promise.all(
     VOTERS.map((name) => nodeOfSet(build, { set: 'voters', name, folder, args: ['--tag', `zone=${name}`] })),
@@ -121,7 +121,7 @@ async function checkVoters(opened: Opened): Promise<void> {
   for (const node of nodes) node.start(['--join', everyone]);
   for (const node of nodes) await node.ready();
   compareStore(findings, what, await storeOf(build, nodes), expected);
-  compareFacts(findings, what, await factsOf(nodes[0] as NodeRun), expected.facts);
+  compareFacts(findings, what, await readClusterFacts(nodes[0] as NodeRun), expected.facts);
   await compareIdentity(findings, what, nodes, expected);
   const { voterCount } = await (nodes[0] as NodeRun).json<NodeStatusJson>(['status']);
   findings.same(`${what}: voters`, voterCount, 3);
@@ -131,7 +131,7 @@ async function checkVoters(opened: Opened): Promise<void> {
 }
 
 /** Checks that nodes restored from the same backup and peer list form one cluster. */
-async function restoreTogether({ build, findings, what, folder }: Opened): Promise<void> {
+async function restoreTogether({ build, findings, what, folder }: OpenedDataSet): Promise<void> {
   const restore = ['restore', join(folder, 'running.backup'), '--peers', join(folder, 'peers.json')];
   await runOffline({ build, findings, what }, [
     ['wal', 'verify', join(folder, 'n3')],
@@ -151,7 +151,10 @@ async function restoreTogether({ build, findings, what, folder }: Opened): Promi
 }
 
 /** Checks that every member uses the original gossip encryption keys, with the primary key first. */
-async function compareKeys({ findings, what, folder, expected }: Opened, nodes: readonly NodeRun[]): Promise<void> {
+async function compareKeys(
+  { findings, what, folder, expected }: OpenedDataSet,
+  nodes: readonly NodeRun[],
+): Promise<void> {
   const keyring = expected.keyring ?? [];
   const { code, out } = await (nodes[0] as NodeRun).ctl(['keys', 'list']);
   const isWhole = code === 0 && keyring.every((key) => out.includes(`${key} [3/3]`));
@@ -167,7 +170,7 @@ async function compareKeys({ findings, what, folder, expected }: Opened, nodes: 
  * have been updated.
  */
 async function findMembersBySnapshot(
-  { build, findings, what, folder, expected }: Opened,
+  { build, findings, what, folder, expected }: OpenedDataSet,
   nodes: readonly NodeRun[],
 ): Promise<void> {
   let snapshot = readFileSync(join(folder, 'members.snap'), 'utf8');
@@ -196,7 +199,7 @@ async function findMembersBySnapshot(
 
 /** Runs the offline commands, which read data that no node has open. */
 async function runOffline(
-  { build, findings, what }: Pick<Opened, 'build' | 'findings' | 'what'>,
+  { build, findings, what }: Pick<OpenedDataSet, 'build' | 'findings' | 'what'>,
   commands: readonly (readonly string[])[],
 ): Promise<readonly RunResult[]> {
   const results = await Promise.all(commands.map((args) => runHosted(build.funknode, args)));
@@ -208,7 +211,7 @@ async function runOffline(
 }
 
 async function storeOf(build: Build, nodes: readonly NodeRun[]): Promise<Store> {
-  const kv = await connectKvOf(
+  const kv = await connectKvWithBuild(
     build,
     nodes.map(({ management }) => management),
   );
@@ -229,7 +232,7 @@ export function compareStore(
 ): void {
   const { unsure } = expected;
   const lines = new Map([...store.lines].filter(([key]) => unsure === undefined || !key.startsWith(unsure)));
-  const came = summaryOf({ ...store, lines });
+  const came = summarizeStore({ ...store, lines });
   findings.holds(`${what}: the store is read whole`, store.isWhole, 'a part');
   const isRevisionRight =
     hasOwnRevisions || unsure !== undefined ? came.revision >= expected.revision : came.revision === expected.revision;

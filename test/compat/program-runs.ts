@@ -59,13 +59,13 @@ export function runHosted(
 }
 
 /** The default timeout, which allows for a machine that is also running other tests. */
-const PATIENCE_MS = 180_000;
+const DEFAULT_TIMEOUT_MS = 180_000;
 
 /** Runs a Node.js script to completion in a child process. */
 export function run(
   file: string,
   args: readonly string[],
-  { env = {}, timeoutMs = PATIENCE_MS }: RunOptions = {},
+  { env = {}, timeoutMs = DEFAULT_TIMEOUT_MS }: RunOptions = {},
 ): Promise<RunResult> {
   return new Promise((resolve) => {
     const child = spawn(process.execPath, [file, ...args], {
@@ -172,7 +172,7 @@ export class NodeRun {
   }
 
   /** Waits until /readyz returns 200. */
-  async ready(timeoutMs: number = PATIENCE_MS): Promise<void> {
+  async ready(timeoutMs: number = DEFAULT_TIMEOUT_MS): Promise<void> {
     const isReady = async (): Promise<boolean> => {
       if (this.exitCode !== undefined) {
         throw new Error(`${this.name} exited with ${this.exitCode}:\n${this.log.slice(-4_000)}`);
@@ -196,7 +196,7 @@ export class NodeRun {
    * Resolves with the exit code or the terminating signal. A process that does not exit in time is killed with SIGKILL.
    */
   async ended(): Promise<number | NodeJS.Signals | null> {
-    const timer = setTimeout(() => this.#child?.kill('SIGKILL'), PATIENCE_MS);
+    const timer = setTimeout(() => this.#child?.kill('SIGKILL'), DEFAULT_TIMEOUT_MS);
     await this.#ended;
     clearTimeout(timer);
     return this.exitCode ?? null;

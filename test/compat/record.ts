@@ -19,21 +19,21 @@ import { join } from 'node:path';
 import type { KvClient } from '../../src/client.ts';
 import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
-import { type Build, connectKvOf, openBuild } from './build.ts';
+import { type Build, connectKvWithBuild, openBuild } from './build.ts';
 import {
   DATA,
   type ExpectedSet,
-  factsOf,
+  readClusterFacts,
   type NodeStatusJson,
   nodeOfSet,
   pack,
   readStore,
-  summaryOf,
+  summarizeStore,
   VOTERS,
 } from './data-sets.ts';
 import { Findings } from './findings.ts';
 import { type NodeRun, run, scratchFolder } from './program-runs.ts';
-import { SURFACES, surfaceOf } from './surface/surface.ts';
+import { SURFACES, readSurface } from './surface/surface.ts';
 
 const version = process.argv[2] ?? '';
 if (!/^[0-9a-f]{7}$/u.test(version)) {
@@ -66,8 +66,8 @@ async function putSeries(kv: KvClient, name: string, count: number): Promise<voi
 async function expectedOf(kv: KvClient, nodes: readonly NodeRun[]): Promise<ExpectedSet> {
   const statuses = await Promise.all(nodes.map((node) => node.json<NodeStatusJson>(['status'])));
   return {
-    ...summaryOf(await readStore(kv)),
-    facts: await factsOf(nodes[0] as NodeRun),
+    ...summarizeStore(await readStore(kv)),
+    facts: await readClusterFacts(nodes[0] as NodeRun),
     stamps: Object.fromEntries(statuses.map(({ nodeId, stamp }) => [nodeId, stamp])),
     mapVersion: Math.max(...statuses.map(({ mapVersion }) => mapVersion)),
   };
@@ -79,7 +79,7 @@ async function recordSingle(folder: string): Promise<ExpectedSet> {
   const node = await nodeOfSet(build, { set: 'single', name: 'ada', folder });
   node.start(['--bootstrap']);
   await node.ready();
-  const kv = await connectKvOf(build, node.management);
+  const kv = await connectKvWithBuild(build, node.management);
   // The node writes a snapshot after 32 to 48 MiB of entries.
   const page = 'a page of text that stays the same, '.repeat(29_127);
   for (let round = 1; round <= 49; round += 1) await kv.put('large', `${round}: ${page}`);
@@ -132,7 +132,7 @@ async function recordKilled(folder: string): Promise<ExpectedSet> {
   const node = await nodeOfSet(build, { set: 'killed', name: 'grace', folder });
   node.start(['--bootstrap', '--shards', '64']);
   await node.ready();
-  const kv = await connectKvOf(build, node.management);
+  const kv = await connectKvWithBuild(build, node.management);
   await putSeries(kv, 'kept', 500);
   await kv.put('last of all', 'acknowledged before the end');
   const expected = await expectedOf(kv, [node]);
@@ -180,7 +180,7 @@ async function recordVoters(folder: string): Promise<ExpectedSet> {
   for (const name of VOTERS) if (name !== leaderId) await ctl(n1, 'node', 'add', name);
   await until('there are three voters', async () => (await n1.json<NodeStatusJson>(['status'])).voterCount === 3);
 
-  const kv = await connectKvOf(
+  const kv = await connectKvWithBuild(
     build,
     nodes.map(({ management }) => management),
   );
@@ -215,7 +215,7 @@ for (const [set, record] of Object.entries({ single: recordSingle, killed: recor
 writeFileSync(join(target, 'expected.json'), `${JSON.stringify(expected, null, 1)}\n`);
 
 const findings: Findings = new Findings('surface');
-const sections = Object.entries(await surfaceOf(build, findings)).map(([section, list]) => {
+const sections = Object.entries(await readSurface(build, findings)).map(([section, list]) => {
   const lines = Object.entries(list).sort(([one], [other]) => (one < other ? -1 : 1));
   const text = lines.map(([what, value]) => `${JSON.stringify(what)}: ${JSON.stringify(value)}`);
   return `${JSON.stringify(section)}: {\n${text.join(',\n')}\n}`;

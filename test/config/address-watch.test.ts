@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { AddressWatch } from '../../src/config/address-watch.ts';
 import { type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
-import { hostOf, type Machine } from './machines.ts';
+import { fakeHost, type Machine } from './machines.ts';
 
 const eth0 = (...addresses: string[]): Machine => ({ has: { docker0: ['172.17.0.1'], eth0: addresses }, kinds: {} });
 const HOUR_S = 3_600;
@@ -17,7 +17,7 @@ async function live(
   options: NodeOptions = {},
   refusals = 0,
 ): Promise<{ readonly moves: readonly string[]; readonly told: readonly string[]; readonly cuts: readonly string[] }> {
-  let [host, second] = [hostOf((phases[0] as Phase)[0]), 0];
+  let [host, second] = [fakeHost((phases[0] as Phase)[0]), 0];
   const [moves, told, cuts]: [string[], string[], string[]] = [[], [], []];
   await using watch = new AddressWatch(resolveNodeConfig(options, { host }), {
     host: () => host,
@@ -30,7 +30,7 @@ async function live(
     },
   });
   for (const [machine, seconds] of phases) {
-    host = hostOf(machine);
+    host = fakeHost(machine);
     for (const end = second + seconds; second < end; second++) await watch.look();
   }
   return { moves, told, cuts };

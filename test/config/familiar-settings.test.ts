@@ -9,7 +9,7 @@ import { foundersOf } from '../../src/config/options/founding.ts';
 import { programOption } from '../../cmd/funknode/settings.ts';
 import { configText } from '../../cmd/funknode/commands/config.ts';
 import { configWarnings, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
-import { configOf, problemsOf, settle } from './given-settings.ts';
+import { configOf, problemsOf, loadTestSettings } from './given-settings.ts';
 
 const [H1, H2, H3] = ['127.0.0.1', '127.0.0.2', '127.0.0.3'] as const;
 const CLUSTER = `machine-1=http://${H1}:2380,machine-2=http://${H2}:2380,machine-3=http://${H3}:2380`;
@@ -121,7 +121,7 @@ describe('general Easegress options', () => {
       [dataDir, walDir, logDir, snapshot],
       [resolve('/srv/eg/data'), undefined, resolve('/srv/eg/log'), resolve('/m/members.snapshot')],
     );
-    const settings = settle(given);
+    const settings = loadTestSettings(given);
     assert.deepEqual(settings.warnings, []);
     assert.equal(programOption(settings, 'objectsDumpInterval'), 1_800_000);
     assert.equal(programOption(settings, 'cpuProfileFile'), undefined);
@@ -130,7 +130,7 @@ describe('general Easegress options', () => {
 
   it('are accepted with a one-line explanation if they have no effect here', () => {
     const argv = ['--max-call-send-msg-size', '10485760', '--status-update-max-batch-size=20', '--disable-access'];
-    const { warnings } = settle({ argv });
+    const { warnings } = loadTestSettings({ argv });
     assert.equal(warnings.length, 3);
     assert.match(warnings.join(), /--disable-access: .*no effect, because there is no access log/);
     assert.deepEqual(problemsOf({ argv }), []);
@@ -142,10 +142,10 @@ describe('general Easegress options', () => {
 });
 
 it('the command line accepts the flag names of Easegress', () => {
-  assert.equal(settle({ argv: ['-c'] }).command, 'config');
-  assert.equal(settle({ argv: ['--print-config', '--name', 'a'] }).command, 'config');
+  assert.equal(loadTestSettings({ argv: ['-c'] }).command, 'config');
+  assert.equal(loadTestSettings({ argv: ['--print-config', '--name', 'a'] }).command, 'config');
   for (const argv of [['-f', 'a.yaml'], ['--config-file', 'a.yaml'], ['--config-file=a.yaml']])
-    assert.equal(settle({ argv }).configFile, 'a.yaml');
+    assert.equal(loadTestSettings({ argv }).configFile, 'a.yaml');
 });
 
 describe('app-check-threshold', () => {
@@ -165,7 +165,7 @@ describe('app-check-threshold', () => {
   });
 
   it('appears under both names in the JSON output of funknode config', () => {
-    const json = JSON.parse(configText(settle({ argv: ['--app-check-threshold=7'] }), true));
+    const json = JSON.parse(configText(loadTestSettings({ argv: ['--app-check-threshold=7'] }), true));
     assert.deepEqual([json['app-check-threshold'].value, json['app-check-patience'].value], [7, 7]);
   });
 });

@@ -7,7 +7,7 @@ import { gatherSettings, resolveSettings, type Settings } from '../../cmd/funkno
 import { ConfigError, type NodeConfig } from '../../src/config/node-config.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
-export interface Given {
+export interface TestSources {
   readonly argv?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
   readonly yaml?: string | Uint8Array;
@@ -15,12 +15,12 @@ export interface Given {
   readonly interface?: string | null;
 }
 
-export function settle({
+export function loadTestSettings({
   argv = [],
   environment = {},
   yaml,
   interface: on = '127.0.0.1',
-}: Given): Settings & Arguments {
+}: TestSources): Settings & Arguments {
   const given = readArguments(argv, '0.0.0');
   const { flags, environmentPrefix } = given;
   const folder = tempDir('settings');
@@ -34,11 +34,11 @@ export function settle({
   }
 }
 
-export function configOf(given: Given): NodeConfig {
-  return resolveSettings(settle(given));
+export function configOf(given: TestSources): NodeConfig {
+  return resolveSettings(loadTestSettings(given));
 }
 
-export function problemsOf(given: Given): readonly string[] {
+export function problemsOf(given: TestSources): readonly string[] {
   try {
     configOf(given);
   } catch (error) {

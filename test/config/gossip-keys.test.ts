@@ -6,7 +6,7 @@ import { describe, it } from 'node:test';
 import { configText } from '../../cmd/funknode/commands/config.ts';
 import { gatherSettings } from '../../cmd/funknode/settings.ts';
 import type { NodeId, DataId } from '../../src/model/ids.ts';
-import { clusterConfigOf } from '../../src/config/cluster-config.ts';
+import { toClusterConfig } from '../../src/config/cluster-config.ts';
 import {
   ConfigError,
   configWarnings,
@@ -44,10 +44,10 @@ function problemOf(options: NodeOptions): string {
   return '';
 }
 
-function gossipOf(config: NodeConfig): ReturnType<typeof clusterConfigOf>['serf'] {
+function gossipOf(config: NodeConfig): ReturnType<typeof toClusterConfig>['serf'] {
   const identity = { nodeId: 'n1' as NodeId, dataId: '0'.repeat(16) as DataId };
   const start = { startedAt: 0, startedWallMs: 0, hasReleaseHook: false, hasAcquireHook: false, startsLoading: false };
-  return clusterConfigOf(config, identity, { host: '127.0.0.1', port: 7946 }, start).serf;
+  return toClusterConfig(config, identity, { host: '127.0.0.1', port: 7946 }, start).serf;
 }
 
 describe('gossip keys', () => {

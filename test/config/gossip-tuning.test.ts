@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NodeId, DataId } from '../../src/model/ids.ts';
-import { clusterConfigOf } from '../../src/config/cluster-config.ts';
+import { toClusterConfig } from '../../src/config/cluster-config.ts';
 import type { Host } from '../../src/config/host-interface.ts';
 import { OPTION_KEYS, optionMeta } from '../../src/config/option-table.ts';
 import { ConfigError, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
@@ -15,7 +15,7 @@ const GOSSIP = { host: '127.0.0.1', port: 7946 };
 
 function serfOf(options: NodeOptions): SerfConfig {
   const config = resolveNodeConfig({ bootstrap: true, ...options }, { host: HOST });
-  return clusterConfigOf(config, { nodeId: 'a' as NodeId, dataId: 's' as DataId }, GOSSIP, START).serf;
+  return toClusterConfig(config, { nodeId: 'a' as NodeId, dataId: 's' as DataId }, GOSSIP, START).serf;
 }
 
 function problemsOf(options: NodeOptions): readonly string[] {

@@ -15,7 +15,7 @@ import {
 } from '../../src/config/host-interface.ts';
 import { interfaceKinds } from '../../src/config/interface-kinds.ts';
 import { tempDir } from '../support/temp-dir.ts';
-import { addressEntry, hostOf, type Machine } from './machines.ts';
+import { addressEntry, fakeHost, type Machine } from './machines.ts';
 import { ConfigError, type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/config/node-config.ts';
 
 const docker0 = ['172.17.0.1'];
@@ -57,13 +57,13 @@ const MACHINES: readonly (readonly [what: string, machine: Machine, chosen: stri
 describe('the network interface', () => {
   for (const [what, machine, address] of MACHINES) {
     it(`is chosen correctly: ${what}`, () => {
-      const chosen = chooseInterface(undefined, hostOf(machine));
+      const chosen = chooseInterface(undefined, fakeHost(machine));
       assert.equal(typeof chosen === 'string' ? chosen : chosen.address, address);
     });
   }
 
   it('can be selected by name (IPv4 first, link-local last), by address, or by any loopback address', () => {
-    const host = hostOf({ has: { docker0, eth0: ['fe80::5', 'fd00::5', '10.0.0.5'], eth1: ['fe80::6', 'fd00::6'] } });
+    const host = fakeHost({ has: { docker0, eth0: ['fe80::5', 'fd00::5', '10.0.0.5'], eth1: ['fe80::6', 'fd00::6'] } });
     const chosen = (option: string): unknown => {
       const found = chooseInterface(option, host);
       return typeof found === 'string' ? found : [found.name, found.address];
@@ -130,7 +130,7 @@ describe('a node on a machine without an address', () => {
     patienceMs = 60_000,
     told: string[] = [],
   ): Promise<{ config: NodeConfig; told: string[] }> {
-    const hosts = machines.map(hostOf);
+    const hosts = machines.map(fakeHost);
     let looks = 0;
     const config = await withAddress(resolveNodeConfig(options, { host: hosts[0] as Host }), {
       signal: AbortSignal.timeout(30_000),
@@ -190,8 +190,8 @@ describe('a node on a machine without an address', () => {
   });
 
   it('stops waiting when it is aborted', async () => {
-    const config = resolveNodeConfig({}, { host: hostOf(bare) });
+    const config = resolveNodeConfig({}, { host: fakeHost(bare) });
     const signal = AbortSignal.abort(new Error('enough'));
-    await assert.rejects(withAddress(config, { signal, tell: () => undefined, host: () => hostOf(bare) }), /enough/);
+    await assert.rejects(withAddress(config, { signal, tell: () => undefined, host: () => fakeHost(bare) }), /enough/);
   });
 });

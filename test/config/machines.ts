@@ -23,7 +23,7 @@ export function addressEntry(address: string): NetworkInterfaceInfo {
   return isIPv6(address) ? { ...shared, family: 'IPv6', scopeid: 0 } : { ...shared, family: 'IPv4' };
 }
 
-export function hostOf({ has, routes = [], routes6 = [], kinds }: Machine): Host {
+export function fakeHost({ has, routes = [], routes6 = [], kinds }: Machine): Host {
   const all = { lo: ['127.0.0.1', '::1'], ...has };
   const zeros = '0'.repeat(32);
   return {

@@ -4,7 +4,7 @@ import { readArguments } from '../../cmd/funknode/arguments.ts';
 import { configText } from '../../cmd/funknode/commands/config.ts';
 import { gatherSettings } from '../../cmd/funknode/settings.ts';
 import { parseSettings } from '../../cmd/funknode/settings-file.ts';
-import { configOf, problemsOf, settle } from './given-settings.ts';
+import { configOf, problemsOf, loadTestSettings } from './given-settings.ts';
 
 describe('setting sources', () => {
   it('take precedence in this order: flag, environment, file, default', () => {
@@ -12,7 +12,7 @@ describe('setting sources', () => {
     const environment = { FUNKNODE_VOTERS: '5', FUNKNODE_SHARDS: '50' };
     const config = configOf({ argv: ['--voters', '7'], environment, yaml });
     assert.deepEqual([config.voters, config.shards, config.leaseMs, config.ackTimeoutMs], [7, 50, 3000, 500]);
-    const { given } = settle({ argv: ['--voters', '7'], environment, yaml });
+    const { given } = loadTestSettings({ argv: ['--voters', '7'], environment, yaml });
     assert.equal(given.get('voters')?.place, '--voters');
     assert.equal(given.get('shards')?.place, 'FUNKNODE_SHARDS');
     assert.match(given.get('lease')?.place ?? '', /node\.yaml:3:8: lease$/);
@@ -115,7 +115,7 @@ describe('invalid settings', () => {
   });
 
   it('cause only a warning for unknown environment variables, because Kubernetes sets some automatically', () => {
-    const { warnings, problems } = settle({
+    const { warnings, problems } = loadTestSettings({
       environment: { FUNKNODE_SERVICE_HOST: 'x', FUNKNODE_VOTRES: '3', FUNKNODE_JOIN: '' },
     });
     assert.deepEqual(problems, []);
@@ -126,11 +126,11 @@ describe('invalid settings', () => {
 
 describe('funknode config', () => {
   it('prints the value and source of every setting', () => {
-    const text = configText(settle({ argv: ['--lease=2s'], environment: { FUNKNODE_TAG: 'zone=a' } }), false);
+    const text = configText(loadTestSettings({ argv: ['--lease=2s'], environment: { FUNKNODE_TAG: 'zone=a' } }), false);
     assert.match(text, /^lease +2000ms +--lease$/m);
     assert.match(text, /^tag +zone=a +FUNKNODE_TAG$/m);
     assert.match(text, /^serf-endpoint +127\.0\.0\.1:7946 or any free port +default$/m);
-    const json = JSON.parse(configText(settle({ argv: ['--lease=2s'] }), true)) as Record<string, unknown>;
+    const json = JSON.parse(configText(loadTestSettings({ argv: ['--lease=2s'] }), true)) as Record<string, unknown>;
     assert.deepEqual(json['lease'], { value: 2000, source: 'flag', place: '--lease' });
     assert.deepEqual(json['node-id'], { value: null, source: 'default' });
   });
@@ -197,7 +197,7 @@ describe('a setting without a value', () => {
   });
 
   it('causes a warning in other cases, and must still have a known name', () => {
-    const { warnings, problems } = settle({ yaml: 'voters:\ntag: {zone: }\nshrads:\n' });
+    const { warnings, problems } = loadTestSettings({ yaml: 'voters:\ntag: {zone: }\nshrads:\n' });
     assert.match(warnings[0] ?? '', /voters has no value: using the default/);
     assert.match(warnings[1] ?? '', /tag has a key or an item without a value/);
     assert.match(problems.join(), /shrads: unknown setting; did you mean shards\?/);

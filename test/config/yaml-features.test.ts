@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { gatherSettings } from '../../cmd/funknode/settings.ts';
-import { configOf, problemsOf, settle } from './given-settings.ts';
+import { configOf, problemsOf, loadTestSettings } from './given-settings.ts';
 import { skipOnWindows } from '../tools/platform-needs.ts';
 
 function tagsOf(yaml: string): Record<string, string> {
@@ -58,7 +58,7 @@ describe('an unquoted secret', () => {
 
   it('causes a warning if its first word is parsed as an anchor', () => {
     assert.match(
-      settle({ yaml: 'serf-rpc-auth: &two words\n' }).warnings.join(),
+      loadTestSettings({ yaml: 'serf-rpc-auth: &two words\n' }).warnings.join(),
       /:1:21: the YAML anchor .* is not used/,
     );
   });

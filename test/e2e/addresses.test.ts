@@ -11,7 +11,7 @@ import { addressOf, namespaceOf, Namespaces, skipWithoutNamespaces } from './net
  * The timeout from a network change until all nodes share one shard map. This takes a few seconds on a machine that is
  * not busy with other tests.
  */
-const PATIENCE_MS = 60_000;
+const CONVERGENCE_TIMEOUT_MS = 60_000;
 
 function startIn(namespaces: Namespaces, scratch: Scratch, cluster: string, at: number): NodeProcess {
   return scratch.start({ id: `n${at}`, cluster, interface: null, netns: namespaceOf(namespaces.prefix, at) });
@@ -43,38 +43,38 @@ describe('a machine whose network changes', { skip: skipWithoutNamespaces() }, (
     await third.waitFor('a wait', says(/^eth0 has .*: this node starts as soon as that changes/));
     await first.operationalUnder({ owners: 2 });
     namespaces.readdress(3, undefined, addressOf(3));
-    await Promise.all(nodes.map((node) => node.operationalUnder({ owners: 3, ms: PATIENCE_MS })));
+    await Promise.all(nodes.map((node) => node.operationalUnder({ owners: 3, ms: CONVERGENCE_TIMEOUT_MS })));
     assert.equal(created(nodes), 1);
 
     // Until all nodes are voters, the others have no majority without the first node.
     const areVoters = ({ event, fields }: LogLine): boolean =>
       event === 'configurationChanged' && (fields['voters'] as readonly string[]).length === 3;
-    await Promise.all(nodes.map((node) => node.waitFor('three voters', areVoters, PATIENCE_MS)));
+    await Promise.all(nodes.map((node) => node.waitFor('three voters', areVoters, CONVERGENCE_TIMEOUT_MS)));
 
     const from = nodes.map(({ lines }) => lines.length);
     namespaces.readdress(2, addressOf(2), addressOf(22));
     await second.waitFor(
       'the move',
       says(/^eth0 has the address 10\.91\.0\.22 instead of 10\.91\.0\.2: /),
-      PATIENCE_MS,
+      CONVERGENCE_TIMEOUT_MS,
     );
     const hasMoved = ({ event, fields }: LogLine): boolean =>
       event === 'endpointChanged' && fields['msg'] === 'member n2 has moved to 10.91.0.22:7946';
-    await third.waitFor('the move of another', hasMoved, PATIENCE_MS, from[2]);
+    await third.waitFor('the move of another', hasMoved, CONVERGENCE_TIMEOUT_MS, from[2]);
     namespaces.unplug(1);
-    await first.waitFor('the loss', says(/^eth0 has lost the address 10\.91\.0\.1: /), PATIENCE_MS);
+    await first.waitFor('the loss', says(/^eth0 has lost the address 10\.91\.0\.1: /), CONVERGENCE_TIMEOUT_MS);
     const isWait = ({ event, fields }: LogLine): boolean =>
       event === 'waiting' && /; eth0 has lost the address/.test(String(fields['msg']));
-    await first.waitFor('a wait that names the cause', isWait, PATIENCE_MS, from[0]);
+    await first.waitFor('a wait that names the cause', isWait, CONVERGENCE_TIMEOUT_MS, from[0]);
     await third.waitFor(
       'a map without it',
       ({ event, fields }) => event === 'shardMapChanged' && fields['owners'] === 2,
-      PATIENCE_MS,
+      CONVERGENCE_TIMEOUT_MS,
       from[2],
     );
     namespaces.plug(1, addressOf(1));
-    await third.operationalUnder({ owners: 3, from: third.lines.length, ms: PATIENCE_MS });
-    await first.waitFor('the return', says(/again$/), PATIENCE_MS);
+    await third.operationalUnder({ owners: 3, from: third.lines.length, ms: CONVERGENCE_TIMEOUT_MS });
+    await first.waitFor('the return', says(/again$/), CONVERGENCE_TIMEOUT_MS);
     assert.equal(created(nodes), 1);
     assert.equal(networkLines(first).length, 2, 'a line for each thing that happened');
   });
@@ -89,11 +89,11 @@ describe('a machine whose network changes', { skip: skipWithoutNamespaces() }, (
     assert.match(await second.endpoint('ep.serf'), /^127\.0\.0\.1:/);
     const from = second.lines.length;
     namespaces.plug(2, 'fd00:91::2');
-    await Promise.all([first, second].map((node) => node.operationalUnder({ owners: 2, ms: PATIENCE_MS })));
+    await Promise.all([first, second].map((node) => node.operationalUnder({ owners: 2, ms: CONVERGENCE_TIMEOUT_MS })));
     await second.waitFor(
       'the move',
       says(/^eth0 has the address fd00:91::2: this node has moved there$/),
-      PATIENCE_MS,
+      CONVERGENCE_TIMEOUT_MS,
       from,
     );
 
@@ -105,7 +105,7 @@ describe('a machine whose network changes', { skip: skipWithoutNamespaces() }, (
     const stranger = scratch.start({ ...onLoopback, id: 'n3', cluster });
     const isRefusal = ({ event, fields }: LogLine): boolean =>
       event === 'waiting' && /127\.0\.0\.1, which other machines cannot reach/.test(String(fields['msg']));
-    await stranger.waitFor('why it joins nobody', isRefusal, PATIENCE_MS);
+    await stranger.waitFor('why it joins nobody', isRefusal, CONVERGENCE_TIMEOUT_MS);
     const isTold = first.lines.some(({ fields }) => fields['member'] === 'n3');
     assert.equal(isTold, false, 'nobody is told of an address that is its own');
   });

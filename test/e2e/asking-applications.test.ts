@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import type { NodeOptions } from '../../src/index.ts';
 import { budget } from '../budget.ts';
 import { freshClusterName, Scratch, settled } from './node-process.ts';
-import type { Told } from './programs/asking-application.ts';
+import type { OwnershipRecord } from './programs/asking-application.ts';
 
 const PROGRAM: string = fileURLToPath(new URL('./programs/asking-application.js', import.meta.url));
 /** A sample of the 10,000 shards that is large enough for every node to own some of them. */
@@ -60,11 +60,11 @@ class Application implements AsyncDisposable {
   }
 
   /** Stops the node gracefully and returns the results that the application recorded. */
-  async end(): Promise<Told[]> {
+  async end(): Promise<OwnershipRecord[]> {
     this.#child.stdin?.write('end\n');
     const { value, done } = await this.#lines.next();
     assert.ok(done !== true, `${this.id} ended without a word`);
-    return JSON.parse(value) as Told[];
+    return JSON.parse(value) as OwnershipRecord[];
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -73,12 +73,12 @@ class Application implements AsyncDisposable {
   }
 }
 
-interface Said extends Told {
+interface NodeClaim extends OwnershipRecord {
   readonly node: string;
 }
 
 /** Returns every pair of results that contradict each other. */
-function contradictions(said: readonly Said[]): string[] {
+function contradictions(said: readonly NodeClaim[]): string[] {
   return said.flatMap((one) =>
     said
       .filter((other) => other.shard === one.shard && other.node !== one.node)
@@ -102,8 +102,8 @@ describe('applications that check ownership while shards move', {
     await using a = new Application('a', cluster);
     await using b = new Application('b', cluster);
     for (const word of ['started', 'serves'] as const) await Promise.all([a.says(word), b.says(word)]);
-    const said: Said[] = [];
-    const hear = (node: string, told: readonly Told[]): void => {
+    const said: NodeClaim[] = [];
+    const hear = (node: string, told: readonly OwnershipRecord[]): void => {
       said.push(...told.map((one) => ({ ...one, node })));
     };
     for (let round = 0; round < ROUNDS; round++) {
@@ -134,12 +134,12 @@ describe('applications that check ownership while shards move', {
 
   it('are verified by a checker that detects a stale ownership claim and two owners with the same token', () => {
     const base = { shard: 1, count: 1 };
-    const late: Said[] = [
+    const late: NodeClaim[] = [
       { ...base, node: 'a', epoch: 5, firstAfter: 100, lastBefore: 201 },
       { ...base, node: 'b', epoch: 9, firstAfter: 200, lastBefore: 300 },
     ];
     assert.equal(contradictions(late).length, 1);
     assert.equal(contradictions(late.map((one) => ({ ...one, epoch: 5 }))).length, 2);
-    assert.deepEqual(contradictions([{ ...(late[0] as Said), lastBefore: 199 }, late[1] as Said]), []);
+    assert.deepEqual(contradictions([{ ...(late[0] as NodeClaim), lastBefore: 199 }, late[1] as NodeClaim]), []);
   });
 });

@@ -7,7 +7,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { freshClusterName, type NodeProcess, Scratch, type Settled, settled } from './node-process.ts';
-import { funkctl, funkctlAgain, funknode, funknodeAgain, kill } from './program-runs.ts';
+import { funkctl, funkctlInProcess, funknode, funknodeInProcess, kill } from './program-runs.ts';
 
 async function mapVersion(node: NodeProcess): Promise<number> {
   const { map } = await (await node.client()).shardMap();
@@ -43,7 +43,7 @@ describe('backup and recovery of three voters and a non-voter', () => {
     old = await settled(all, { voters: 3 });
     oldVersion = await mapVersion(watcher);
     for (const [at, node] of all.entries()) {
-      const [take, verify] = at === 0 ? [funkctl, funknode] : [funkctlAgain, funknodeAgain];
+      const [take, verify] = at === 0 ? [funkctl, funknode] : [funkctlInProcess, funknodeInProcess];
       const taken = await take(node, 'backup', fileOf(node.id));
       assert.equal(taken.code, 0, taken.stderr);
       assert.match(taken.stdout, new RegExp(`of node ${node.id}, through index \\d+ of term \\d+`));
@@ -54,7 +54,7 @@ describe('backup and recovery of three voters and a non-voter', () => {
     }
     const again = await funkctl(voters[1] as NodeProcess, 'backup', fileOf('n2'));
     assert.deepEqual([again.code, /already exists/.test(again.stderr)], [1, true]);
-    const running = await funknodeAgain('recover', 'force-new-cluster', place('n3'), '--yes');
+    const running = await funknodeInProcess('recover', 'force-new-cluster', place('n3'), '--yes');
     assert.equal(running.code, 78, 'not while the node runs');
     assert.match(running.stderr, /in use|locked|holds/);
     await Promise.all(all.map(kill));
@@ -68,8 +68,8 @@ describe('backup and recovery of three voters and a non-voter', () => {
     writeFileSync(harmed, bytes);
     assert.equal((await funknode('backup', 'verify', harmed)).code, 65);
     const fresh = place('fresh');
-    assert.equal((await funknodeAgain('restore', harmed, '--data-dir', fresh)).code, 65);
-    const refused = await funknodeAgain('restore', file, '--data-dir', place('n1'));
+    assert.equal((await funknodeInProcess('restore', harmed, '--data-dir', fresh)).code, 65);
+    const refused = await funknodeInProcess('restore', file, '--data-dir', place('n1'));
     assert.deepEqual([refused.code, /overwrites data/.test(refused.stderr)], [78, true]);
     const restored = await funknode('restore', file, '--data-dir', fresh, '--node-id', 'n1');
     assert.equal(restored.code, 0, restored.stderr);
@@ -96,12 +96,12 @@ describe('backup and recovery of three voters and a non-voter', () => {
     };
     assert.equal(inspected.clusterId, old.clusterId);
     assert.equal(inspected.configuration.voters.length, 3);
-    const asked = await funknodeAgain('recover', 'force-new-cluster', folder);
+    const asked = await funknodeInProcess('recover', 'force-new-cluster', folder);
     assert.deepEqual([asked.code, /Nothing was changed/.test(asked.stderr)], [2, true]);
     const forced = await funknode('recover', 'force-new-cluster', folder, '--yes');
     assert.equal(forced.code, 0, forced.stderr);
     assert.equal(readdirSync(join(folder, 'quarantine')).length, 1, 'the old data is kept');
-    assert.equal((await funknodeAgain('wal', 'verify', folder)).code, 0);
+    assert.equal((await funknodeInProcess('wal', 'verify', folder)).code, 0);
     assert.match((await funknode('snap', 'verify', folder)).stdout, /valid, up to index \d{13,} /);
 
     const first = start('n3');
@@ -123,7 +123,7 @@ describe('backup and recovery of three voters and a non-voter', () => {
     const peers = place('peers.json');
     writeFileSync(peers, '["n1", "n2"]');
     const force = (id: string, ...more: string[]): ReturnType<typeof funknode> =>
-      funknodeAgain('recover', 'force-new-cluster', place(id), '--peers', peers, '--from', file, ...more);
+      funknodeInProcess('recover', 'force-new-cluster', place(id), '--peers', peers, '--from', file, ...more);
     const asked = await force('n1');
     assert.deepEqual([asked.code, /create a NEW cluster with n1, n2/.test(asked.stderr)], [2, true]);
     for (const id of ['n1', 'n2']) {
@@ -147,14 +147,14 @@ describe('backup and recovery of three voters and a non-voter', () => {
     const folders = ['n1', 'n2'].map((id) => place(`${id}-of-two`)) as [string, string];
     for (const [at, folder] of folders.entries()) {
       const words = ['--data-dir', folder, '--node-id', `n${at + 1}`, '--peers', peers];
-      const made = await funknodeAgain('restore', fileOf('n3'), ...words);
+      const made = await funknodeInProcess('restore', fileOf('n3'), ...words);
       assert.equal(made.code, 0, made.stderr);
     }
     // Without this flag, the leader would immediately demote one of the two, because a two-node cluster has one voter.
     const ofTwo = (at: 0 | 1): NodeProcess => start(`n${at + 1}`, folders[at], ['--zeroconf', '--auto-join=false']);
     const [n1, n2] = [ofTwo(0), ofTwo(1)];
     const { clusterId } = await settled([n1, n2], { voters: 2 });
-    assert.match((await funkctlAgain(n1, 'status')).stdout, /Voters: +2: no failure can be tolerated/);
+    assert.match((await funkctlInProcess(n1, 'status')).stdout, /Voters: +2: no failure can be tolerated/);
     await kill(n2);
     await n1.waitFor(
       'a quorum of two',

@@ -18,7 +18,7 @@ const PROGRAM: string = fileURLToPath(new URL('./programs/busy-application.js', 
 const BUSY = 'busy';
 /** On a busy machine, a node can lose its lease or a probe can time out through no fault of the application. */
 const ATTEMPTS = 3;
-const PATIENCE_MS = 60_000;
+const WAIT_TIMEOUT_MS = 60_000;
 /** The timeout for a request to the busy node, after which the request is retried. */
 const ANSWER_MS = 2_000;
 /** The margin for other threads that run between the last ownership check and the end of the block. */
@@ -58,7 +58,7 @@ class Application implements AsyncDisposable {
 }
 
 /** A summary of a peer's log lines and responses while the application is busy. */
-interface Seen {
+interface PeerObservations {
   readonly statuses: Set<string>;
   readonly mapVersions: Set<number>;
   readonly failures: number;
@@ -70,10 +70,10 @@ interface Seen {
   readonly suspicions: number;
 }
 
-interface Course {
+interface TrialResult {
   readonly ready: Ready;
   readonly blocked: Blocked;
-  readonly peers: readonly Seen[];
+  readonly peers: readonly PeerObservations[];
   /** The busy node's own responses over gRPC. */
   readonly answers: readonly boolean[];
 }
@@ -83,17 +83,17 @@ async function suspicionsOf(peer: NodeProcess): Promise<number> {
   return Number(/^funknode_swim_suspicions_total(?:\{[^}]*\})? (\d+)/m.exec(text)?.[1] ?? Number.NaN);
 }
 
-async function watch(peer: NodeProcess, isOver: () => boolean): Promise<Seen> {
+async function watch(peer: NodeProcess, isOver: () => boolean): Promise<PeerObservations> {
   const client = await peer.client();
   const before = await suspicionsOf(peer);
   const statuses = new Set<string>();
   const mapVersions = new Set<number>();
   const from = peer.lines.length;
   while (!isOver()) {
-    const { members } = await client.members({}, { timeoutMs: PATIENCE_MS });
+    const { members } = await client.members({}, { timeoutMs: WAIT_TIMEOUT_MS });
     statuses.add(members.find(({ name }) => name === BUSY)?.serfState ?? 'unknown');
     mapVersions.add(
-      Number((await client.shardMap({ ownersOnly: true }, { timeoutMs: PATIENCE_MS })).map?.version ?? 0),
+      Number((await client.shardMap({ ownersOnly: true }, { timeoutMs: WAIT_TIMEOUT_MS })).map?.version ?? 0),
     );
     await sleep(100);
   }
@@ -120,7 +120,7 @@ async function ask(client: ManagementClient, shard: number, isOver: () => boolea
   return answers;
 }
 
-async function run(thread: 'own' | 'caller', ms: number): Promise<Course> {
+async function run(thread: 'own' | 'caller', ms: number): Promise<TrialResult> {
   await using scratch = new Scratch();
   const cluster = freshClusterName();
   const peers = ['n1', 'n2'].map((id) => scratch.start({ id, cluster }));
@@ -137,7 +137,10 @@ async function run(thread: 'own' | 'caller', ms: number): Promise<Course> {
   const ready = await application.next<Ready>();
   let isOver = false;
   // Connect before the block, because the node loads its request handlers on the first connection.
-  const client = await connectManagement(ready.management, { timeoutMs: PATIENCE_MS, connectTimeoutMs: PATIENCE_MS });
+  const client = await connectManagement(ready.management, {
+    timeoutMs: WAIT_TIMEOUT_MS,
+    connectTimeoutMs: WAIT_TIMEOUT_MS,
+  });
   const block = async (): Promise<Blocked> => {
     // Give the watchers time to poll once.
     await sleep(300);
@@ -156,7 +159,7 @@ async function run(thread: 'own' | 'caller', ms: number): Promise<Course> {
   return { ready, blocked, peers: seen, answers };
 }
 
-function tell(t: TestContext, { blocked, peers, answers }: Course): void {
+function reportTrial(t: TestContext, { blocked, peers, answers }: TrialResult): void {
   const suspicions = peers.map((peer) => peer.suspicions).join(' and ');
   t.diagnostic(
     `blocked for ${Math.round(blocked.blockedMs)} ms; served for ${Math.round(blocked.ownedMs)} ms of it, asked ${blocked.asked} times; ` +
@@ -166,7 +169,7 @@ function tell(t: TestContext, { blocked, peers, answers }: Course): void {
 }
 
 /** Returns whether no peer suspected the node and its shards did not move. */
-function isClean({ ready, blocked, peers, answers }: Course): boolean {
+function isClean({ ready, blocked, peers, answers }: TrialResult): boolean {
   const isKept = blocked.ownedMs > blocked.blockedMs - NOISE_MS && blocked.mapVersion === ready.mapVersion;
   const isSeenAlive = peers.every(
     ({ statuses, mapVersions, failures, suspicions }) =>
@@ -180,7 +183,7 @@ describe('an application that blocks its main thread', { timeout: 400_000 }, () 
     let isMachineAtFault = true;
     for (let attempt = 1; ; attempt++) {
       const course = await run('own', 10_000);
-      tell(t, course);
+      reportTrial(t, course);
       if (!isClean(course)) {
         isMachineAtFault &&= course.peers.some(({ troubles }) => troubles > 0);
         if (attempt < ATTEMPTS) continue;
@@ -212,7 +215,7 @@ describe('an application that blocks its main thread', { timeout: 400_000 }, () 
 
   it("loses its shards and is suspected when its node shares the thread (thread: 'caller')", async (t) => {
     const course = await run('caller', budget({ full: 4_000, long: 10_000 }));
-    tell(t, course);
+    reportTrial(t, course);
     // The lease still expires on time, because it is checked against the caller's clock.
     assert.ok(course.blocked.ownedMs < 1_000, `served for ${course.blocked.ownedMs} ms`);
   });

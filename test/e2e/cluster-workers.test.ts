@@ -14,7 +14,7 @@ import { isInRotation } from '../install/rotation.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import { ROOT } from '../tools/source-tree.ts';
-import { freshClusterName, PATIENCE_MS } from './node-process.ts';
+import { freshClusterName, E2E_TIMEOUT_MS } from './node-process.ts';
 import { TickingWorkers } from './ticking-workers.ts';
 
 /** The lease outlasts the test, so a run that is interrupted by a kill must be detected without the lease expiring. */
@@ -56,7 +56,7 @@ class Primary implements AsyncDisposable {
   async haveExited(count: number): Promise<void> {
     const isRunning = (worker: Worker): boolean => worker.process.stderr?.readableEnded === false;
     const left = this.#workers.length - count;
-    await until(`${count} workers exit`, () => this.#workers.filter(isRunning).length <= left, PATIENCE_MS);
+    await until(`${count} workers exit`, () => this.#workers.filter(isRunning).length <= left, E2E_TIMEOUT_MS);
     this.#workers.splice(0, this.#workers.length, ...this.#workers.filter(isRunning));
   }
 
@@ -73,7 +73,7 @@ class Primary implements AsyncDisposable {
 
   async hasDirectories(count: number): Promise<void> {
     const last = join(this.project, 'state', 'funknode', this.#clusterName, String(count));
-    await until(`${last} is created`, () => existsSync(last), PATIENCE_MS);
+    await until(`${last} is created`, () => existsSync(last), E2E_TIMEOUT_MS);
   }
 
   async settled(voters?: number): Promise<void> {

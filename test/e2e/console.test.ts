@@ -14,7 +14,7 @@ import { freshClusterName, type NodeProcess, Scratch } from './node-process.ts';
 import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.ts';
 
 /** This timeout only guards against hangs. It is generous because other tests keep the machine busy. */
-const PATIENCE_MS = 90_000;
+const WAIT_TIMEOUT_MS = 90_000;
 /** The limit on the total compressed size of all files. */
 const PAGE_BYTES_MAX = 150_000;
 const MARKUP = '<img src=x onerror=alert(1)>';
@@ -40,7 +40,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
 
   async function open(id: string): Promise<Page> {
     const context = await browser.newContext({ viewport: { width: 1000, height: 700 } });
-    context.setDefaultTimeout(PATIENCE_MS);
+    context.setDefaultTimeout(WAIT_TIMEOUT_MS);
     const opened = await context.newPage();
     opened.on('pageerror', ({ message }) => faults.push(message));
     opened.on('dialog', (dialog) => {
@@ -231,7 +231,7 @@ describe('the console in Chromium', { skip: skipWithout('chromium') }, () => {
       ignoreHTTPSErrors: true,
       httpCredentials: { username: '', password },
     });
-    context.setDefaultTimeout(PATIENCE_MS);
+    context.setDefaultTimeout(WAIT_TIMEOUT_MS);
     const opened = await context.newPage();
     await opened.goto(`${url}/#/member/secured`);
     await opened.locator('.fresh:has-text("ann")').waitFor();

@@ -26,7 +26,7 @@ const SAMPLE: readonly number[] = budget({
 });
 
 /** A settled cluster of three voters and a non-voter. */
-class Four {
+class FourNodeCluster {
   readonly scratch: Scratch = new Scratch();
   readonly cluster: string = freshClusterName();
   readonly nodes: Map<string, NodeProcess> = new Map();
@@ -60,27 +60,27 @@ class Four {
   }
 }
 
-function four(): Four {
-  const cluster = new Four();
+function four(): FourNodeCluster {
+  const cluster = new FourNodeCluster();
   for (const id of ['n1', 'n2', 'n3', 'nv']) cluster.start(id);
   return cluster;
 }
 
-type Part = 'follower' | 'leader' | 'non-voter';
+type VictimRole = 'follower' | 'leader' | 'non-voter';
 
-function whoIs(part: Part, leader: string): string {
+function pickVictim(part: VictimRole, leader: string): string {
   if (part === 'non-voter') return 'nv';
   if (part === 'leader') return leader;
   return ['n1', 'n2', 'n3'].find((id) => id !== leader) as string;
 }
 
-async function killInTurn(test: TestContext, cluster: Four, part: Part): Promise<void> {
+async function killInTurn(test: TestContext, cluster: FourNodeCluster, part: VictimRole): Promise<void> {
   const first = await cluster.settle();
   const took: number[] = [];
   const back: number[] = [];
   for (let round = 0; round < ROUNDS[part]; round++) {
     const { leader } = await cluster.settle();
-    const victim = cluster.node(whoIs(part, leader));
+    const victim = cluster.node(pickVictim(part, leader));
     const survivors = cluster.all.filter((node) => node !== victim);
     const marks = survivors.map((node) => node.lines.length);
     const killedAt = performance.now();
@@ -110,9 +110,9 @@ async function killInTurn(test: TestContext, cluster: Four, part: Part): Promise
  * Pauses a node for 5 s while polling all nodes for the shards that they own, and then checks that they form one
  * cluster again.
  */
-async function pauseOnce(test: TestContext, cluster: Four, part: Part): Promise<void> {
+async function pauseOnce(test: TestContext, cluster: FourNodeCluster, part: VictimRole): Promise<void> {
   const { leader, clusterId } = await cluster.settle();
-  const victim = cluster.node(whoIs(part, leader));
+  const victim = cluster.node(pickVictim(part, leader));
   const others = cluster.all.filter((node) => node !== victim);
   // Use a new connection. One that is older than ten seconds may send a keepalive during the pause, and would then be
   // dropped.
@@ -166,7 +166,7 @@ function newestEpochs(answers: OwnershipPoll['answers'], before: number): [numbe
 }
 
 describe('a cluster of three voters and a non-voter', () => {
-  let cluster: Four;
+  let cluster: FourNodeCluster;
 
   before(() => {
     cluster = four();

@@ -19,7 +19,7 @@ function says(room: string): (line: LogLine) => boolean {
  * Transfers leadership repeatedly until the node has no space left for entries. Each transfer writes one or two
  * entries, as well as terms and votes.
  */
-async function leadToAndFro(through: NodeProcess, until: () => boolean): Promise<void> {
+async function transferLeadershipUntil(through: NodeProcess, until: () => boolean): Promise<void> {
   const client = await through.client();
   const deadline = performance.now() + 60_000;
   while (!until()) {
@@ -42,7 +42,7 @@ describe('R-7: a full disk on one of three voters', { skip: skipWithoutMounts() 
     const before = await settled([first, ...others], { voters: 3 });
 
     disk.fill();
-    await leadToAndFro(others[0], () => first.lines.some(says('full')));
+    await transferLeadershipUntil(others[0], () => first.lines.some(says('full')));
     await first.waitFor('low room', says('low'));
     const leads = async (): Promise<boolean> => ['n2', 'n3'].includes((await statusOf(others[0])).leaderId);
     await until('somebody with room leads', leads);

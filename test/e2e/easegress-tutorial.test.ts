@@ -67,9 +67,9 @@ test('the Easegress tutorial cluster forms from two of three primaries, and the 
   try {
     type(FIRST);
     mkdirSync(join(folder, 'two'));
-    writeFileSync(join(folder, 'two/config.yaml'), yamlOf(hosts, { peer, client }));
+    writeFileSync(join(folder, 'two/config.yaml'), formatTutorialYaml(hosts, { peer, client }));
     type('cd two; funknode --config-file config.yaml');
-    await untilThere({ host: hosts[0], port: api }, { members: 2, voters: 1 });
+    await waitForMembers({ host: hosts[0], port: api }, { members: 2, voters: 1 });
     type('funknode --env-prefix EASEGRESS', {
       EASEGRESS_NAME: 'machine-3',
       EASEGRESS_CLUSTER_NAME: 'multi-node-cluster',
@@ -78,7 +78,7 @@ test('the Easegress tutorial cluster forms from two of three primaries, and the 
       EASEGRESS_INITIAL_CLUSTER: cluster,
     });
     type(SECONDARY);
-    await untilThere({ host: hosts[0], port: api }, { members: 4, voters: 3 });
+    await waitForMembers({ host: hosts[0], port: api }, { members: 4, voters: 3 });
     const { stdout } = await promisify(execFile)('bash', ['-c', `${programs}; ${LISTING}`], { env: environment });
     const [head, ...rows] = stdout.trimEnd().split('\n');
     assert.match(head ?? '', /^NAME +ROLE +AGE +STATE +API-ADDR +HEARTBEAT$/);
@@ -97,7 +97,10 @@ test('the Easegress tutorial cluster forms from two of three primaries, and the 
 });
 
 /** Returns the tutorial's YAML file for the second machine. */
-function yamlOf(hosts: readonly string[], { peer, client }: Readonly<Record<'peer' | 'client', number>>): string {
+function formatTutorialYaml(
+  hosts: readonly string[],
+  { peer, client }: Readonly<Record<'peer' | 'client', number>>,
+): string {
   const named = hosts.map((host, at) => `   - machine-${at + 1}: http://${host}:${peer}`);
   return `name: machine-2 # machine-2, machine-3
 cluster-name: multi-node-cluster
@@ -124,7 +127,7 @@ ${named.join('\n')}
 }
 
 /** Waits until the node lists the expected numbers of members and voters. */
-async function untilThere(
+async function waitForMembers(
   at: { readonly host: string; readonly port: number },
   wanted: { readonly members: number; readonly voters: number },
 ): Promise<void> {

@@ -10,7 +10,7 @@ import { FunkError } from '../../src/base/errors.ts';
 import type { KeyValue } from '../../src/client.ts';
 import { codecFor, type EtcdPath, type RequestFor, type ResponseFor, RPC } from '../../src/io/etcd-client/etcd-rpc.ts';
 import type { KvEvent, StoreCompare, StoreOperation } from '../../src/model/kv.ts';
-import { keyValueOf, rangeRequest, resultOf, txnRequest } from '../../src/recipes/etcd-messages.ts';
+import { toKeyValue, rangeRequest, toKvResult, txnRequest } from '../../src/recipes/etcd-messages.ts';
 import { EtcdStore } from '../../src/recipes/etcd-store.ts';
 import { putting, reading } from '../../src/recipes/store.ts';
 import type { LoadClient } from './kv-load.ts';
@@ -19,10 +19,10 @@ const CHANNEL = { 'grpc.initial_reconnect_backoff_ms': 100, 'grpc.max_reconnect_
 /** The timeout after which a read is retried on another node. */
 const READ_MS = 1_000;
 /** Matches errors that occur before the request reaches any log. */
-const CERTAINLY_NOT = /^No connection established|^etcdserver: no leader$/;
+const NEVER_PROPOSED = /^No connection established|^etcdserver: no leader$/;
 
 /** A state of a key that a client observed. It must appear in the store's history. */
-export interface Seen {
+export interface ObservedValue {
   readonly key: string;
   readonly value: string;
   readonly revision: number;
@@ -30,9 +30,9 @@ export interface Seen {
 
 export class EtcdLoadClient implements LoadClient {
   readonly #nodes: grpc.Client[];
-  readonly #seen: Seen[];
+  readonly #seen: ObservedValue[];
 
-  constructor(endpoints: readonly string[], seen: Seen[]) {
+  constructor(endpoints: readonly string[], seen: ObservedValue[]) {
     this.#nodes = endpoints.map((endpoint) => new grpc.Client(endpoint, grpc.credentials.createInsecure(), CHANNEL));
     this.#seen = seen;
   }
@@ -42,7 +42,7 @@ export class EtcdLoadClient implements LoadClient {
     for (;;) {
       try {
         const { kvs } = await this.#ask(RPC.range, rangeRequest(reading(key)), READ_MS);
-        return this.#see(key, kvs.map(keyValueOf)[0]);
+        return this.#see(key, kvs.map(toKeyValue)[0]);
       } catch (error) {
         if (performance.now() > end) throw refusal('FUNK_TIMED_OUT', error);
         this.#turn();
@@ -73,7 +73,7 @@ export class EtcdLoadClient implements LoadClient {
       this.#seen.push({ key, value, revision: answer.header?.revision ?? 0 });
       return { succeeded: true };
     }
-    const [read] = answer.responses.map(resultOf);
+    const [read] = answer.responses.map(toKvResult);
     return { succeeded: false, current: this.#see(key, read?.kind === 'range' ? read.kvs[0] : undefined) };
   }
 
@@ -97,7 +97,7 @@ export class EtcdLoadClient implements LoadClient {
     } catch (error) {
       this.#turn();
       const { details = '' } = error as Partial<grpc.ServiceError>;
-      throw refusal(CERTAINLY_NOT.test(details) ? 'FUNK_NO_LEADER' : 'FUNK_OUTCOME_UNKNOWN', error);
+      throw refusal(NEVER_PROPOSED.test(details) ? 'FUNK_NO_LEADER' : 'FUNK_OUTCOME_UNKNOWN', error);
     }
   }
 

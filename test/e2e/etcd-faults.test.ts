@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { budget } from '../budget.ts';
 import { runProgram } from '../peers/peer.ts';
 import { Namespaces, skipWithoutNamespaces } from './network-namespaces.ts';
-import { PATIENCE_MS } from './node-process.ts';
+import { E2E_TIMEOUT_MS } from './node-process.ts';
 import { skipWithoutMounts } from './small-disk.ts';
 
 const PROGRAM: string = fileURLToPath(new URL('./programs/etcd-under-faults.js', import.meta.url));
@@ -20,7 +20,7 @@ it('etcd clients see one consistent store while nodes are killed, paused and par
 }, async (t) => {
   using namespaces = new Namespaces(3);
   const inside = ['netns', 'exec', namespaces.middle, process.execPath, '--enable-source-maps', PROGRAM];
-  const text = await runProgram('ip', [...inside, namespaces.prefix, `${FAULTS_MS}`], FAULTS_MS + 4 * PATIENCE_MS);
+  const text = await runProgram('ip', [...inside, namespaces.prefix, `${FAULTS_MS}`], FAULTS_MS + 4 * E2E_TIMEOUT_MS);
   t.diagnostic(text);
   const { acknowledgedWrites, kill, pause, split, fill } = JSON.parse(text) as Record<string, number>;
   assert(Number(acknowledgedWrites) > 20, text);

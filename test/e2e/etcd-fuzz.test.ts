@@ -12,7 +12,7 @@ import { EtcdCluster } from '../fuzz/etcd-cluster.ts';
 import { type EtcdRequest, generateRequest, type Path, putAll } from '../fuzz/etcd-requests.ts';
 import { type Answer, type Exchange, exchange } from '../fuzz/etcd-transports.ts';
 import { until } from '../support/until.ts';
-import { type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
+import { type NodeProcess, E2E_TIMEOUT_MS, Scratch } from './node-process.ts';
 
 const REQUESTS_PER_SEED: number = budget({ full: 50, long: 300 });
 /** These calls may block forever. They stay open while later requests change the keys that they wait for. */
@@ -151,7 +151,7 @@ class Fuzzer {
         }
         return true;
       };
-      await until(`${node.id} answers as the leader does`, agrees, budget({ full: PATIENCE_MS, long: 30_000 }));
+      await until(`${node.id} answers as the leader does`, agrees, budget({ full: E2E_TIMEOUT_MS, long: 30_000 }));
     }
   }
 
@@ -164,7 +164,7 @@ class Fuzzer {
   async #ask(node: NodeProcess, one: Case): Promise<Answer> {
     const socket = await this.#cluster.connect(node, one.transport === 'gRPC' ? 'h2' : 'http/1.1', one.as);
     let hasHung = false;
-    socket.setTimeout(PATIENCE_MS, () => {
+    socket.setTimeout(E2E_TIMEOUT_MS, () => {
       hasHung = true;
       socket.destroy();
     });
@@ -180,7 +180,7 @@ class Fuzzer {
       const { status } = await this.#ask(this.#cluster.nodes[0] as NodeProcess, one);
       return /^OK$|already exists/.test(status) || status;
     };
-    await until(one.path, succeeds, PATIENCE_MS);
+    await until(one.path, succeeds, E2E_TIMEOUT_MS);
   }
 }
 

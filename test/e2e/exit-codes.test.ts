@@ -7,7 +7,7 @@ import { Agent, request } from 'node:http';
 import { describe, it } from 'node:test';
 import { freePort } from '../support/ports.ts';
 import { until } from '../support/until.ts';
-import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
+import { freshClusterName, type NodeProcess, E2E_TIMEOUT_MS, Scratch } from './node-process.ts';
 
 async function startWith(scratch: Scratch, failure: string): Promise<NodeProcess> {
   const preload = new URL('./programs/planted-failure.js', import.meta.url).href;
@@ -32,7 +32,7 @@ describe('a node’s exit code', () => {
       await until(
         'the stack is logged',
         () => /a planted mistake.*planted-failure/.test(node.output) || node.output,
-        PATIENCE_MS,
+        E2E_TIMEOUT_MS,
       );
     });
 
@@ -50,7 +50,7 @@ describe('a node’s exit code', () => {
         assert.ok(node.isRunning, 'the node keeps running');
         return (await fetch(`http://127.0.0.1:${port}/readyz`).catch(() => undefined))?.ok || 'not ready';
       };
-      await until('the node is ready', isReady, PATIENCE_MS);
+      await until('the node is ready', isReady, E2E_TIMEOUT_MS);
       node.signal('SIGTERM');
       assert.equal((await node.ended).code, 0);
     });
@@ -71,9 +71,13 @@ describe('a node’s exit code', () => {
     assert.equal(await put(), '200');
     node.signal('SIGURG');
     const write = async (): Promise<true | string> => !node.isRunning || (await put());
-    await until('the log needs a new file', write, PATIENCE_MS);
+    await until('the log needs a new file', write, E2E_TIMEOUT_MS);
     assert.equal((await node.ended).code, 71, node.output);
-    await until('the cause is logged', () => /out of file descriptors/.test(node.output) || node.output, PATIENCE_MS);
+    await until(
+      'the cause is logged',
+      () => /out of file descriptors/.test(node.output) || node.output,
+      E2E_TIMEOUT_MS,
+    );
     assert.doesNotMatch(node.output, /state on disk is unknown|free space/);
   });
 });

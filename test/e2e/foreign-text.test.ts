@@ -7,7 +7,7 @@ import { freePort } from '../support/ports.ts';
 import { SerfOnSockets } from '../peers/serf-on-sockets.ts';
 import { until } from '../support/until.ts';
 import { HostedProgram } from '../tools/hosted-program.ts';
-import { FUNKCTL, freshClusterName, PATIENCE_MS, Scratch } from './node-process.ts';
+import { FUNKCTL, freshClusterName, E2E_TIMEOUT_MS, Scratch } from './node-process.ts';
 import { shellWord } from '../../src/model/text/printed-text.ts';
 
 /** This string clears the screen in two ways, starts a new line, and reverses the text that follows. */
@@ -29,7 +29,7 @@ describe('text from other machines', () => {
     const args = ['--bootstrap', ...ports, ...logging, '--event-handler', 'query=cat'];
     const node = scratch.start({ id: 'n1', cluster: freshClusterName(), args });
     const logs = (text: string): Promise<unknown> =>
-      until(`the log has ${text}`, () => node.output.includes(text) || node.output, PATIENCE_MS);
+      until(`the log has ${text}`, () => node.output.includes(text) || node.output, E2E_TIMEOUT_MS);
     await logs('Operational');
 
     const address = { host: '127.0.0.1', port: await freePort() };

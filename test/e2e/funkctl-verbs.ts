@@ -24,7 +24,7 @@ const run: Run = async (...words) => {
  * Runs a command, expects it to succeed, and returns its output. It retries while the cluster is resharding, because a
  * lease can expire on a busy machine.
  */
-async function successOf(tool: Run, words: readonly string[]): Promise<string> {
+async function expectSuccess(tool: Run, words: readonly string[]): Promise<string> {
   let outcome = await tool(...words);
   for (let tries = 1; tries < 20 && /not in operational state/.test(outcome.err); tries++)
     outcome = await tool(...words);
@@ -33,22 +33,22 @@ async function successOf(tool: Run, words: readonly string[]): Promise<string> {
 }
 
 function ok(...words: readonly string[]): Promise<string> {
-  return successOf(run, words);
+  return expectSuccess(run, words);
 }
 
 async function json<T = Record<string, unknown>>(...words: readonly string[]): Promise<T> {
-  return JSON.parse(await successOf(again, [...words, '--json'])) as T;
+  return JSON.parse(await expectSuccess(again, [...words, '--json'])) as T;
 }
 
 /** Inspects and manages a cluster of three voters and the non-voter `nv`, which is drained at the end. */
-export async function obeysEveryVerb(cluster: string, nodes: readonly NodeProcess[]): Promise<void> {
+export async function checkEveryCommand(cluster: string, nodes: readonly NodeProcess[]): Promise<void> {
   const { clusterId } = await settled(nodes, { voters: 3 });
   const asked = nodes.find(({ id }) => id === 'nv') as NodeProcess;
   const to = ['--endpoint', await asked.endpoint('ep.clusterfunk.management')];
-  await showsAll(to, { cluster, clusterId });
-  await findsThemItself(cluster, to);
-  await steers(to, nodes);
-  await watches(to);
+  await checkReadCommands(to, { cluster, clusterId });
+  await checkDiscovery(cluster, to);
+  await checkWriteCommands(to, nodes);
+  await checkWatch(to);
 
   const refused = await run(...to, 'node', 'add', 'nobody');
   assert.equal(refused.code, 1);
@@ -57,7 +57,7 @@ export async function obeysEveryVerb(cluster: string, nodes: readonly NodeProces
   assert.equal((await again('--endpoint', '127.0.0.1:1', 'status')).code, 3);
 }
 
-async function showsAll(
+async function checkReadCommands(
   to: readonly string[],
   { cluster, clusterId }: { cluster: string; clusterId: string },
 ): Promise<void> {
@@ -101,7 +101,7 @@ async function showsAll(
  * Checks that `funkctl` discovers an endpoint by multicast if none is given, and that it also accepts one from the
  * environment.
  */
-async function findsThemItself(cluster: string, to: readonly string[]): Promise<void> {
+async function checkDiscovery(cluster: string, to: readonly string[]): Promise<void> {
   const here = ['--cluster-name', cluster, '--interface', '127.0.0.1'];
   assert.match(await ok(...here, 'status'), new RegExp(`^Cluster name:\\s+${cluster}$`, 'm'));
   const found = await json<Record<string, unknown> | unknown[]>(...here, 'diag');
@@ -111,7 +111,7 @@ async function findsThemItself(cluster: string, to: readonly string[]): Promise<
   assert.equal((await json(...to, 'status'))['nodeId'], 'nv');
 }
 
-async function steers(to: readonly string[], nodes: readonly NodeProcess[]): Promise<void> {
+async function checkWriteCommands(to: readonly string[], nodes: readonly NodeProcess[]): Promise<void> {
   const before = await settled(nodes, { voters: 3 });
   assert.match(await ok(...to, 'step-down'), new RegExp(`^Leader node ${before.leader} has stepped down`));
   const { leader } = await settled(nodes, { voters: 3 });
@@ -138,7 +138,7 @@ async function steers(to: readonly string[], nodes: readonly NodeProcess[]): Pro
  * Checks `funkctl watch | head`. When the reader closes the pipe, `funkctl` exits without an error on its next line of
  * output.
  */
-async function watches(to: readonly string[]): Promise<void> {
+async function checkWatch(to: readonly string[]): Promise<void> {
   const words = [process.execPath, FUNKCTL, ...to, 'watch', '--json'];
   const script = 'set -o pipefail; "$@" | head -n 3; echo "watch ended with $?"';
   const shell = spawn('bash', ['-c', script, 'bash', ...words], { stdio: ['ignore', 'pipe', 'pipe'] });

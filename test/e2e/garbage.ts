@@ -50,7 +50,7 @@ function randomBytes(max: number, start: readonly number[] = []): Buffer {
   return bytes;
 }
 
-async function throwDatagrams(at: Endpoint, make: () => Buffer): Promise<void> {
+async function sendGarbageDatagrams(at: Endpoint, make: () => Buffer): Promise<void> {
   const socket = createSocket('udp4');
   try {
     for (let sent = 0; sent < DATAGRAMS; sent++) {
@@ -67,7 +67,7 @@ async function throwDatagrams(at: Endpoint, make: () => Buffer): Promise<void> {
  * Opens a connection and sends garbage. It then disconnects immediately, or waits briefly for the node to close the
  * connection, sometimes after closing its own side.
  */
-async function throwStream(at: Endpoint, bytes: Buffer): Promise<void> {
+async function sendGarbageStream(at: Endpoint, bytes: Buffer): Promise<void> {
   const socket = connect(at.port, at.host);
   // The node may reset the connection.
   socket.on('error', () => undefined).resume();
@@ -84,15 +84,15 @@ async function throwStream(at: Endpoint, bytes: Buffer): Promise<void> {
   await closed;
 }
 
-async function throwStreams(at: Endpoint, starts: readonly string[]): Promise<void> {
+async function sendGarbageStreams(at: Endpoint, starts: readonly string[]): Promise<void> {
   for (let sent = 0; sent < STREAMS; sent++) {
     const start = Buffer.from(starts[sent % starts.length] ?? '');
-    await throwStream(at, Buffer.concat([start, randomBytes(2_000)]));
+    await sendGarbageStream(at, Buffer.concat([start, randomBytes(2_000)]));
   }
 }
 
 /** Sends well-formed calls with garbage messages to existing methods and to one unknown method. */
-async function throwCalls(at: string): Promise<void> {
+async function sendGarbageCalls(at: string): Promise<void> {
   const client = new Client(at, credentials.createInsecure(), { 'grpc.use_local_subchannel_pool': 1 });
   try {
     for (let sent = 0; sent < CALLS; sent++) {
@@ -112,7 +112,7 @@ async function throwCalls(at: string): Promise<void> {
   }
 }
 
-async function throwAt(node: NodeProcess): Promise<void> {
+async function sendGarbage(node: NodeProcess): Promise<void> {
   const at = async (tag: Parameters<NodeProcess['endpoint']>[0]): Promise<Endpoint> =>
     parseEndpoint(await node.endpoint(tag)) as Endpoint;
   const serf = await at('ep.serf');
@@ -123,14 +123,14 @@ async function throwAt(node: NodeProcess): Promise<void> {
     return randomBytes(1_400, first === undefined ? [] : [first]);
   };
   await Promise.all([
-    throwDatagrams(serf, gossip),
-    throwDatagrams(await at('ep.liveness'), () => randomBytes(1_400)),
-    throwStreams(serf, ['', String.fromCharCode(6), String.fromCharCode(10), String.fromCharCode(9)]),
-    throwStreams(raft, ['', HTTP2_START]),
-    throwStreams(management, ['', HTTP2_START]),
-    throwStreams(await at('ep.http'), ['', ...HTTP_STARTS]),
-    throwCalls(await node.endpoint('ep.clusterfunk.management')),
-    throwCalls(await node.endpoint('ep.raft')),
+    sendGarbageDatagrams(serf, gossip),
+    sendGarbageDatagrams(await at('ep.liveness'), () => randomBytes(1_400)),
+    sendGarbageStreams(serf, ['', String.fromCharCode(6), String.fromCharCode(10), String.fromCharCode(9)]),
+    sendGarbageStreams(raft, ['', HTTP2_START]),
+    sendGarbageStreams(management, ['', HTTP2_START]),
+    sendGarbageStreams(await at('ep.http'), ['', ...HTTP_STARTS]),
+    sendGarbageCalls(await node.endpoint('ep.clusterfunk.management')),
+    sendGarbageCalls(await node.endpoint('ep.raft')),
   ]);
 }
 
@@ -152,13 +152,13 @@ async function counters(node: NodeProcess): Promise<Map<string, number>> {
 }
 
 /** Sends garbage to all ports, and compares the counters, logs and cluster state before and after. */
-export async function isBorne(t: TestContext, nodes: readonly NodeProcess[]): Promise<void> {
+export async function checkGarbageTolerance(t: TestContext, nodes: readonly NodeProcess[]): Promise<void> {
   const before = await settled(nodes, { voters: 3 });
   const counted = await Promise.all(nodes.map(counters));
   const marks = nodes.map((node) => node.lines.length);
   t.diagnostic(`seed ${SEED}`);
 
-  await Promise.all(nodes.map(throwAt));
+  await Promise.all(nodes.map(sendGarbage));
 
   assert.ok(
     nodes.every((node) => node.isRunning),

@@ -130,7 +130,7 @@ async function steer(node: NodeProcess, rpc: string, request: object = {}): Prom
 }
 
 /** Checks everything that can be read from a node in a settled three-node cluster. */
-async function tellsAll(node: NodeProcess, leader: string, cluster: string): Promise<void> {
+async function checkReadCalls(node: NodeProcess, leader: string, cluster: string): Promise<void> {
   const isLeader = node.id === leader;
   const status = await get(node, 'GetStatus');
   assert.deepEqual(
@@ -189,7 +189,7 @@ describe("a plain client of clusterfunk's management service", () => {
     await steer(third, 'AddNode', { node_id: third.id });
     await settled(nodes, { voters: 3 });
     await underOneLeader(nodes, async (leader) => {
-      for (const node of nodes) await tellsAll(node, leader, cluster);
+      for (const node of nodes) await checkReadCalls(node, leader, cluster);
     });
 
     await steer(second, 'RemoveNode', { node_id: third.id });

@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net';
 import { describe, it } from 'node:test';
 import { freePort } from '../support/ports.ts';
 import { until } from '../support/until.ts';
-import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
+import { freshClusterName, type NodeProcess, E2E_TIMEOUT_MS, Scratch } from './node-process.ts';
 
 const LIMITED: readonly string[] = ['sh', '-c', 'ulimit -n 256 && exec "$@"', 'sh'];
 /** The number of connections, which exceeds the node's file descriptor limit. */
@@ -20,7 +20,7 @@ class IdleClients implements Disposable {
     for (let count = 0; count < FLOOD; count++) {
       const socket = connect(Number(endpoint.split(':')[1]), '127.0.0.1');
       this.#sockets.push(socket);
-      await once(socket, 'connect', { signal: AbortSignal.timeout(PATIENCE_MS) });
+      await once(socket, 'connect', { signal: AbortSignal.timeout(E2E_TIMEOUT_MS) });
       // The node resets the connections that it rejects.
       socket.on('error', () => socket.destroy()).resume();
       if (opening !== '') socket.write(opening, 'latin1');
@@ -43,7 +43,7 @@ async function write(node: NodeProcess): Promise<void> {
       String,
     );
   };
-  for (let count = 0; count < 10; count++) await until('a put succeeds', put, PATIENCE_MS);
+  for (let count = 0; count < 10; count++) await until('a put succeeds', put, E2E_TIMEOUT_MS);
 }
 
 describe('a node with 256 file descriptors', () => {

@@ -16,7 +16,7 @@ const SHORT_MS = 6_000;
  * The kinds of fault, which are injected into one cluster in sequence. With `oneWay`, the leader can only send or only
  * receive.
  */
-const HARMS = [
+const FAULT_KINDS = [
   ['pause', 120_000],
   ['oneWay', 120_000],
   ['threeWay', 120_000],
@@ -32,7 +32,7 @@ interface Figures {
 describe('three voters under load', { skip: skipWithoutNamespaces() || skipWithout('nft') }, () => {
   it('keep histories linearizable through kills, pauses, a one-way partition of the leader, and a three-way partition', async (t) => {
     using namespaces = new Namespaces(3);
-    const harms = HARMS.map(([harm, longMs]) => [harm, budget({ full: SHORT_MS, long: longMs })] as const);
+    const harms = FAULT_KINDS.map(([harm, longMs]) => [harm, budget({ full: SHORT_MS, long: longMs })] as const);
     const inside = ['netns', 'exec', namespaces.middle, process.execPath, '--enable-source-maps', PROGRAM];
     const words = harms.map(([harm, forMs]) => `${harm}=${forMs}`);
     const lastsMs = harms.reduce((sum, [, forMs]) => sum + forMs + 150_000, 30_000);
@@ -41,7 +41,7 @@ describe('three voters under load', { skip: skipWithoutNamespaces() || skipWitho
     for (const each of figures) t.diagnostic(JSON.stringify(each));
     assert.deepEqual(
       figures.map(({ harm }) => harm),
-      HARMS.map(([harm]) => harm),
+      FAULT_KINDS.map(([harm]) => harm),
     );
     for (const { harm, harms: times, acknowledgedWrites } of figures)
       assert.ok(acknowledgedWrites > 50 && times > 0, `${harm}: ${acknowledgedWrites} writes`);

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { connectKv } from '../../src/client.ts';
-import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
+import { freshClusterName, type NodeProcess, E2E_TIMEOUT_MS, Scratch } from './node-process.ts';
 
 const KEYS = 10_000;
-const timeoutMs = PATIENCE_MS;
+const timeoutMs = E2E_TIMEOUT_MS;
 
 interface Response {
   readonly message?: string;

@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { FunkError } from '../../src/base/errors.ts';
 import { type Coordination, coordination, type Hold } from '../../src/recipes.ts';
 import { until } from '../support/until.ts';
-import { PATIENCE_MS } from './node-process.ts';
-import { SeverableLine } from './severable-line.ts';
+import { E2E_TIMEOUT_MS } from './node-process.ts';
+import { SeverableProxy } from './severable-line.ts';
 
 /** The shortest TTL that etcd grants. */
 const TTL_MS = 2_000;
@@ -17,13 +17,13 @@ const STEP_MS = 5;
 /** The holder is disconnected once in this many acquisitions. */
 const CUT_EVERY = 4;
 
-interface Rival {
-  readonly lines: readonly SeverableLine[];
+interface Contender {
+  readonly lines: readonly SeverableProxy[];
   readonly shared: Coordination;
 }
 
-export class LockRivals implements AsyncDisposable {
-  readonly #rivals: readonly Rival[];
+export class LockContenders implements AsyncDisposable {
+  readonly #rivals: readonly Contender[];
   readonly #running: Promise<void>[];
   readonly #problems: string[] = [];
   #isOver = false;
@@ -31,26 +31,26 @@ export class LockRivals implements AsyncDisposable {
   #token = 0;
   readonly figures = { locks: 0, cutOff: 0, slowestMs: 0 };
 
-  static async begin(endpoints: readonly string[]): Promise<LockRivals> {
+  static async begin(endpoints: readonly string[]): Promise<LockContenders> {
     const rivals = await Promise.all(
-      endpoints.map(async (): Promise<Rival> => {
+      endpoints.map(async (): Promise<Contender> => {
         const targets = endpoints.map((endpoint) => endpoint.split(':') as [string, string]);
-        const lines = await Promise.all(targets.map(([host, port]) => SeverableLine.to(Number(port), host)));
+        const lines = await Promise.all(targets.map(([host, port]) => SeverableProxy.to(Number(port), host)));
         const urls = lines.map(({ port }) => `http://127.0.0.1:${port}`);
         return { lines, shared: coordination(urls, { namespace: 'rivals', ttlMs: TTL_MS }) };
       }),
     );
-    return new LockRivals(rivals);
+    return new LockContenders(rivals);
   }
 
-  private constructor(rivals: readonly Rival[]) {
+  private constructor(rivals: readonly Contender[]) {
     this.#rivals = rivals;
     this.#running = rivals.map(async (rival) => await this.#compete(rival));
   }
 
   async end(): Promise<void> {
     const isDone = (): string | true => this.figures.cutOff > 0 || 'none';
-    await until('a holder that is cut off', isDone, PATIENCE_MS);
+    await until('a holder that is cut off', isDone, E2E_TIMEOUT_MS);
     this.#isOver = true;
     await Promise.all(this.#running);
     assert.deepEqual(this.#problems, []);
@@ -64,9 +64,9 @@ export class LockRivals implements AsyncDisposable {
     }
   }
 
-  async #compete(rival: Rival): Promise<void> {
+  async #compete(rival: Contender): Promise<void> {
     while (!this.#isOver) {
-      const lock = await rival.shared.lock('one', { timeoutMs: PATIENCE_MS }).catch((error: FunkError) => {
+      const lock = await rival.shared.lock('one', { timeoutMs: E2E_TIMEOUT_MS }).catch((error: FunkError) => {
         // Other errors mean that the store was unavailable.
         if (error.code === 'FUNK_TIMED_OUT') this.#problems.push(error.message);
       });
@@ -82,16 +82,16 @@ export class LockRivals implements AsyncDisposable {
    * Disconnects the holder, which keeps working until it is notified of the loss. It is reconnected after another
    * contender has done work.
    */
-  async #cutOff({ lines }: Rival, lock: Hold): Promise<void> {
+  async #cutOff({ lines }: Contender, lock: Hold): Promise<void> {
     this.figures.cutOff += 1;
     for (const line of lines) line.cut();
     const cutAt = performance.now();
-    await this.#work(lock, PATIENCE_MS);
+    await this.#work(lock, E2E_TIMEOUT_MS);
     this.figures.slowestMs = Math.max(this.figures.slowestMs, Math.round(performance.now() - cutAt));
     const isTold = (): string | true => lock.signal.reason?.code === 'FUNK_LOST' || `${lock.token} was not told`;
-    await until('the signal of the lock', isTold, PATIENCE_MS);
+    await until('the signal of the lock', isTold, E2E_TIMEOUT_MS);
     const isFollowed = (): string | true => this.#isOver || this.#token > lock.token || `nobody after ${lock.token}`;
-    await until('another one at work', isFollowed, PATIENCE_MS);
+    await until('another one at work', isFollowed, E2E_TIMEOUT_MS);
     for (const line of lines) line.mend();
   }
 

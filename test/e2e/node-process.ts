@@ -46,7 +46,7 @@ export interface StartOptions {
  * The timeout for each wait. It is long because other processes may keep the machine busy, and long tests run at a
  * lower priority than all of them.
  */
-export const PATIENCE_MS: number = budget({ full: 60_000, long: 300_000 });
+export const E2E_TIMEOUT_MS: number = budget({ full: 60_000, long: 300_000 });
 
 /** The polling interval. Each request costs a node more CPU time than it uses while idle. */
 const SETTLED_POLL_MS = 250;
@@ -145,7 +145,12 @@ export class NodeProcess {
    * Resolves with the first matching line at or after index `from`. Rejects after `ms`, or if the process exits without
    * logging such a line.
    */
-  async waitFor(what: string, fits: (line: LogLine) => boolean, ms: number = PATIENCE_MS, from = 0): Promise<LogLine> {
+  async waitFor(
+    what: string,
+    fits: (line: LogLine) => boolean,
+    ms: number = E2E_TIMEOUT_MS,
+    from = 0,
+  ): Promise<LogLine> {
     const deadline = performance.now() + ms;
     for (let next = from; ; ) {
       for (; next < this.lines.length; next++) {
@@ -162,7 +167,7 @@ export class NodeProcess {
     }
   }
 
-  waitForState(state: string, ms: number = PATIENCE_MS, from = 0): Promise<LogLine> {
+  waitForState(state: string, ms: number = E2E_TIMEOUT_MS, from = 0): Promise<LogLine> {
     return this.waitFor(
       `state ${state}`,
       ({ event, fields }) => event === 'stateChanged' && fields['to'] === state,
@@ -178,7 +183,7 @@ export class NodeProcess {
   async operationalUnder({
     owners,
     from = 0,
-    ms = PATIENCE_MS,
+    ms = E2E_TIMEOUT_MS,
   }: {
     readonly owners: number;
     readonly from?: number;
@@ -227,7 +232,7 @@ export class NodeProcess {
  * Returns whether a log line is about a node of another test. Such nodes share the loopback interface and may have used
  * the same port earlier.
  */
-export function isOfStrangers({ fields }: LogLine): boolean {
+export function isAboutOtherTests({ fields }: LogLine): boolean {
   return /not merged: it (?:is of|belongs to) cluster|pingForAnother|refusedAlive|addressed to another member/.test(
     String(fields['msg']),
   );
@@ -247,12 +252,18 @@ export interface Settled {
  */
 export async function settled(
   nodes: readonly NodeProcess[],
-  { owners = nodes, voters, ms = PATIENCE_MS }: { owners?: readonly NodeProcess[]; voters?: number; ms?: number } = {},
+  {
+    owners = nodes,
+    voters,
+    ms = E2E_TIMEOUT_MS,
+  }: { owners?: readonly NodeProcess[]; voters?: number; ms?: number } = {},
 ): Promise<Settled> {
   const deadline = performance.now() + ms;
   let seen = '';
   while (performance.now() < deadline) {
-    const pictures = await Promise.all(nodes.map((node) => pictureOf(node).catch((error: Error) => error.message)));
+    const pictures = await Promise.all(
+      nodes.map((node) => fetchClusterState(node).catch((error: Error) => error.message)),
+    );
     seen = JSON.stringify(pictures);
     const [first] = pictures;
     const isOne = pictures.every((picture) => JSON.stringify(picture) === JSON.stringify(first));
@@ -279,7 +290,9 @@ export async function settled(
   throw new Error(`not settled within ${ms} ms: ${seen}${logs.join('')}`);
 }
 
-async function pictureOf(node: NodeProcess): Promise<Settled & { readonly state: string; readonly voters: number }> {
+async function fetchClusterState(
+  node: NodeProcess,
+): Promise<Settled & { readonly state: string; readonly voters: number }> {
   const client = await node.client();
   const { status } = await client.status();
   // A node that is not Operational will be polled again anyway.

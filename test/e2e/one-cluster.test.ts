@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { obeysEveryVerb } from './funkctl-verbs.ts';
-import { isBorne } from './garbage.ts';
+import { checkEveryCommand } from './funkctl-verbs.ts';
+import { checkGarbageTolerance } from './garbage.ts';
 import { freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
 import { scrapes } from './prometheus.ts';
 
@@ -48,7 +48,7 @@ describe('a settled cluster', () => {
     for (const node of voters) assert.ok(node.isRunning);
   });
 
-  it('counts garbage on every port, logs little of it, and keeps running', (t) => isBorne(t, voters));
+  it('counts garbage on every port, logs little of it, and keeps running', (t) => checkGarbageTolerance(t, voters));
 
   it('readmits a non-voter that was killed and immediately restarted', async (t) => {
     const first = startNonVoter();
@@ -61,5 +61,5 @@ describe('a settled cluster', () => {
     t.diagnostic(`started again to all settled: ${Math.round(performance.now() - startedAt)} ms`);
   });
 
-  it('supports every funkctl command', () => obeysEveryVerb(cluster, [...voters, nonVoter]));
+  it('supports every funkctl command', () => checkEveryCommand(cluster, [...voters, nonVoter]));
 });

@@ -22,7 +22,7 @@ export interface Answer {
 
 const BETWEEN_ROUNDS_MS = 25;
 /** The timeout is longer than any pause, because a paused node responds when it resumes. */
-const PATIENCE_MS = 60_000;
+const QUERY_TIMEOUT_MS = 60_000;
 
 export class OwnershipPoll implements AsyncDisposable {
   readonly answers: Answer[] = [];
@@ -45,7 +45,7 @@ export class OwnershipPoll implements AsyncDisposable {
     const client = by ?? (await node.client());
     const asked = this.#shards.map(async (shard): Promise<Answer> => {
       const sentAt = performance.now();
-      const { owned, epoch } = await client.owns(shard, { timeoutMs: PATIENCE_MS });
+      const { owned, epoch } = await client.owns(shard, { timeoutMs: QUERY_TIMEOUT_MS });
       return { node: node.id, shard, sentAt, receivedAt: performance.now(), owned, epoch: Number(epoch) };
     });
     const answers = await Promise.all(asked);
@@ -65,7 +65,7 @@ export class OwnershipPoll implements AsyncDisposable {
       const served = new Set(yes.map(({ shard }) => shard));
       return served.size === this.#shards.length || `only ${[...served].join()}`;
     };
-    await until(`${[...ids].join()} serve every shard`, look, PATIENCE_MS);
+    await until(`${[...ids].join()} serve every shard`, look, QUERY_TIMEOUT_MS);
   }
 
   async stop(): Promise<void> {
@@ -102,18 +102,18 @@ export function conflicts(answers: readonly Answer[]): string[] {
     for (const answer of [...ofShard].sort((a, b) => a.receivedAt - b.receivedAt)) {
       const first = firsts.get(answer.epoch);
       if (first === undefined) firsts.set(answer.epoch, answer);
-      else if (first.node !== answer.node) found.push(`${told(first)}, but ${told(answer)}`);
+      else if (first.node !== answer.node) found.push(`${formatClaim(first)}, but ${formatClaim(answer)}`);
     }
     for (const answer of ofShard) {
       for (const newer of firsts.values()) {
         if (newer.epoch > answer.epoch && newer.receivedAt < answer.sentAt)
-          found.push(`${told(newer)}, then ${told(answer)}`);
+          found.push(`${formatClaim(newer)}, then ${formatClaim(answer)}`);
       }
     }
   }
   return found;
 }
 
-function told({ node, shard, epoch, sentAt, receivedAt }: Answer): string {
+function formatClaim({ node, shard, epoch, sentAt, receivedAt }: Answer): string {
   return `${node} owns shard ${shard} in epoch ${epoch} (asked ${sentAt.toFixed(1)}, answered ${receivedAt.toFixed(1)})`;
 }

@@ -1,6 +1,6 @@
 /**
  * Runs `funknode` and `funkctl` to completion and returns their output. They run in a separate process, except that
- * `funknodeAgain` and `funkctlAgain` run them in this process, which is faster.
+ * `funknodeInProcess` and `funkctlInProcess` run them in this process, which is faster.
  */
 import { execFile } from 'node:child_process';
 import { HostedProgram } from '../tools/hosted-program.ts';
@@ -22,12 +22,12 @@ export async function funkctl(node: NodeProcess, ...words: readonly string[]): P
 }
 
 /** Runs `funknode` in this process. Use it for commands that another test already runs in a separate process. */
-export function funknodeAgain(...words: readonly string[]): Promise<ProgramEnd> {
-  return runAgain(hostedFunknode, words);
+export function funknodeInProcess(...words: readonly string[]): Promise<ProgramEnd> {
+  return runInProcess(hostedFunknode, words);
 }
 
-export async function funkctlAgain(node: NodeProcess, ...words: readonly string[]): Promise<ProgramEnd> {
-  return runAgain(hostedFunkctl, ['--endpoint', await node.endpoint('ep.clusterfunk.management'), ...words]);
+export async function funkctlInProcess(node: NodeProcess, ...words: readonly string[]): Promise<ProgramEnd> {
+  return runInProcess(hostedFunkctl, ['--endpoint', await node.endpoint('ep.clusterfunk.management'), ...words]);
 }
 
 /** Sends SIGKILL and waits for the process to exit. */
@@ -39,7 +39,7 @@ export async function kill(node: NodeProcess): Promise<void> {
 const hostedFunknode = new HostedProgram(MAIN);
 const hostedFunkctl = new HostedProgram(FUNKCTL);
 
-async function runAgain(program: HostedProgram, words: readonly string[]): Promise<ProgramEnd> {
+async function runInProcess(program: HostedProgram, words: readonly string[]): Promise<ProgramEnd> {
   const { code, out, err } = await program.run(words);
   return { code: Number(code), stdout: out, stderr: err };
 }

@@ -13,7 +13,7 @@ import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 import type { NodeProcess } from './node-process.ts';
 
-const PATIENCE_MS = 45_000;
+const SCRAPE_TIMEOUT_MS = 45_000;
 
 interface Target {
   readonly health: string;
@@ -86,7 +86,7 @@ export async function scrapes(test: TestContext, cluster: string, nodes: readonl
       const wanted = nodes.map(({ id }) => `${cluster} ${id} voter`);
       return told.join() === wanted.join() || JSON.stringify(found.activeTargets);
     };
-    await until('three healthy targets', look, PATIENCE_MS);
+    await until('three healthy targets', look, SCRAPE_TIMEOUT_MS);
     await until(
       'three nodes in state Operational, one of which leads',
       async () => {
@@ -94,7 +94,7 @@ export async function scrapes(test: TestContext, cluster: string, nodes: readonl
         const leading = await query(base, 'funknode_node_role{role="Leader"} == 1');
         return (operational.length === 3 && leading.length === 1) || `${operational.length} and ${leading.length}`;
       },
-      PATIENCE_MS,
+      SCRAPE_TIMEOUT_MS,
     );
     // Prometheus renames a metric label that clashes with a target label, and the dashboard's queries would then not
     // find it.

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { connectKv } from '../../src/client.ts';
 import { until } from '../support/until.ts';
-import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
+import { freshClusterName, type NodeProcess, E2E_TIMEOUT_MS, Scratch } from './node-process.ts';
 import { kill } from './program-runs.ts';
 import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.ts';
 
@@ -31,12 +31,12 @@ it('a removed node rejects stale reads, whether it was connected, unreachable or
         const answer = await staleRead(node);
         return expected.test(answer) || answer;
       },
-      PATIENCE_MS,
+      E2E_TIMEOUT_MS,
     );
 
   const [connected, unreachable, down] = [start('connected'), start('unreachable'), start('down')];
   await using kv = await connect(first);
-  await kv.put('secret', 'served', { timeoutMs: PATIENCE_MS });
+  await kv.put('secret', 'served', { timeoutMs: E2E_TIMEOUT_MS });
   for (const node of [connected, unreachable, down]) {
     await node.waitForState('Operational');
     await untilRead(node, /^served$/);
@@ -45,7 +45,7 @@ it('a removed node rejects stale reads, whether it was connected, unreachable or
   unreachable.signal('SIGSTOP');
   await kill(down);
   // More than the socket buffers hold, so the removal is not waiting there when the node continues.
-  for (let at = 0; at < 20; at++) await kv.put('filler', new Uint8Array(1_000_000), { timeoutMs: PATIENCE_MS });
+  for (let at = 0; at < 20; at++) await kv.put('filler', new Uint8Array(1_000_000), { timeoutMs: E2E_TIMEOUT_MS });
   for (const { id } of [connected, unreachable, down]) {
     const { code, err } = await funkctlAsAdmin(scratch, first, 'node', 'rm', id);
     assert.equal(code, 0, err);

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { freePort } from '../support/ports.ts';
 import { until } from '../support/until.ts';
-import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch, settled } from './node-process.ts';
-import { funkctlAgain } from './program-runs.ts';
+import { freshClusterName, type NodeProcess, E2E_TIMEOUT_MS, Scratch, settled } from './node-process.ts';
+import { funkctlInProcess } from './program-runs.ts';
 
 it('non-voters and a non-member join a replacement server, even though they still see each other', async () => {
   await using scratch = new Scratch();
@@ -20,10 +20,10 @@ it('non-voters and a non-member join a replacement server, even though they stil
     until(
       `${server.id} sees the non-member`,
       async () => {
-        const { stdout } = await funkctlAgain(server, 'members');
+        const { stdout } = await funkctlInProcess(server, 'members');
         return /guest.*alive/.test(stdout) || stdout;
       },
-      PATIENCE_MS,
+      E2E_TIMEOUT_MS,
     );
 
   const old = startServer('old');

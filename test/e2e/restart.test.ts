@@ -23,14 +23,14 @@ import { batchSize } from '../../src/wire/raft/batch.ts';
 import { budget } from '../budget.ts';
 import { until } from '../support/until.ts';
 import { distribution, freshClusterName, type LogLine, type NodeProcess, Scratch, settled } from './node-process.ts';
-import { funkctl, funkctlAgain, funknode, funknodeAgain, kill } from './program-runs.ts';
+import { funkctl, funkctlInProcess, funknode, funknodeInProcess, kill } from './program-runs.ts';
 import { skipWithoutLoopback } from '../tools/platform-needs.ts';
 
 /** The number of simulated power failures of the whole cluster. */
 const CUTS: number = budget({ full: 1, long: 30 });
 const IDS: readonly string[] = ['n1', 'n2', 'n3'];
 
-class Three implements AsyncDisposable {
+class ThreeVoters implements AsyncDisposable {
   readonly scratch: Scratch = new Scratch();
   readonly cluster: string = freshClusterName();
   readonly nodes: Map<string, NodeProcess> = new Map();
@@ -141,13 +141,13 @@ async function mapVersion(node: NodeProcess): Promise<number> {
 
 /** Each test leaves the cluster settled with three voters, which the next test relies on. */
 describe('three voters with persistent data', () => {
-  let three: Three;
+  let three: ThreeVoters;
   let clusterId: string;
   let voters: readonly string[];
 
   before(async () => {
     // These tests kill the node often. With a flap hold, the leader would withhold shards from it for a while.
-    three = new Three(['--zeroconf', '--flap-hold=0ms']);
+    three = new ThreeVoters(['--zeroconf', '--flap-hold=0ms']);
     clusterId = (await three.settle()).clusterId;
     voters = await three.voters();
   });
@@ -233,7 +233,7 @@ describe('three voters with persistent data', () => {
     await settled(IDS.slice(0, 2).map((id) => three.node(id)));
     assert.match((await funkctl(three.node('n1'), 'status')).stdout, /State: +Operational/);
 
-    assert.equal((await funknodeAgain('recover', 'rejoin', folder)).code, 2, 'not without --yes');
+    assert.equal((await funknodeInProcess('recover', 'rejoin', folder)).code, 2, 'not without --yes');
     assert.ok(existsSync(log));
     const done = await funknode('recover', 'rejoin', folder, '--yes');
     assert.equal(done.code, 0, done.stderr);
@@ -241,7 +241,7 @@ describe('three voters with persistent data', () => {
     three.start('n3');
     await thirdIsNew();
     assert.equal(readdirSync(join(folder, 'quarantine')).length, 1, 'nothing was deleted');
-    const empty = await funknodeAgain('recover', 'inspect', join(three.scratch.folder, 'nobody'));
+    const empty = await funknodeInProcess('recover', 'inspect', join(three.scratch.folder, 'nobody'));
     assert.deepEqual([empty.code, /contains no node data/.test(empty.stderr)], [1, true]);
   });
 
@@ -279,13 +279,13 @@ describe('three voters with persistent data', () => {
     const removed = await funkctl(n1, 'node', 'rm', 'n3');
     assert.equal(removed.code, 0, removed.stderr);
     assert.equal((await settled([n1, n2, n4], { voters: 3 })).clusterId, clusterId);
-    assert.match((await funkctlAgain(n1, 'status')).stdout, /Voters: +3: 1 can fail/);
+    assert.match((await funkctlInProcess(n1, 'status')).stdout, /Voters: +3: 1 can fail/);
   });
 });
 
 describe('three voters with --auto-join=false', () => {
   it('keep their votes when they stop', async () => {
-    await using three = new Three(['--zeroconf', '--auto-join=false']);
+    await using three = new ThreeVoters(['--zeroconf', '--auto-join=false']);
     const { clusterId, leader } = await settled(three.all, { voters: 1 });
     const client = await three.node(leader).client();
     for (const id of IDS) if (id !== leader) await client.addNode(id, { timeoutMs: 60_000 });

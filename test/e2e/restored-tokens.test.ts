@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { it } from 'node:test';
 import { assertAbove, type IssuedTokens, issueTokens } from './issued-tokens.ts';
 import { freshClusterName, type NodeProcess, Scratch, settled } from './node-process.ts';
-import { funkctlAgain, funknodeAgain, kill } from './program-runs.ts';
+import { funkctlInProcess, funknodeInProcess, kill } from './program-runs.ts';
 
 it('I-29: a cluster issues higher tokens after each restore of the same backup, and after a forced start from an old copy', async () => {
   await using scratch = new Scratch();
@@ -16,7 +16,7 @@ it('I-29: a cluster issues higher tokens after each restore of the same backup, 
   const start = (id: string, folder: string, ...args: string[]): NodeProcess =>
     scratch.start({ id, cluster, dataDir: place(folder), args });
   const restore = async (folder: string, ...args: string[]): Promise<string> => {
-    const { code, stdout, stderr } = await funknodeAgain(
+    const { code, stdout, stderr } = await funknodeInProcess(
       'restore',
       place('backup'),
       '--data-dir',
@@ -29,7 +29,7 @@ it('I-29: a cluster issues higher tokens after each restore of the same backup, 
 
   const original = start('n1', 'original', '--bootstrap');
   await settled([original]);
-  assert.equal((await funkctlAgain(original, 'backup', place('backup'))).code, 0);
+  assert.equal((await funkctlInProcess(original, 'backup', place('backup'))).code, 0);
   let last: IssuedTokens = await issueTokens(original);
   await kill(original);
   const expectHigherTokens = async (...nodes: [NodeProcess, ...NodeProcess[]]): Promise<void> => {
@@ -56,6 +56,6 @@ it('I-29: a cluster issues higher tokens after each restore of the same backup, 
   await n2.waitFor('that it waits for a leader', ({ event }) => event === 'waiting');
   await expectHigherTokens(n2, n3, start('n1', 'n1', '--zeroconf'));
 
-  const refused = await funknodeAgain('restore', place('backup'), '--data-dir', place('x'), '--token-floor', '12');
+  const refused = await funknodeInProcess('restore', place('backup'), '--data-dir', place('x'), '--token-floor', '12');
   assert.deepEqual([refused.code, /"12" is not a timestamp with a time zone/.test(refused.stderr)], [78, true]);
 });

@@ -7,7 +7,7 @@ import { budget } from '../budget.ts';
 import { Chance } from '../sim/chance.ts';
 import { until } from '../support/until.ts';
 import type { Ended } from '../tools/hosted-program.ts';
-import { freshClusterName, type NodeProcess, PATIENCE_MS, Scratch, settled } from './node-process.ts';
+import { freshClusterName, type NodeProcess, E2E_TIMEOUT_MS, Scratch, settled } from './node-process.ts';
 import { kill } from './program-runs.ts';
 import { adminEnvironment, funkctlAsAdmin, type SecuredStart, securedStart } from './secured-start.ts';
 
@@ -18,7 +18,7 @@ const SECURITIES: readonly Security[] = budget({ full: ['plain'], long: ['plain'
 const IDS: readonly string[] = ['n1', 'n2', 'n3'];
 const WRITE_MS = 500;
 
-class Three implements AsyncDisposable {
+class ThreeVoters implements AsyncDisposable {
   readonly #scratch: Scratch = new Scratch();
   readonly #cluster: string = freshClusterName();
   readonly #args: readonly string[];
@@ -77,13 +77,13 @@ class Three implements AsyncDisposable {
 /** Writes new keys through any running node, and remembers those that were acknowledged. */
 class Writer implements AsyncDisposable {
   readonly acknowledged: string[] = [];
-  readonly #three: Three;
+  readonly #three: ThreeVoters;
   readonly #clients: Map<NodeProcess, KvClient> = new Map();
   readonly #loop: Promise<void>;
   #attempts = 0;
   #isStopped = false;
 
-  constructor(three: Three) {
+  constructor(three: ThreeVoters) {
     this.#three = three;
     this.#loop = this.#run();
   }
@@ -104,10 +104,10 @@ class Writer implements AsyncDisposable {
 
   /** Asserts that the cluster acknowledges a new write and still has every write that it acknowledged earlier. */
   async assertServing(when: string): Promise<void> {
-    await until(`a write ${when}`, async () => (await this.write()) || 'not acknowledged', PATIENCE_MS);
+    await until(`a write ${when}`, async () => (await this.write()) || 'not acknowledged', E2E_TIMEOUT_MS);
     const expected = [...this.acknowledged];
     const kv = await this.#connect(this.#three.running[0] as NodeProcess);
-    const { kvs } = await kv.range({ prefix: 'w/' }, { timeoutMs: PATIENCE_MS });
+    const { kvs } = await kv.range({ prefix: 'w/' }, { timeoutMs: E2E_TIMEOUT_MS });
     const stored = new Set(kvs.map(({ keyText }) => keyText));
     assert.deepEqual(
       expected.filter((key) => !stored.has(key)),
@@ -141,16 +141,16 @@ class Writer implements AsyncDisposable {
   }
 }
 
-async function takePermit(three: Three, id: string): Promise<void> {
+async function takePermit(three: ThreeVoters, id: string): Promise<void> {
   const acquire = async (): Promise<string | true> => {
     const { code, err } = await three.funkctl(id, 'restart-permit', 'acquire', '--holder', 'test');
     return code === 0 || err;
   };
-  await until(`a restart permit for ${id}`, acquire, PATIENCE_MS);
+  await until(`a restart permit for ${id}`, acquire, E2E_TIMEOUT_MS);
 }
 
 /** Returns the voter counts that any process has logged since the cluster first had three voters. */
-function loggedVoterCounts(three: Three): number[] {
+function loggedVoterCounts(three: ThreeVoters): number[] {
   const counts = three.started.flatMap(({ lines }, place) => {
     const changes = lines.filter(({ event }) => event === 'configurationChanged');
     const sizes = changes.map(({ fields }) => (fields['voters'] as string[]).length);
@@ -162,7 +162,7 @@ function loggedVoterCounts(three: Three): number[] {
 for (const security of SECURITIES)
   describe(`three declared voters, ${security}`, () => {
     it('serve whenever two are running and never acknowledge a write stored on one disk, even with a crash during each restart', async (t) => {
-      await using three = new Three([security === 'plain' ? '--bootstrap-expect=3' : '--min-voters=3']);
+      await using three = new ThreeVoters([security === 'plain' ? '--bootstrap-expect=3' : '--min-voters=3']);
       await three.startAll(security);
       await settled(three.running, { voters: 3 });
       await using writer = new Writer(three);
@@ -189,7 +189,7 @@ for (const security of SECURITIES)
     });
 
     it('re-form the cluster from any two nodes after all were stopped, together or one at a time', async () => {
-      await using three = new Three([security === 'plain' ? '--bootstrap-expect=3' : '--min-voters=3']);
+      await using three = new ThreeVoters([security === 'plain' ? '--bootstrap-expect=3' : '--min-voters=3']);
       await three.startAll(security);
       const { clusterId } = await settled(three.running, { voters: 3 });
       for (const [round, absent] of IDS.entries()) {
@@ -211,7 +211,7 @@ for (const security of SECURITIES)
 
 describe('three undeclared voters', () => {
   it('shrink only when a stop would otherwise lose the quorum, report it, and grow back', async () => {
-    await using three = new Three([]);
+    await using three = new ThreeVoters([]);
     await three.startAll();
     await settled(three.running, { voters: 3 });
     const last = three.node('n1');

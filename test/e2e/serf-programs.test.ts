@@ -8,7 +8,7 @@ import { budget } from '../budget.ts';
 import { skipWithout, withQueryRetries } from '../peers/peer.ts';
 import { type AgentMember, SerfAgent } from '../peers/serf-agent.ts';
 import { until } from '../support/until.ts';
-import { freshClusterName, isOfStrangers, type NodeProcess, Scratch, settled } from './node-process.ts';
+import { freshClusterName, isAboutOtherTests, type NodeProcess, Scratch, settled } from './node-process.ts';
 
 /** How long the nodes must run together without a warning in any log. */
 const QUIET_MS = budget({ full: 15_000, long: 600_000 });
@@ -20,7 +20,7 @@ const QUIET_MS = budget({ full: 15_000, long: 600_000 });
 const FAILURE_MS = 150_000;
 
 /** The nodes and agents of one test, all of which are stopped when the test ends. */
-class Company implements AsyncDisposable {
+class MixedCluster implements AsyncDisposable {
   readonly cluster: string = freshClusterName();
   readonly nodes: Map<string, NodeProcess> = new Map();
   readonly agents: Map<string, SerfAgent> = new Map();
@@ -84,7 +84,7 @@ async function tagsAt(agent: SerfAgent): Promise<Map<string, AgentMember>> {
 const TROUBLE = /^(?:memberFailed|memberLeft|dropped|warning)$/;
 
 /** Asserts that no member fails and no agent logs a warning for {@link QUIET_MS}. */
-async function stayQuiet(company: Company, statuses: string): Promise<void> {
+async function stayQuiet(company: MixedCluster, statuses: string): Promise<void> {
   for (const agent of company.agents.values()) agent.beginQuiet();
   const marks = new Map(company.voters.map((node) => [node, node.lines.length]));
   for (const end = performance.now() + QUIET_MS; performance.now() < end; ) {
@@ -94,14 +94,14 @@ async function stayQuiet(company: Company, statuses: string): Promise<void> {
   for (const agent of company.agents.values()) assert.deepEqual(agent.trouble(), [], agent.name);
   for (const [node, mark] of marks)
     assert.deepEqual(
-      node.lines.slice(mark).filter((line) => TROUBLE.test(line.event) && !isOfStrangers(line)),
+      node.lines.slice(mark).filter((line) => TROUBLE.test(line.event) && !isAboutOtherTests(line)),
       [],
     );
 }
 
 describe('real Serf agents and funknodes', { skip: skipWithout('serf'), concurrency: 2 }, () => {
   it('see each other leave, fail and return after agents join three funknodes', async () => {
-    await using company = new Company();
+    await using company = new MixedCluster();
     for (const id of ['n1', 'n2', 'n3']) company.startNode(id, ['--zeroconf']);
     await settled(company.voters, { voters: 3 });
     const first = await company.node('n1').endpoint('ep.serf');
@@ -149,7 +149,7 @@ describe('real Serf agents and funknodes', { skip: skipWithout('serf'), concurre
   });
 
   it('share one gossip cluster after funknodes join agents and form their own cluster within it', async () => {
-    await using company = new Company();
+    await using company = new MixedCluster();
     const first = await company.startAgent('s1', []);
     const { host, port } = first.address;
     await company.startAgent('s2', [`-join=${host}:${port}`]);

@@ -5,15 +5,15 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { freePort } from '../support/ports.ts';
 
-export class SeverableLine implements AsyncDisposable {
+export class SeverableProxy implements AsyncDisposable {
   readonly port: number;
   readonly #sockets: Set<Socket> = new Set();
   readonly #server: Server;
   #isCut = false;
 
   /** Creates a proxy to `port` on `host`, which defaults to loopback. */
-  static async to(port: number, host = '127.0.0.1'): Promise<SeverableLine> {
-    const line = new SeverableLine(await freePort(), { port, host });
+  static async to(port: number, host = '127.0.0.1'): Promise<SeverableProxy> {
+    const line = new SeverableProxy(await freePort(), { port, host });
     await new Promise<void>((resolve) => line.#server.listen(line.port, '127.0.0.1', resolve));
     return line;
   }

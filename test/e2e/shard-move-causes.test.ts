@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { until } from '../support/until.ts';
-import { freshClusterName, type LogLine, type NodeProcess, PATIENCE_MS, Scratch } from './node-process.ts';
+import { freshClusterName, type LogLine, type NodeProcess, E2E_TIMEOUT_MS, Scratch } from './node-process.ts';
 import { adminEnvironment, funkctlAsAdmin, securedStart } from './secured-start.ts';
 
 interface HistoryEvent {
@@ -49,7 +49,7 @@ async function exercise(isSecured: boolean): Promise<void> {
       // A busy machine can cause further moves, which are ignored.
       const isExpected = ({ event, fields }: LogLine): boolean =>
         event === 'shardsMoved' && fields['cause'] === cause && fields['node'] === 'n3';
-      await node.waitFor(cause, isExpected, PATIENCE_MS, from);
+      await node.waitFor(cause, isExpected, E2E_TIMEOUT_MS, from);
       const moves = (await history(node)).filter(({ kind, atMs }) => kind === 'map' && atMs >= startedAt);
       assert.ok(
         moves.some((move) => move.what === what && move.nodeId === 'n3'),

@@ -18,7 +18,7 @@ import { freshClusterName } from './node-process.ts';
  * the other tests.
  */
 const NPM_START: readonly string[] = ['start', '--ignore-scripts', '--silent', '--'];
-const PATIENCE_MS = 90_000;
+const OUTPUT_TIMEOUT_MS = 90_000;
 const CTRL_C = '\u0003';
 
 const state = tempDir('start');
@@ -63,7 +63,7 @@ class NpmStart {
 
   /** Resolves with the match when the output matches the pattern. */
   async says(pattern: RegExp): Promise<RegExpExecArray> {
-    for (const end = performance.now() + PATIENCE_MS; ; await sleep(20)) {
+    for (const end = performance.now() + OUTPUT_TIMEOUT_MS; ; await sleep(20)) {
       const found = pattern.exec(this.output);
       if (found !== null) return found;
       const isOver = this.child.exitCode !== null || performance.now() > end;
@@ -80,7 +80,7 @@ class NpmStart {
     process.kill(-(this.child.pid as number), 'SIGINT');
   }
 
-  async stopsInOrder(): Promise<void> {
+  async stopGracefully(): Promise<void> {
     this.interrupt();
     assert.deepEqual(await this.ended, { code: 0, signal: null }, this.output);
     assert.match(this.output, /left gracefully/);
@@ -111,11 +111,11 @@ describe('npm start', () => {
     const identity = await first.identity();
     t.diagnostic(`npm start to Operational: ${Math.round(performance.now() - begunAt)} ms`);
     assert.equal(identity.dataDir, join(state, 'funknode', cluster, '1'));
-    await first.stopsInOrder();
+    await first.stopGracefully();
     const second = NpmStart.piped(cluster);
     assert.deepEqual(await second.identity(), identity);
     assert.doesNotMatch(second.output, /clusterFounded/);
-    await second.stopsInOrder();
+    await second.stopGracefully();
   });
 
   it('restores the same three nodes and cluster when it is run three times again after all have stopped', async () => {
@@ -130,15 +130,15 @@ describe('npm start', () => {
     const before = three();
     const ids = await identities(before);
     assert.deepEqual(ids.map((line) => line.split('/').at(-1)).sort(), ['1', '2', '3']);
-    await Promise.all(before.map((node) => node.stopsInOrder()));
+    await Promise.all(before.map((node) => node.stopGracefully()));
     const after = three();
     assert.deepEqual(await identities(after), ids);
     // This time, stop the nodes one at a time. The remaining nodes continue, until the last one runs alone.
-    for (const node of after) await node.stopsInOrder();
+    for (const node of after) await node.stopGracefully();
     const alone = NpmStart.piped(cluster);
     const { clusterId, id } = await alone.identity();
     assert.ok(ids.some((line) => line.startsWith(`${clusterId} ${id} `)));
-    await alone.stopsInOrder();
+    await alone.stopGracefully();
   });
 
   for (const signal of ['SIGKILL', 'SIGINT'] as const)
@@ -151,7 +151,7 @@ describe('npm start', () => {
       await Promise.all(three.map(({ ended }) => ended));
       const alone = NpmStart.piped(cluster);
       assert.equal((await alone.identity()).clusterId, clusterId);
-      await alone.stopsInOrder();
+      await alone.stopGracefully();
     });
 
   it('prints a banner on a terminal, and leaves on Ctrl-C', { skip: skipWithout('script') }, async () => {

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '../support/until.ts';
-import { PATIENCE_MS } from './node-process.ts';
+import { E2E_TIMEOUT_MS } from './node-process.ts';
 
 /**
  * Each tick also increments a key, so a lost write shows up as a count that does not increase. The tick then runs for a
@@ -82,7 +82,7 @@ export class TickingWorkers {
       );
       return (isSettled && entries.some(({ kind }) => kind === 'count')) || JSON.stringify(views);
     };
-    await until(`${pids.length} workers settle`, check, PATIENCE_MS);
+    await until(`${pids.length} workers settle`, check, E2E_TIMEOUT_MS);
   }
 
   /**

@@ -11,8 +11,8 @@ import { freshClusterName, MAIN, type NodeProcess, Scratch, settled } from './no
 import { funkctl, funknode, kill, type ProgramEnd, started } from './program-runs.ts';
 
 /** The timeout allows for four nodes and the operator's commands on a busy machine. */
-const PATIENCE_MS = 180_000;
-const UNHURRIED: readonly string[] = ['--raft-profile', 'steady', '--lease', '4s'];
+const WAIT_TIMEOUT_MS = 180_000;
+const RELAXED_TIMING: readonly string[] = ['--raft-profile', 'steady', '--lease', '4s'];
 
 async function statusOf(node: NodeProcess): Promise<NodeStatus> {
   return (await (await node.client()).status()).status as NodeStatus;
@@ -26,7 +26,7 @@ async function put(node: NodeProcess, key: string): Promise<ProgramEnd> {
 async function stopped(node: NodeProcess): Promise<string> {
   const isIt = ({ event, fields }: { event: string; fields: Readonly<Record<string, unknown>> }): boolean =>
     event === 'clusterConflict' && fields['goesOn'] === 'theirs';
-  await node.waitFor('that it has stopped', isIt, PATIENCE_MS);
+  await node.waitFor('that it has stopped', isIt, WAIT_TIMEOUT_MS);
   const { waiting, holdsLease, state } = await statusOf(node);
   assert.deepEqual([holdsLease, state], [false, 'Voting']);
   assert.equal(waiting?.reason, 'conflict');
@@ -49,7 +49,7 @@ describe('two clusters with the same name that meet', () => {
   let scratch: Scratch;
   let cluster: string;
   const start = (id: string, ...args: string[]): NodeProcess =>
-    scratch.start({ id, cluster, args: [...args, ...UNHURRIED] });
+    scratch.start({ id, cluster, args: [...args, ...RELAXED_TIMING] });
 
   beforeEach(async () => {
     await scratch?.[Symbol.asyncDispose]();
@@ -61,7 +61,7 @@ describe('two clusters with the same name that meet', () => {
 
   it('leave one running, while the other stops, stays readable, and prints the commands that move its nodes over', async () => {
     const nodes = [start('a', '--bootstrap'), start('b', '--bootstrap')] as const;
-    await Promise.all(nodes.map((node) => settled([node], { ms: PATIENCE_MS })));
+    await Promise.all(nodes.map((node) => settled([node], { ms: WAIT_TIMEOUT_MS })));
     for (const node of nodes) assert.equal((await put(node, node.id)).code, 0);
     await funkctl(nodes[1], 'join', await nodes[0].endpoint('ep.serf'));
     const loser = await Promise.race(nodes.map(async (node) => stopped(node).then(() => node)));
@@ -72,20 +72,20 @@ describe('two clusters with the same name that meet', () => {
     assert.match((await funkctl(loser, 'kv', 'get', loser.id)).stdout, /1/);
     assert.equal((await put(winner, 'late')).code, 0);
     const again = await follow(await stopped(loser), loser, (args) => start(loser.id, ...args));
-    const { clusterId } = await settled([winner, again], { ms: PATIENCE_MS });
+    const { clusterId } = await settled([winner, again], { ms: WAIT_TIMEOUT_MS });
     assert.equal(clusterId, (await statusOf(winner)).clusterId);
   });
 
   it('keep the one from force-new-cluster running when the lost machines return, and those machines join it', async () => {
     const ids = ['n1', 'n2', 'n3'];
     const before = ids.map((id) => start(id, '--zeroconf'));
-    const old = await settled(before, { voters: 3, ms: PATIENCE_MS });
+    const old = await settled(before, { voters: 3, ms: WAIT_TIMEOUT_MS });
     assert.equal((await put(before[0] as NodeProcess, 'k')).code, 0);
     await Promise.all(before.map(kill));
     const forced = await funknode('recover', 'force-new-cluster', `${scratch.folder}/n1`, '--yes');
     assert.match(forced.stdout, new RegExp(`it replaces cluster ${old.clusterId}`));
     const survivor = start('n1', '--zeroconf');
-    const { clusterId } = await settled([survivor], { ms: PATIENCE_MS });
+    const { clusterId } = await settled([survivor], { ms: WAIT_TIMEOUT_MS });
     assert.notEqual(clusterId, old.clusterId);
     const lost = ['n2', 'n3'].map((id) => start(id, '--zeroconf'));
     const advices = await Promise.all(lost.map(stopped));
@@ -94,7 +94,7 @@ describe('two clusters with the same name that meet', () => {
     const back = await Promise.all(
       lost.map((node, at) => follow(advices[at] as string, node, (args) => start(node.id, ...args))),
     );
-    const now = await settled([survivor, ...back], { voters: 3, ms: PATIENCE_MS });
+    const now = await settled([survivor, ...back], { voters: 3, ms: WAIT_TIMEOUT_MS });
     assert.equal(now.clusterId, clusterId);
     assert.match((await funkctl(survivor, 'kv', 'get', 'k')).stdout, /1/);
   });

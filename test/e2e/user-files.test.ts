@@ -10,7 +10,7 @@ import { it } from 'node:test';
 import { runProgram, skipWithout } from '../peers/peer.ts';
 import { until } from '../support/until.ts';
 import { HostedProgram } from '../tools/hosted-program.ts';
-import { FUNKCTL, freshClusterName, PATIENCE_MS, Scratch } from './node-process.ts';
+import { FUNKCTL, freshClusterName, E2E_TIMEOUT_MS, Scratch } from './node-process.ts';
 
 const { FUNKCTL_ENDPOINT: _, ...INHERITED } = process.env;
 const funkctl = new HostedProgram(FUNKCTL, INHERITED);
@@ -98,7 +98,7 @@ it('objects are stored exactly, and a rejected object blocks neither the others 
   ])
     await node.waitFor(String(text), ({ fields }) => text.test(String(fields['msg'])));
   rmdirSync(dump);
-  await until('the dump', () => existsSync(dump) || 'missing', PATIENCE_MS);
+  await until('the dump', () => existsSync(dump) || 'missing', E2E_TIMEOUT_MS);
   assert.deepEqual(JSON.parse(readFileSync(dump, 'utf8')), {
     exact: '{"name":"exact","id":9007199254740993,"base":{"a":1},"merged":{"a":1,"b":2}}',
   });

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { tokenText } from '../../src/io/tls/token-text.ts';
+import { formatToken } from '../../src/io/tls/token-text.ts';
 import { appliesTo, type Cell } from './cells.ts';
 import { Machine } from './machine.ts';
 import { type Block, splitTranscript } from './manual-blocks.ts';
 import { findBlocks, type Session, type Step } from './sessions.ts';
 
 /** A well-formed token that does not belong to any cluster. */
-const SOME_TOKEN: string = tokenText({ fingerprint: 'a'.repeat(26), id: 'a'.repeat(8), secret: new Uint8Array(16) });
+const SOME_TOKEN: string = formatToken({ fingerprint: 'a'.repeat(26), id: 'a'.repeat(8), secret: new Uint8Array(16) });
 
 export async function runSession(
   project: string,

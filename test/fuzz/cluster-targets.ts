@@ -24,7 +24,7 @@ import {
   encodeAbandonedClusters,
   encodeIdentity,
 } from '../../src/wire/raft/identity.ts';
-import { decodeRecords, encodeRecords, recordsOf } from '../../src/wire/raft/record.ts';
+import { decodeRecords, encodeRecords, toLogRecords } from '../../src/wire/raft/record.ts';
 import { decodeRaftMessage } from '../../src/wire/raft/rpc.ts';
 import { decodeSegmentHeader, encodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../../src/wire/raft/segment.ts';
 import { decodeSnapshotFile, encodeSnapshotFile } from '../../src/wire/raft/snapshot-file.ts';
@@ -56,7 +56,7 @@ const BACKUP: Omit<Backup, 'meta' | 'image'> = {
 };
 
 /** Normalizes the result of a decoder that returns its errors. Any unusable result counts as a rejection. */
-function door(answer: unknown): unknown {
+function normalizeResult(answer: unknown): unknown {
   return answer instanceof DecodeError || answer instanceof FormatFault || answer === 'newer' ? REFUSED : answer;
 }
 
@@ -107,7 +107,7 @@ function readBatch(bytes: Uint8Array): unknown {
   const header = readBatchHeader(bytes, 0);
   if (header instanceof FormatFault) return REFUSED;
   const payload = readBatchPayload(bytes, 0, header);
-  return payload instanceof FormatFault ? REFUSED : door(decodeRecords(payload, header.recordCount));
+  return payload instanceof FormatFault ? REFUSED : normalizeResult(decodeRecords(payload, header.recordCount));
 }
 
 /** Recomputes the checksums of a snapshot file, as far as its length fields still locate them. */
@@ -145,7 +145,7 @@ export function clusterTargets(): readonly FuzzTarget[] {
   const snapshotFiles = snapshots
     .slice(0, 8)
     .map(({ meta, bytes }) => concatBytes([...encodeSnapshotFile(meta, bytes)]));
-  const records = batches.map((batch) => encodeRecords(recordsOf(batch)));
+  const records = batches.map((batch) => encodeRecords(toLogRecords(batch)));
   const segments = batches.slice(0, 8).map((batch, at) =>
     encodeSegmentHeader({
       clusterId: CLUSTER,
@@ -181,51 +181,55 @@ export function clusterTargets(): readonly FuzzTarget[] {
       },
     },
     { name: 'peer frame', seeds: frames, decode: (bytes) => inner(() => decodePeerFrame(bytes)) },
-    { name: 'raft message', seeds: raft, decode: (bytes) => door(decodeRaftMessage(bytes)) },
+    { name: 'raft message', seeds: raft, decode: (bytes) => normalizeResult(decodeRaftMessage(bytes)) },
     { name: 'configuration', seeds: configurations, decode: (bytes) => inner(() => decodeConfiguration(bytes)) },
     { name: 'log command', seeds: commands, decode: (bytes) => inner(() => decodeCommand(bytes)) },
-    { name: 'shard command', seeds: shardCommands, decode: (bytes) => door(decodeShardCommand(bytes)) },
-    { name: 'lease batch', seeds: leaseBatches(leases), decode: (bytes) => door(decodeLeaseBatch(bytes)) },
-    { name: 'lease message', seeds: leases, decode: (bytes) => door(decodeLeaseMessage(bytes)) },
-    { name: 'state image', seeds: images, decode: (bytes) => door(inOneTurn(readImage(bytes))) },
-    { name: 'map image', seeds: maps, decode: (bytes) => door(decodeMapImage(bytes)) },
-    { name: 'shard map', seeds: activeMaps.map(encodeMap), decode: (bytes) => door(decodeMap(bytes)) },
+    { name: 'shard command', seeds: shardCommands, decode: (bytes) => normalizeResult(decodeShardCommand(bytes)) },
+    { name: 'lease batch', seeds: leaseBatches(leases), decode: (bytes) => normalizeResult(decodeLeaseBatch(bytes)) },
+    { name: 'lease message', seeds: leases, decode: (bytes) => normalizeResult(decodeLeaseMessage(bytes)) },
+    { name: 'state image', seeds: images, decode: (bytes) => normalizeResult(inOneTurn(readImage(bytes))) },
+    { name: 'map image', seeds: maps, decode: (bytes) => normalizeResult(decodeMapImage(bytes)) },
+    { name: 'shard map', seeds: activeMaps.map(encodeMap), decode: (bytes) => normalizeResult(decodeMap(bytes)) },
     {
       name: 'change of a shard map',
       seeds: base === undefined ? [] : changesOf(base),
-      decode: (bytes) => door(decodeShardCommand(bytes, base)),
+      decode: (bytes) => normalizeResult(decodeShardCommand(bytes, base)),
     },
     { name: 'request of keys', seeds: kvItems(), decode: (bytes) => inner(() => decodeKvItem(bytes)) },
     { name: 'batch of requests of keys', seeds: kvBatches(), decode: (bytes) => inner(() => decodeKvBatch(bytes)) },
-    { name: 'segment header', seeds: segments, decode: (bytes) => door(decodeSegmentHeader(bytes)) },
+    { name: 'segment header', seeds: segments, decode: (bytes) => normalizeResult(decodeSegmentHeader(bytes)) },
     {
       name: 'segment header, sealed again',
       seeds: segments,
       wrap: resealSegment,
-      decode: (bytes) => door(decodeSegmentHeader(bytes)),
+      decode: (bytes) => normalizeResult(decodeSegmentHeader(bytes)),
     },
-    { name: 'log records', seeds: records, decode: (bytes) => door(decodeRecords(bytes, 3)) },
+    { name: 'log records', seeds: records, decode: (bytes) => normalizeResult(decodeRecords(bytes, 3)) },
     { name: 'log batch', seeds: records.map(resealBatch), decode: readBatch },
     { name: 'log batch, sealed again', seeds: records, wrap: resealBatch, decode: readBatch },
-    { name: 'snapshot file', seeds: snapshotFiles, decode: (bytes) => door(decodeSnapshotFile(bytes)) },
+    { name: 'snapshot file', seeds: snapshotFiles, decode: (bytes) => normalizeResult(decodeSnapshotFile(bytes)) },
     {
       name: 'snapshot file, sealed again',
       seeds: snapshotFiles,
       wrap: resealSnapshot,
-      decode: (bytes) => door(decodeSnapshotFile(bytes)),
+      decode: (bytes) => normalizeResult(decodeSnapshotFile(bytes)),
     },
     {
       name: 'backup file, sealed again',
       seeds: backups,
       wrap: resealFile,
-      decode: (bytes) => door(decodeBackup(bytes)),
+      decode: (bytes) => normalizeResult(decodeBackup(bytes)),
     },
-    { name: 'identity file', seeds: [identity], decode: (bytes) => door(decodeIdentity(bytes)) },
-    { name: 'cluster file', seeds: [encodeClusterFile(CLUSTER)], decode: (bytes) => door(decodeClusterFile(bytes)) },
+    { name: 'identity file', seeds: [identity], decode: (bytes) => normalizeResult(decodeIdentity(bytes)) },
+    {
+      name: 'cluster file',
+      seeds: [encodeClusterFile(CLUSTER)],
+      decode: (bytes) => normalizeResult(decodeClusterFile(bytes)),
+    },
     {
       name: 'file of dissolved clusters',
       seeds: [encodeAbandonedClusters([{ clusterId: CLUSTER, member: 'n1@0011223344556677' as MemberId }])],
-      decode: (bytes) => door(decodeAbandonedClusters(bytes)),
+      decode: (bytes) => normalizeResult(decodeAbandonedClusters(bytes)),
     },
     {
       name: 'gossip snapshot',

@@ -6,7 +6,7 @@ const SEED_BYTES_MAX = 4_096;
 const HEX = /^(?:[0-9a-f]{2})+$/;
 
 /** Returns the distinct byte strings in `files` whose keys end in `hex` and match `key`. */
-export function seedsOf(files: readonly string[], key: RegExp = /hex$/): Uint8Array[] {
+export function loadSeeds(files: readonly string[], key: RegExp = /hex$/): Uint8Array[] {
   const found = new Set<string>();
   for (const file of files) collect(vectors<unknown>(`${file}.json`), key, found);
   return [...found].map(fromHex);

@@ -10,7 +10,7 @@ import {
   FUNKCTL,
   freshClusterName,
   type NodeProcess,
-  PATIENCE_MS,
+  E2E_TIMEOUT_MS,
   type Scratch,
   type StartOptions,
 } from '../e2e/node-process.ts';
@@ -49,7 +49,7 @@ export class EtcdCluster {
       started.#credential = readCredentials(join(home, 'funkctl')).credentials[0];
       const endpoint = await first.endpoint('ep.clusterfunk.management');
       const command = [`XDG_CONFIG_HOME=${home}`, process.execPath, FUNKCTL, '--endpoint', endpoint, 'token', 'create'];
-      writeFileSync(join(home, 'token'), await runProgram('env', command, PATIENCE_MS), { mode: 0o600 });
+      writeFileSync(join(home, 'token'), await runProgram('env', command, E2E_TIMEOUT_MS), { mode: 0o600 });
       args.push('--token', join(home, 'token'));
     }
     for (const id of ['n2', 'n3']) started.#add({ id, cluster, args });
@@ -59,7 +59,7 @@ export class EtcdCluster {
       const voters = await started.metric(first, 'funknode_raft_voters');
       return voters === 3 || `${voters} voters`;
     };
-    await until('three nodes vote', hasVoters, PATIENCE_MS);
+    await until('three nodes vote', hasVoters, E2E_TIMEOUT_MS);
     return started;
   }
 
@@ -89,7 +89,7 @@ export class EtcdCluster {
       leader = (await Promise.all(voters.map((node) => this.metric(node, 'funknode_raft_is_leader')))).indexOf(1);
       return leader >= 0 || 'none';
     };
-    await until('there is a leader', find, PATIENCE_MS);
+    await until('there is a leader', find, E2E_TIMEOUT_MS);
     return [voters[leader], voters[(leader + 1) % 3], this.nodes[3]] as [NodeProcess, NodeProcess, NodeProcess];
   }
 

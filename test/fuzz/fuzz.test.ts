@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
 import { clusterTargets } from './cluster-targets.ts';
 import { GOSSIP_TARGETS } from './gossip-targets.ts';
-import { fuzz, type FuzzResult, REFUSED, tableOf } from './harness.ts';
+import { fuzz, type FuzzResult, REFUSED, formatResultTable } from './harness.ts';
 
 // Most inputs are rejected with an error. The top frames are enough, and capturing full stacks takes a sixth of the run
 // time.
@@ -28,7 +28,7 @@ describe('hostile inputs', () => {
   }
 
   it('are summarized in a table', (t) => {
-    for (const line of tableOf(results)) t.diagnostic(line);
+    for (const line of formatResultTable(results)) t.diagnostic(line);
     assert.equal(results.length, targets.length);
   });
 });

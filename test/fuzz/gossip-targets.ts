@@ -3,7 +3,7 @@ import { EMPTY_BYTES, utf8 } from '../../src/base/bytes.ts';
 import { DecodeError } from '../../src/base/errors.ts';
 import { type Random, randomBelow } from '../../src/base/random.ts';
 import { lzwCompress, lzwDecompress } from '../../src/wire/lzw.ts';
-import { hostOfAddress } from '../../src/wire/memberlist/address.ts';
+import { formatIpAddress } from '../../src/wire/memberlist/address.ts';
 import { crc32 } from '../../src/wire/memberlist/crc32.ts';
 import { type GossipGuard, guardPacket, guardStream, NO_GUARD } from '../../src/wire/memberlist/guard.ts';
 import { GuardedStream } from '../../src/wire/memberlist/guarded-stream.ts';
@@ -20,14 +20,14 @@ import { decodePushPull } from '../../src/wire/serf/push-pull.ts';
 import { readRpcRequest } from '../../src/wire/serf/rpc-request.ts';
 import {
   decodeTagSetMessage,
-  digestOf,
+  computeTagDigest,
   encodeTagSetMessage,
   parseDigest,
   readTagSet,
   type TagDigest,
 } from '../../src/wire/serf/tag-set.ts';
 import { decodeTags, encodeTags } from '../../src/wire/serf/tags.ts';
-import { seedsOf } from './corpus.ts';
+import { loadSeeds } from './corpus.ts';
 import { type FuzzTarget, REFUSED, weightAllowed } from './harness.ts';
 
 const UDP = ['udp-plain', 'udp-compressed', 'udp-proto2-conflict', 'compress-compound', 'tolerance'];
@@ -43,15 +43,15 @@ const DATAGRAM_DECOMPRESSED_BYTES = 262_144;
 const STREAM_RATIO = 100;
 const LZW_OUTPUT_BYTES = 65_536;
 
-const packetSeeds: readonly Uint8Array[] = seedsOf(UDP, /^hex$/);
-const messageSeeds: readonly Uint8Array[] = seedsOf(['messages-generated', 'udp-plain', 'acks-coordinates'], /^hex/);
-const serfSeeds: readonly Uint8Array[] = seedsOf(SERF, /^hex$/);
-const streamSeeds: readonly Uint8Array[] = seedsOf(TCP, /(request|response|plaintext|decompressed|^)_?hex$/);
+const packetSeeds: readonly Uint8Array[] = loadSeeds(UDP, /^hex$/);
+const messageSeeds: readonly Uint8Array[] = loadSeeds(['messages-generated', 'udp-plain', 'acks-coordinates'], /^hex/);
+const serfSeeds: readonly Uint8Array[] = loadSeeds(SERF, /^hex$/);
+const streamSeeds: readonly Uint8Array[] = loadSeeds(TCP, /(request|response|plaintext|decompressed|^)_?hex$/);
 
 const tagSetSeeds: readonly Uint8Array[] = [1, 20].map((count) =>
   encodeTags(new Map(Array.from({ length: count }, (_, i) => [`tag-${i}`, 'v'.repeat(3 * i)]))),
 );
-const SET_DIGEST: TagDigest = digestOf(tagSetSeeds[0] ?? EMPTY_BYTES);
+const SET_DIGEST: TagDigest = computeTagDigest(tagSetSeeds[0] ?? EMPTY_BYTES);
 
 /** Decodes a packet. It counts as rejected if it contains no usable message. */
 function packet(bytes: Uint8Array, guard: GossipGuard): unknown {
@@ -120,7 +120,7 @@ export const GOSSIP_TARGETS: readonly FuzzTarget[] = [
   },
   {
     name: 'datagram, sealed',
-    seeds: [...packetSeeds, ...seedsOf(['udp-encrypted', 'crypto'], /^(hex|packet)$/)],
+    seeds: [...packetSeeds, ...loadSeeds(['udp-encrypted', 'crypto'], /^(hex|packet)$/)],
     decode: (bytes) => packet(bytes, SEALED),
     weightMax: afterDecompression,
   },
@@ -133,13 +133,13 @@ export const GOSSIP_TARGETS: readonly FuzzTarget[] = [
   },
   {
     name: 'datagram, labelled',
-    seeds: seedsOf(['labels-new-memberlist'], /^hex$/),
+    seeds: loadSeeds(['labels-new-memberlist'], /^hex$/),
     decode: (bytes) => packet(bytes, { ...NO_GUARD, label: LABEL }),
     weightMax: afterDecompression,
   },
   {
     name: 'sealed payload',
-    seeds: seedsOf(['crypto'], /^packet$/),
+    seeds: loadSeeds(['crypto'], /^packet$/),
     decode: (bytes) => {
       const opened = open(bytes, [Uint8Array.from({ length: 16 }, (_, i) => 0x30 + (i % 10)), KEY], EMPTY_BYTES);
       return 'plain' in opened ? opened.plain : REFUSED;
@@ -153,7 +153,7 @@ export const GOSSIP_TARGETS: readonly FuzzTarget[] = [
   },
   {
     name: 'stream, sealed and labelled',
-    seeds: [...streamSeeds, ...seedsOf(['labels-new-memberlist', 'tcp-push-pull'], /(request|response)_hex$/)],
+    seeds: [...streamSeeds, ...loadSeeds(['labels-new-memberlist', 'tcp-push-pull'], /(request|response)_hex$/)],
     decode: (bytes, random) => stream(bytes, random, new GuardedStream(LABELLED, 'accepted')),
   },
   {
@@ -165,14 +165,14 @@ export const GOSSIP_TARGETS: readonly FuzzTarget[] = [
   },
   {
     name: 'lzw',
-    seeds: seedsOf(['lzw'], /^output_hex$/),
+    seeds: loadSeeds(['lzw'], /^output_hex$/),
     decode: (bytes) => inner(() => lzwDecompress(bytes, LZW_OUTPUT_BYTES)),
     weightMax: (input) => weightAllowed(input) + LZW_OUTPUT_BYTES,
   },
   {
     name: 'msgpack value',
     seeds: [
-      ...seedsOf(['msgpack', 'snapshot', 'rpc-scripted', 'rpc-keys-auth']),
+      ...loadSeeds(['msgpack', 'snapshot', 'rpc-scripted', 'rpc-keys-auth']),
       ...serfSeeds.map((seed) => seed.slice(1)),
     ],
     decode: (bytes) => inner(() => ({ value: new MsgpackReader(bytes).value() })),
@@ -180,7 +180,7 @@ export const GOSSIP_TARGETS: readonly FuzzTarget[] = [
   { name: 'serf message', seeds: serfSeeds, decode: (bytes) => undecodable(decodeSerfMessage(bytes)) },
   {
     name: 'serf push/pull state',
-    seeds: seedsOf(['tcp-push-pull', 'tcp-any-address', 'messages-generated'], /(user_state_hex|^hex)$/),
+    seeds: loadSeeds(['tcp-push-pull', 'tcp-any-address', 'messages-generated'], /(user_state_hex|^hex)$/),
     decode: (bytes) => undecodable(decodePushPull(bytes)),
   },
   { name: 'query payload', seeds: serfSeeds, decode: (bytes) => undecodable(decodeQueryPayload(bytes)) },
@@ -209,18 +209,18 @@ export const GOSSIP_TARGETS: readonly FuzzTarget[] = [
   { name: 'conflict name', seeds: serfSeeds, decode: (bytes) => decodeConflictName(bytes) ?? REFUSED },
   {
     name: 'coordinate payload',
-    seeds: seedsOf(['acks-coordinates'], /^payload_hex$/),
+    seeds: loadSeeds(['acks-coordinates'], /^payload_hex$/),
     decode: (bytes) => undecodable(decodeCoordinatePayload(bytes)),
   },
   {
     name: 'agent RPC request',
-    seeds: seedsOf(['rpc-cli', 'rpc-keys-auth', 'rpc-scripted'], /^hex$/),
+    seeds: loadSeeds(['rpc-cli', 'rpc-keys-auth', 'rpc-scripted'], /^hex$/),
     decode: (bytes) => {
       const reading = readRpcRequest(bytes);
       return reading.kind === 'request' || reading.kind === 'incomplete' ? reading : REFUSED;
     },
   },
-  { name: 'address', seeds: [KEY.slice(0, 4), KEY.slice(0, 16)], decode: (bytes) => hostOfAddress(bytes) ?? REFUSED },
+  { name: 'address', seeds: [KEY.slice(0, 4), KEY.slice(0, 16)], decode: (bytes) => formatIpAddress(bytes) ?? REFUSED },
 ];
 
 function filtersIn(seed: Uint8Array): readonly Uint8Array[] {

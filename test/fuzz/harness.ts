@@ -148,7 +148,7 @@ function garbageCollector(): () => void {
 }
 
 /** Formats the results as the rows of a table with aligned columns. */
-export function tableOf(results: readonly FuzzResult[]): string[] {
+export function formatResultTable(results: readonly FuzzResult[]): string[] {
   const rows = [['decoder', 'inputs', 'accepted', 'refused', 'slowest ms', 'heaviest', 'heap KiB']];
   for (const result of results) {
     const { name, inputs, accepted, refused, slowestMs, heaviest, heapGrowthBytes } = result;

@@ -9,7 +9,7 @@ export type Mutator = (random: Random, seed: Uint8Array, other: Uint8Array) => U
 
 /** The size limit for an input, however often it is doubled. */
 const BYTES_MAX = 8_192;
-const NESTING_MOST = 200;
+const NESTING_MAX = 200;
 
 /** Integers at the limits of every signed and unsigned width, and at the limits of what a double represents exactly. */
 const INTEGERS: readonly string[] = [
@@ -44,7 +44,7 @@ const INTEGERS: readonly string[] = [
   'c3',
 ];
 /** Headers of every length-prefixed type that declare more data than is present. */
-const PROMISES: readonly string[] = [
+const OVERSTATED_HEADERS: readonly string[] = [
   'da0000',
   'daffff',
   'db7fffffff',
@@ -85,7 +85,7 @@ const NAMES: readonly string[] = [
 const bytesOf = (hex: string): Uint8Array =>
   Uint8Array.from(hex.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
 const INTEGER_BYTES: readonly Uint8Array[] = INTEGERS.map(bytesOf);
-const PROMISE_BYTES: readonly Uint8Array[] = PROMISES.map(bytesOf);
+const PROMISE_BYTES: readonly Uint8Array[] = OVERSTATED_HEADERS.map(bytesOf);
 const NAME_BYTES: readonly Uint8Array[] = NAMES.map((name) => {
   const text = new TextEncoder().encode(name);
   return concatBytes([Uint8Array.of(0xda, text.length >> 8, text.length & 255), text]);
@@ -182,7 +182,7 @@ interface Item {
 /**
  * Returns the items from `start` onward, including nested ones. It stops at the first bytes that are not valid msgpack.
  */
-function itemsOf(bytes: Uint8Array, start: number): Item[] {
+function scanItems(bytes: Uint8Array, start: number): Item[] {
   const items: Item[] = [];
   for (let at = start; at < bytes.length && items.length < 512; ) {
     const size = headerSize(bytes, at);
@@ -232,7 +232,7 @@ function headerSize(bytes: Uint8Array, at: number): number | undefined {
 
 function pickItem(random: Random, bytes: Uint8Array, isWanted: (item: Item) => boolean = () => true): Item | undefined {
   // Most messages start with a type byte, but some have none, and compound messages have many.
-  const items = itemsOf(
+  const items = scanItems(
     bytes,
     randomBelow(random, 4) === 0 ? randomBelow(random, Math.max(1, bytes.length)) : 1,
   ).filter(isWanted);
@@ -240,7 +240,7 @@ function pickItem(random: Random, bytes: Uint8Array, isWanted: (item: Item) => b
 }
 
 /** Returns a mutator that replaces one item with one of `values`. */
-function itemBy(values: readonly Uint8Array[], isWanted?: (item: Item) => boolean): Mutator {
+function replaceItemWith(values: readonly Uint8Array[], isWanted?: (item: Item) => boolean): Mutator {
   return (random, seed) => {
     const item = pickItem(random, seed, isWanted);
     return item === undefined ? seed : replace(seed, item.at, item.end, oneOf(random, values));
@@ -249,7 +249,7 @@ function itemBy(values: readonly Uint8Array[], isWanted?: (item: Item) => boolea
 
 /** Duplicates a map entry, with or without incrementing the entry count. */
 const repeatEntry: Mutator = (random, seed) => {
-  const items = itemsOf(seed, 1);
+  const items = scanItems(seed, 1);
   const map = items.findIndex((item) => item.isMap);
   const key = map + 1 + 2 * randomBelow(random, Math.max(1, (items.length - map) >> 1));
   const [from, to] = [items[key], items[key + 1]];
@@ -265,7 +265,7 @@ const repeatEntry: Mutator = (random, seed) => {
 const nest: Mutator = (random, seed) => {
   const item = pickItem(random, seed);
   if (item === undefined) return seed;
-  const depth = 1 + randomBelow(random, NESTING_MOST);
+  const depth = 1 + randomBelow(random, NESTING_MAX);
   const layer = oneOf(random, [Uint8Array.of(0x91), Uint8Array.of(0x81, 0xa1, 0x61), Uint8Array.of(0x81, 0xc0)]);
   return replace(seed, item.at, item.at, concatBytes(Array.from({ length: depth }, () => layer)));
 };
@@ -293,10 +293,10 @@ const MUTATORS: readonly Mutator[] = [
   splice,
   overwriteNumber,
   swapType,
-  itemBy(INTEGER_BYTES),
-  itemBy(PROMISE_BYTES),
-  itemBy(NAME_BYTES, (item) => item.isText),
-  itemBy(BAD_TEXT, (item) => item.isText),
+  replaceItemWith(INTEGER_BYTES),
+  replaceItemWith(PROMISE_BYTES),
+  replaceItemWith(NAME_BYTES, (item) => item.isText),
+  replaceItemWith(BAD_TEXT, (item) => item.isText),
   repeatEntry,
   nest,
   changeCount,

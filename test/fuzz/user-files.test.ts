@@ -12,7 +12,7 @@ import { SPELLINGS } from '../../cmd/funknode/arguments.ts';
 import { configText } from '../../cmd/funknode/commands/config.ts';
 import { readObjects } from '../../cmd/funknode/object-files.ts';
 import { ConfigError } from '../../src/config/node-config.ts';
-import { settle } from '../config/given-settings.ts';
+import { loadTestSettings } from '../config/given-settings.ts';
 import { freshClusterName, Scratch } from '../e2e/node-process.ts';
 import {
   awkwardObjects,
@@ -38,7 +38,7 @@ it('a settings file yields a configuration or a list of problems', () => {
     for (let count = 0; count < FILES_PER_SEED; count++) {
       const text = awkwardSettings(values, names);
       try {
-        JSON.parse(configText(settle({ yaml: encoded(values, text) }), true));
+        JSON.parse(configText(loadTestSettings({ yaml: encoded(values, text) }), true));
         outcomes.add('used');
       } catch (error) {
         assert.ok(error instanceof ConfigError, `seed ${seed}: ${(error as Error).stack}\n${text.slice(0, 1_000)}`);

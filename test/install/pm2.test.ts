@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import { Namespaces, namespaceOf, skipWithoutNamespaces } from '../e2e/network-namespaces.ts';
-import { PATIENCE_MS } from '../e2e/node-process.ts';
+import { E2E_TIMEOUT_MS } from '../e2e/node-process.ts';
 import { TickingWorkers } from '../e2e/ticking-workers.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
@@ -48,7 +48,7 @@ if (isInRotation('pm2'))
           const output = await promisify(execFile)('ip', command, options).then(({ stdout }) => stdout, String);
           return expected.test(output) || output;
         };
-        await until(`funkctl prints ${expected}`, check, PATIENCE_MS);
+        await until(`funkctl prints ${expected}`, check, E2E_TIMEOUT_MS);
       };
       const three = [start(), start(), start()];
       await awaitOutput(/^Voters: +3\b/m, 'status');

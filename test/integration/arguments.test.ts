@@ -258,7 +258,7 @@ type Callable = (...values: readonly unknown[]) => unknown;
  * Returns the functions of a module and of its classes by name. Error classes are skipped, because only the library
  * constructs them.
  */
-function functionsOf(module: Readonly<Record<string, unknown>>): Map<string, Callable> {
+function listFunctions(module: Readonly<Record<string, unknown>>): Map<string, Callable> {
   const found = new Map<string, Callable>();
   for (const [name, value] of Object.entries(module)) {
     if (typeof value !== 'function' || value === FunkError || value.prototype instanceof Error) continue;
@@ -266,13 +266,13 @@ function functionsOf(module: Readonly<Record<string, unknown>>): Map<string, Cal
     else if (name !== 'FormatFault') {
       const statics = Object.getOwnPropertyNames(value).filter((key) => !['length', 'name', 'prototype'].includes(key));
       for (const key of statics) found.set(`${name}.${key}`, Reflect.get(value, key) as Callable);
-      for (const [key, method] of methodsOf(value.prototype as object)) found.set(`${name}.${key}`, method);
+      for (const [key, method] of listMethods(value.prototype as object)) found.set(`${name}.${key}`, method);
     }
   }
   return found;
 }
 
-function methodsOf(prototype: object): [string, Callable][] {
+function listMethods(prototype: object): [string, Callable][] {
   return Object.entries(Object.getOwnPropertyDescriptors(prototype)).flatMap(([key, { value }]) =>
     key !== 'constructor' && typeof value === 'function' ? [[key, value as Callable]] : [],
   );
@@ -307,9 +307,9 @@ const MODULES = { index: library, client, routing, offline };
 
 describe('library arguments', { timeout: 240_000 }, () => {
   it('are validated by every exported function, with an error that names the argument', async () => {
-    const functions = new Map(Object.values(MODULES).flatMap((module) => [...functionsOf(module)]));
+    const functions = new Map(Object.values(MODULES).flatMap((module) => [...listFunctions(module)]));
     assert.deepEqual([...functions.keys()].sort(), Object.keys(ROWS).sort(), 'each function has its row here');
-    const management = new Map(methodsOf(ManagementClient.prototype));
+    const management = new Map(listMethods(ManagementClient.prototype));
     assert.deepEqual([...management.keys()].sort(), Object.keys(MANAGEMENT_ROWS).sort());
     const findings: string[] = [];
     // No call gets past validation, so most methods need no instance.
@@ -334,15 +334,15 @@ describe('library arguments', { timeout: 240_000 }, () => {
       await node.start();
       await node.ready({ timeoutMs: 60_000 });
       const subjects: Readonly<Record<string, object>> = { FunkNode: node, KvClient: node.kv, NodeGossip: node.gossip };
-      for (const [name, call] of functionsOf(library)) {
+      for (const [name, call] of listFunctions(library)) {
         const self = subjects[name.split('.')[0] ?? ''];
         const row = ROWS[name] ?? [];
         if (self === undefined || row.length === 0) continue;
         assert.deepEqual(await checkRow(name, call, self, row), []);
       }
-      const ofThread = methodsOf(Object.getPrototypeOf(node.handle) as object);
-      for (const [name, call] of [...ofThread, ...methodsOf(NodeHandle.prototype)]) {
-        if (OF_THE_NODE.includes(name)) continue;
+      const ofThread = listMethods(Object.getPrototypeOf(node.handle) as object);
+      for (const [name, call] of [...ofThread, ...listMethods(NodeHandle.prototype)]) {
+        if (INTERNAL_METHODS.includes(name)) continue;
         for (const value of [...Object.values(VALUES), ...ODD_REQUESTS])
           if (!(name === 'drain' || name === 'stepDown') || value === null)
             await outcomeOf(call, node.handle, [value, value]);
@@ -356,7 +356,7 @@ describe('library arguments', { timeout: 240_000 }, () => {
 });
 
 /** Methods that only the node's own components call, not applications. */
-const OF_THE_NODE: readonly string[] = ['deliver', 'settle', 'end', 'leave', 'acquired', 'takeState', 'released'];
+const INTERNAL_METHODS: readonly string[] = ['deliver', 'settle', 'end', 'leave', 'acquired', 'takeState', 'released'];
 /** Requests with a valid overall shape but invalid contents. */
 const ODD_REQUESTS: readonly unknown[] = [
   { kind: 'mutate', mutation: { kind: 'put', key: 'n', value: 'v', prevKv: false } },

@@ -18,7 +18,7 @@ import { rootTls } from '../io/tls/secured-data.ts';
 import { TestAuthority } from '../io/tls/test-authority.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
-const LIFE_MS = 3_000;
+const LIFETIME_MS = 3_000;
 /** By the third renewal, the certificate from the first one has expired. */
 const RENEWALS = 3;
 const PAUSE_MS = 50;
@@ -28,8 +28,8 @@ const STALL_MS = 500;
  * Matches transient errors that are unrelated to certificates, which come from an overloaded machine or from a cluster
  * that is replanning its shards.
  */
-const PASSING = /leader|in time|timed out|no node would be left/;
-const PATIENT = { connectTimeoutMs: 60_000, timeoutMs: 60_000 };
+const TRANSIENT_ERROR = /leader|in time|timed out|no node would be left/;
+const LONG_TIMEOUTS = { connectTimeoutMs: 60_000, timeoutMs: 60_000 };
 const ours = new TestAuthority();
 const folder = tempDir('lives');
 // The first node saves a credential for the user `root` in this directory.
@@ -82,7 +82,7 @@ async function start(id: string, join_: readonly string[]): Promise<void> {
     if (/renewed this node's certificate; it is valid until/.test(String(text))) onRenewed(id);
   };
   const logger: Logger = { log, child: () => logger };
-  const node = new LocalNode(config, { logger, onEvent: () => undefined, certificateLifeMs: LIFE_MS });
+  const node = new LocalNode(config, { logger, onEvent: () => undefined, certificateLifeMs: LIFETIME_MS });
   nodes.push(node);
   await node.start();
   if (isFirst) await secured.happened;
@@ -138,7 +138,7 @@ it('certificates that are valid for only seconds are renewed under load without 
     const now = performance.now();
     if (isLate() || now - checkedAt > STALL_MS) lateAt = now;
     checkedAt = now;
-    return now - lateAt < LIFE_MS;
+    return now - lateAt < LIFETIME_MS;
   };
   const checks = setInterval(wasLateRecently, STALL_MS / 4);
   clients.push({ [Symbol.dispose]: () => clearInterval(checks) });
@@ -151,8 +151,8 @@ it('certificates that are valid for only seconds are renewed under load without 
       } catch (error) {
         // A connection is valid only as long as the certificate that it was opened with, which had at least half of its
         // lifetime left.
-        const isSlow = performance.now() - from > LIFE_MS / 2;
-        if (!isSlow && !wasLateRecently() && !PASSING.test(String(error))) failures.push(`${name}: ${error}`);
+        const isSlow = performance.now() - from > LIFETIME_MS / 2;
+        if (!isSlow && !wasLateRecently() && !TRANSIENT_ERROR.test(String(error))) failures.push(`${name}: ${error}`);
       }
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }
@@ -160,7 +160,10 @@ it('certificates that are valid for only seconds are renewed under load without 
   const loads = await Promise.all(
     nodes.map(async (node, i) => {
       const at = endpointOf(node, 'ep.clusterfunk.management');
-      const [client, kv] = [await connectManagement(at, { credentials, ...PATIENT }), connectKv(at, { credentials })];
+      const [client, kv] = [
+        await connectManagement(at, { credentials, ...LONG_TIMEOUTS }),
+        connectKv(at, { credentials }),
+      ];
       const agent = new Agent({ keepAlive: true, maxSockets: 1, ...rootTls(ours) });
       clients.push(client, { [Symbol.dispose]: () => void kv.close() }, { [Symbol.dispose]: () => agent.destroy() });
       return [

@@ -32,7 +32,7 @@ import { ThreadNode } from '../../src/node/thread/thread-node.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 
-const PATIENCE_MS = 60_000;
+const WAIT_TIMEOUT_MS = 60_000;
 let clusters = 0;
 
 function options(more: NodeOptions = {}): NodeOptions {
@@ -55,7 +55,7 @@ function blockFor(ms: number): void {
 }
 
 for (const thread of ['own', 'caller'] as const) {
-  describe(`a node with thread: '${thread}'`, { timeout: 4 * PATIENCE_MS }, () => {
+  describe(`a node with thread: '${thread}'`, { timeout: 4 * WAIT_TIMEOUT_MS }, () => {
     it('exposes its state, accepts calls, emits events, and closes', async () => {
       const node = await operational({ thread });
       const events: NodeEvent[] = [];
@@ -66,7 +66,7 @@ for (const thread of ['own', 'caller'] as const) {
       const epoch = node.view().shardMap?.epochs[17];
       assert.deepEqual(node.owns(17), { shard: 17, epoch });
       assert.equal(node.owns(10_000), undefined);
-      assert.ok(Math.abs(node.now() - (node.view().members[0]?.lastHeard ?? node.now())) < PATIENCE_MS);
+      assert.ok(Math.abs(node.now() - (node.view().members[0]?.lastHeard ?? node.now())) < WAIT_TIMEOUT_MS);
 
       await node.setTags({ zone: 'x' });
       assert.equal(node.members[0]?.tags.get('zone'), 'x');
@@ -189,7 +189,7 @@ for (const thread of ['own', 'caller'] as const) {
             asked.push({ shards: shards.length, leftMs: deadlineMs - a.now(), owned });
             await released;
           },
-          logger: { log: (_level, event) => lines.push(event), child: (room) => roomLogger(lines, room) },
+          logger: { log: (_level, event) => lines.push(event), child: (room) => componentLogger(lines, room) },
         },
       );
       const gossip = a.view().endpoints.get('ep.serf');
@@ -275,14 +275,14 @@ for (const thread of ['own', 'caller'] as const) {
   });
 }
 
-function roomLogger(lines: string[], room: string): NonNullable<FunkNodeHooks['logger']> {
+function componentLogger(lines: string[], room: string): NonNullable<FunkNodeHooks['logger']> {
   return {
     log: (_level, event) => lines.push(`${room} ${event}`),
-    child: (more) => roomLogger(lines, `${room}/${more}`),
+    child: (more) => componentLogger(lines, `${room}/${more}`),
   };
 }
 
-describe('a node in its own thread', { timeout: 4 * PATIENCE_MS }, () => {
+describe('a node in its own thread', { timeout: 4 * WAIT_TIMEOUT_MS }, () => {
   it('is the library’s default', () => {
     assert.equal(resolveNodeConfig({}).thread, undefined);
     assert.throws(() => resolveNodeConfig({ thread: 'mine' as never }), /"mine" is not own or caller/);

@@ -7,7 +7,7 @@ import { describe, it } from 'node:test';
 import { openClusterReader } from '../../src/client.ts';
 import { FunkNode, formatEndpoint, type NodeOptions } from '../../src/index.ts';
 
-const patience = (): AbortSignal => AbortSignal.timeout(60_000);
+const timeoutSignal = (): AbortSignal => AbortSignal.timeout(60_000);
 
 describe('readers of one cluster', { timeout: 240_000 }, () => {
   it('see the same state through any node, and recognize a service node as such', async () => {
@@ -34,9 +34,9 @@ describe('readers of one cluster', { timeout: 240_000 }, () => {
     await using ofMember = await member.openReader();
     await using ofService = await service.openReader();
     for (const reader of [outside, ofMember, ofService]) {
-      const { node, endpoint } = await reader.waitForEndpoint('shop', { signal: patience() });
+      const { node, endpoint } = await reader.waitForEndpoint('shop', { signal: timeoutSignal() });
       assert.deepEqual([node, endpoint.port], [service.id, 80]);
-      for await (const { leader, shardMap } of reader.clusterStates({ signal: patience() })) {
+      for await (const { leader, shardMap } of reader.clusterStates({ signal: timeoutSignal() })) {
         if (leader === 'member' && shardMap !== undefined) break;
       }
       assert.equal(reader.ownerOf(3), 'member');
@@ -53,7 +53,7 @@ describe('readers of one cluster', { timeout: 240_000 }, () => {
     const last = ended.next();
     await service.stop();
     for (let change = await last; change.done !== true; ) change = await ended.next();
-    for await (const { members } of outside.clusterStates({ signal: patience() })) {
+    for await (const { members } of outside.clusterStates({ signal: timeoutSignal() })) {
       if (members.every((one) => one.name !== service.id || one.status !== 'alive')) break;
     }
     assert.equal(outside.endpoints('shop').size, 0);

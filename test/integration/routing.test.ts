@@ -9,7 +9,7 @@ import { budget } from '../budget.ts';
 import { WordClient, WordServer } from '../servers/routing/grpc-rig.ts';
 import { until } from '../support/until.ts';
 
-const PATIENCE_MS = 60_000;
+const WAIT_TIMEOUT_MS = 60_000;
 const SHARDS = 100;
 const IN_FLIGHT = 8;
 
@@ -35,7 +35,7 @@ class RoutedWordNode {
   async settled(nodes: number): Promise<void> {
     const isSo = (): boolean =>
       this.node.view().shardMap?.owners.length === nodes && this.node.endpoints('words').size === nodes;
-    if (!isSo()) await firstValueFrom(this.node.streams.events.pipe(filter(isSo), timeout(PATIENCE_MS)));
+    if (!isSo()) await firstValueFrom(this.node.streams.events.pipe(filter(isSo), timeout(WAIT_TIMEOUT_MS)));
   }
 
   async stop(): Promise<void> {

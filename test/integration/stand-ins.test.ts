@@ -12,7 +12,7 @@ import { readCredentials } from '../../src/io/tls/credential-file.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import type { Logger } from '../../src/model/ports/logger.ts';
 import { LocalNode } from '../../src/node/local-node.ts';
-import { freshClusterName, PATIENCE_MS } from '../e2e/node-process.ts';
+import { freshClusterName, E2E_TIMEOUT_MS } from '../e2e/node-process.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 
@@ -52,7 +52,7 @@ class Machine implements AsyncDisposable {
   }
 
   async logs(pattern: RegExp): Promise<void> {
-    const signal = AbortSignal.timeout(PATIENCE_MS);
+    const signal = AbortSignal.timeout(E2E_TIMEOUT_MS);
     while (!this.#lines.some((line) => pattern.test(line)))
       await once(this.#logged, 'line', { signal }).catch(() =>
         assert.fail(`no ${pattern} in:\n${this.#lines.join('\n')}`),
@@ -83,7 +83,7 @@ function hasVoters(node: LocalNode, count: number): Promise<void> {
     const isReached = configuration.voters.length === count && configuration.votersOutgoing.length === 0;
     return (state === 'Operational' && isReached) || JSON.stringify({ state, configuration, waiting });
   };
-  return until(`${count} voters`, check, PATIENCE_MS);
+  return until(`${count} voters`, check, E2E_TIMEOUT_MS);
 }
 
 describe('stand-ins', () => {
@@ -92,13 +92,13 @@ describe('stand-ins', () => {
     const stale = await machine.start({ nodeId: 'stale' });
     const [second, third] = await machine.addTwo(stale);
     await stale.halt();
-    await kvOf(second).put('order', 'paid', { timeoutMs: PATIENCE_MS });
+    await kvOf(second).put('order', 'paid', { timeoutMs: E2E_TIMEOUT_MS });
     await Promise.all([second.halt(), third.halt()]);
     const alone = await machine.start({ nodeId: 'stale' });
     await hasVoters(alone, 1);
-    assert.equal((await kvOf(alone).get('order', { timeoutMs: PATIENCE_MS }))?.text, 'paid');
+    assert.equal((await kvOf(alone).get('order', { timeoutMs: E2E_TIMEOUT_MS }))?.text, 'paid');
     const marks = [second, third].map((node) => join(directoryOf(node), 'BORROWED'));
-    await until('the directories are released', () => !marks.some(existsSync) || 'borrowed', PATIENCE_MS);
+    await until('the directories are released', () => !marks.some(existsSync) || 'borrowed', E2E_TIMEOUT_MS);
   });
 
   const returns: Readonly<Record<string, (gone: LocalNode) => NodeOptions>> = {
@@ -141,8 +141,8 @@ describe('stand-ins', () => {
     const management = viewOf(first).endpoints.get('ep.clusterfunk.management') ?? assert.fail('no management');
     using client = await connectManagement(management, {
       credentials,
-      timeoutMs: PATIENCE_MS,
-      connectTimeoutMs: PATIENCE_MS,
+      timeoutMs: E2E_TIMEOUT_MS,
+      connectTimeoutMs: E2E_TIMEOUT_MS,
     });
     const { token } = await client.createToken({ nodeRole: 'voter' });
     const [second, third] = await machine.addTwo(first, { token });

@@ -1,9 +1,9 @@
 /** Tests the sentence that summarizes a cluster's health. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type ClusterFacts, type FactsOfMember, findingsOf } from '../../src/model/verdict.ts';
+import { type ClusterFacts, type MemberFacts, diagnoseCluster } from '../../src/model/verdict.ts';
 
-function member(name: string, given: Partial<FactsOfMember> = {}): FactsOfMember {
+function member(name: string, given: Partial<MemberFacts> = {}): MemberFacts {
   return { name, status: 'alive', isVoter: true, room: '', ailment: '', ...given };
 }
 
@@ -24,7 +24,7 @@ function facts(given: Partial<ClusterFacts> = {}): ClusterFacts {
 }
 
 const worst = (given: Partial<ClusterFacts>): string => {
-  const [{ severity, text }] = findingsOf(facts(given));
+  const [{ severity, text }] = diagnoseCluster(facts(given));
   return `${severity}: ${text}`;
 };
 
@@ -36,7 +36,7 @@ describe('the cluster health verdict', () => {
   });
 
   it('reports a healthy cluster, and who has paused moves', () => {
-    const [first, second] = findingsOf(facts({ pauses: [{ holder: 'ann', reason: 'new switch' }] }));
+    const [first, second] = diagnoseCluster(facts({ pauses: [{ holder: 'ann', reason: 'new switch' }] }));
     assert.equal(first.severity, 'well');
     assert.equal(second?.text, 'ann has paused voluntary moves of shards and votes: new switch.');
   });
@@ -44,7 +44,7 @@ describe('the cluster health verdict', () => {
   it('lists outages first, followed by risks', () => {
     const members = [member('n1'), member('n2', { status: 'failed' }), member('n3', { room: 'low' })];
     const waiting = { reason: 'quorum', nodes: ['n2', 'n4'], forMs: 3_000, advice: 'start one of them' };
-    const found = findingsOf(facts({ members, waiting, leader: '' }));
+    const found = diagnoseCluster(facts({ members, waiting, leader: '' }));
     assert.deepEqual(
       found.map(({ severity }) => severity),
       ['fault', 'warning', 'warning'],
@@ -55,7 +55,7 @@ describe('the cluster health verdict', () => {
 
   it('quotes a member’s name in the suggested command', () => {
     const advice = (name: string): string | undefined =>
-      findingsOf(facts({ members: [member('n1'), member(name, { status: 'failed', isVoter: false })] }))
+      diagnoseCluster(facts({ members: [member('n1'), member(name, { status: 'failed', isVoter: false })] }))
         .map((finding) => finding.advice.split(': funkctl ')[1])
         .find((command) => command !== undefined);
     assert.equal(advice('a; reboot'), 'force-leave "a; reboot"');
@@ -64,7 +64,7 @@ describe('the cluster health verdict', () => {
 
   it('names a dead voter, and the command that removes it', () => {
     const members = [member('n1'), member('n2', { status: 'failed' }), member('n3')];
-    const [first] = findingsOf(facts({ members }));
+    const [first] = diagnoseCluster(facts({ members }));
     assert.equal(first.text, 'A voter is down: n2. The cluster cannot tolerate another voter failure.');
     assert.match(first.advice, /: funkctl node rm n2$/);
   });

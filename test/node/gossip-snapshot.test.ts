@@ -12,7 +12,7 @@ import { GossipSnapshot } from '../../src/node/gossip-snapshot.ts';
 import { readSnapshot, snapshotLine, wholeSnapshot } from '../../src/wire/serf/snapshot-file.ts';
 import { FakeNodeHandle, fakeView } from '../fake-node-handle.ts';
 import { tempDir } from '../support/temp-dir.ts';
-import { tellVectors, vectors } from '../vectors.ts';
+import { reportVectors, vectors } from '../vectors.ts';
 
 const { file: captured } = vectors<{ readonly file: string }>('snapshot.json');
 const keep = { rejoinsAfterLeave: true };
@@ -35,7 +35,7 @@ function member(name: string, port = 7946): Member {
 
 describe('a snapshot file', () => {
   it('from a real agent yields its members, its Lamport times and its leave', (t) => {
-    tellVectors(t, 'snapshot', `1 file of ${captured.split('\n').length - 1} lines read`);
+    reportVectors(t, 'snapshot', `1 file of ${captured.split('\n').length - 1} lines read`);
     assert.deepEqual(readSnapshot(captured, keep), {
       members: new Map([['n1', { host: '127.0.0.1', port: 7946 }]]),
       times: { member: 7, event: 3, query: 5 },

@@ -7,7 +7,7 @@ import type { ClusterId, NodeId } from '../../src/model/ids.ts';
 import { EMPTY_RECOVERED_LOG } from '../../src/model/log.ts';
 import type { NodeEvent } from '../../src/model/node-event.ts';
 import { resolveNodeConfig } from '../../src/config/node-config.ts';
-import { clusterConfigOf } from '../../src/config/cluster-config.ts';
+import { toClusterConfig } from '../../src/config/cluster-config.ts';
 import { openMemoryStorage } from '../../src/io/storage/memory-log.ts';
 import { NodeLoop, type Performer } from '../../src/node/node-loop.ts';
 import { SystemClock } from '../../src/io/system-clock.ts';
@@ -35,7 +35,7 @@ function rig(failing?: string): Rig {
     startsLoading: false,
   };
   const gossip = { host: '127.0.0.1', port: 7946 };
-  const config = clusterConfigOf(resolveNodeConfig({ bootstrap: true, inMemory: true }), identity, gossip, start);
+  const config = toClusterConfig(resolveNodeConfig({ bootstrap: true, inMemory: true }), identity, gossip, start);
   const cluster = new Cluster(config, EMPTY_RECOVERED_LOG, undefined, new SystemRandom());
   const stops: Rig['stops'] = [];
   const performed: string[] = [];

@@ -7,7 +7,7 @@ import { type NodeConfig, type NodeOptions, resolveNodeConfig } from '../../src/
 import { Keyring } from '../../src/core/swim/swim.ts';
 import { TagsTooLargeError } from '../../src/api/handle-errors.ts';
 import { withProblems } from '../../src/model/reload-report.ts';
-import { type ReloadParts, reloadNode } from '../../src/node/reload.ts';
+import { type ReloadDependencies, reloadNode } from '../../src/node/reload.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
 const folder = tempDir('reload');
@@ -33,7 +33,7 @@ class Running {
         const reason = keyring.replace(keys);
         answer(reason === undefined ? { kind: 'done', count: 1 } : { kind: 'refused', reason });
       },
-    } as unknown as ReloadParts['loop'];
+    } as unknown as ReloadDependencies['loop'];
     const handle = {
       setTags: async (tags: ReadonlyMap<string, string | undefined>): Promise<void> => {
         if (this.refusesTags) throw new TagsTooLargeError('the tags are too large');

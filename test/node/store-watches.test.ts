@@ -10,7 +10,7 @@ import { StoreWatches, type WatchHost } from '../../src/node/store-watches.ts';
 
 const REQUEST: WatchRequest = { key: Uint8Array.of(1), rangeEnd: new Uint8Array(), startRevision: 0, prevKv: false };
 
-class PlayedCore implements WatchHost {
+class FakeCore implements WatchHost {
   isStopped = false;
   keysRefusal: string | undefined;
   cluster = { revision: 7, progressOf: (): number => this.cluster.revision };
@@ -25,7 +25,7 @@ const EVENTS = (revision: number): WatchOutcome => ({ kind: 'events', revision, 
 
 describe('watches in the node’s thread', () => {
   it('reach the core with the turn’s other requests, and start after any revision that the caller could have read', () => {
-    const core = new PlayedCore();
+    const core = new FakeCore();
     const watches = new StoreWatches(core);
     const first = watches.watch(REQUEST, () => undefined);
     watches.watch({ ...REQUEST, startRevision: 3 }, () => undefined);
@@ -44,14 +44,14 @@ describe('watches in the node’s thread', () => {
   });
 
   it('report progress only up to the events delivered in the turn, even if the core is further ahead', () => {
-    const core = new PlayedCore();
+    const core = new FakeCore();
     const watches = new StoreWatches(core);
     const seen: number[] = [];
     const late = watches.watch(REQUEST, () => undefined);
     const early = watches.watch(REQUEST, () => seen.push(early.progress, late.progress));
     watches.onTurnBegun();
     core.cluster.revision = 9;
-    watches.give([
+    watches.deliver([
       { watches: [2], outcome: EVENTS(8) },
       { watches: [1], outcome: EVENTS(9) },
     ]);
@@ -61,7 +61,7 @@ describe('watches in the node’s thread', () => {
   });
 
   it('are notified once when they end, and receive nothing after they are closed', async () => {
-    const core = new PlayedCore();
+    const core = new FakeCore();
     const watches = new StoreWatches(core);
     const heard: string[] = [];
     const open = (name: string): ReturnType<StoreWatches['watch']> =>
@@ -69,7 +69,7 @@ describe('watches in the node’s thread', () => {
     open('compacted');
     open('closed').close();
     open('left');
-    watches.give([{ watches: [1], outcome: { kind: 'compacted', compacted: 9 } }]);
+    watches.deliver([{ watches: [1], outcome: { kind: 'compacted', compacted: 9 } }]);
     core.isStopped = true;
     watches.end('the node has stopped');
     open('late');
@@ -79,7 +79,7 @@ describe('watches in the node’s thread', () => {
   });
 
   it('end immediately on a node that is not allowed to read keys', async () => {
-    const core = new PlayedCore();
+    const core = new FakeCore();
     const watches = new StoreWatches(core);
     const heard: WatchOutcome[] = [];
     watches.watch(REQUEST, (outcome) => heard.push(outcome));

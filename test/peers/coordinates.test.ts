@@ -13,7 +13,7 @@ import { SerfAgent } from './serf-agent.ts';
  * estimates a few milliseconds, but a busy machine adds its own delays.
  */
 const LOOPBACK_MS_MAX = 1_000;
-const PATIENCE_MS = 60_000;
+const WAIT_TIMEOUT_MS = 60_000;
 
 function estimate(line: string): number {
   const found = /^Estimated (\S+) <-> (\S+) rtt: (\d+\.\d{3}) ms$/m.exec(line);
@@ -38,7 +38,7 @@ describe('a cluster with a real Serf agent', { skip: skipWithout('serf'), timeou
         const statuses = await peer.statuses();
         return statuses === 'f1:alive f2:alive s1:alive' || statuses;
       };
-      await until(`${peer.name} sees all`, seen, PATIENCE_MS);
+      await until(`${peer.name} sees all`, seen, WAIT_TIMEOUT_MS);
     }
   });
 
@@ -57,7 +57,7 @@ describe('a cluster with a real Serf agent', { skip: skipWithout('serf'), timeou
           return String(error);
         }
       };
-      await until('a round trip is known', answered, PATIENCE_MS);
+      await until('a round trip is known', answered, WAIT_TIMEOUT_MS);
       return estimate(last);
     };
     const theirs = await asked(() => s1.cli('rtt', 's1', 'f1'));
@@ -121,6 +121,6 @@ describe('a cluster with a real Serf agent', { skip: skipWithout('serf'), timeou
       const ours = Number((seconds * 1_000).toFixed(3));
       return theirs === ours || `${theirs} and ${ours} ms`;
     };
-    await until('both say the same', isSame, PATIENCE_MS);
+    await until('both say the same', isSame, WAIT_TIMEOUT_MS);
   });
 });

@@ -37,12 +37,12 @@ const OPERANDS = {
 const PATHS = { put: 'kv/put', delete: 'kv/deleterange', range: 'kv/range', txn: 'kv/txn' };
 
 /** Returns the request's path under `/v3/` and its body. */
-export function requestOf(step: Exclude<StoreStep, { kind: 'watch' }>): readonly [string, Json] {
+export function toGatewayRequest(step: Exclude<StoreStep, { kind: 'watch' }>): readonly [string, Json] {
   switch (step.kind) {
     case 'read':
-      return [PATHS.range, queryOf(step.query)];
+      return [PATHS.range, queryToJson(step.query)];
     case 'store':
-      return [PATHS[step.operation.kind], bodyOf(step.operation)];
+      return [PATHS[step.operation.kind], operationToJson(step.operation)];
     case 'compact':
       return ['kv/compaction', { revision: step.revision }];
     case 'grantLease':
@@ -52,27 +52,27 @@ export function requestOf(step: Exclude<StoreStep, { kind: 'watch' }>): readonly
   }
 }
 
-export function watchOf({ key, rangeEnd, startRevision, prevKv, without = [] }: WatchRequest): Json {
+export function watchToJson({ key, rangeEnd, startRevision, prevKv, without = [] }: WatchRequest): Json {
   const filters = without.map((kind) => (kind === 'put' ? 'NOPUT' : 'NODELETE'));
-  return { create_request: { ...rangeOf(key, rangeEnd), start_revision: startRevision, prev_kv: prevKv, filters } };
+  return { create_request: { ...rangeToJson(key, rangeEnd), start_revision: startRevision, prev_kv: prevKv, filters } };
 }
 
 /** Converts a reply to JSON. `before` is the store's revision before the request. */
-export function answerOf(reply: KvReply, before: Revision): Json {
+export function replyToJson(reply: KvReply, before: Revision): Json {
   if (reply.kind === 'refused') return { error: reply.reason };
   const header = { header: { revision: `${reply.revision}` } };
-  return { ...resultOf(reply.result, { begin: before, hasChanged: false }), ...header };
+  return { ...resultToJson(reply.result, { begin: before, hasChanged: false }), ...header };
 }
 
-export function eventOf({ kind, kv, prev }: KvEvent): Json {
+export function eventToJson({ kind, kv, prev }: KvEvent): Json {
   return {
     ...(kind === 'delete' && { type: 'DELETE' }),
-    kv: kvOf(kv),
-    ...(prev !== undefined && { prev_kv: kvOf(prev) }),
+    kv: kvToJson(kv),
+    ...(prev !== undefined && { prev_kv: kvToJson(prev) }),
   };
 }
 
-function bodyOf(operation: StoreOperation): Json {
+function operationToJson(operation: StoreOperation): Json {
   switch (operation.kind) {
     case 'put': {
       const { key, value, prevKv, lease, ignoreValue, ignoreLease } = operation;
@@ -80,24 +80,24 @@ function bodyOf(operation: StoreOperation): Json {
       return { key: base64(key), value: base64(value), lease, ...flags };
     }
     case 'delete':
-      return { ...rangeOf(operation.key, operation.rangeEnd), prev_kv: operation.prevKv };
+      return { ...rangeToJson(operation.key, operation.rangeEnd), prev_kv: operation.prevKv };
     case 'range':
-      return queryOf(operation);
+      return queryToJson(operation);
     case 'txn': {
       const [success, failure] = [operation.success, operation.failure].map((branch) => branch.map(partOf));
-      return { compare: operation.compares.map(compareOf), success, failure };
+      return { compare: operation.compares.map(compareToJson), success, failure };
     }
   }
 }
 
 function partOf(operation: StoreOperation): Json {
   const names = { put: 'request_put', delete: 'request_delete_range', range: 'request_range', txn: 'request_txn' };
-  return { [names[operation.kind]]: bodyOf(operation) };
+  return { [names[operation.kind]]: operationToJson(operation) };
 }
 
-function queryOf(query: StoreQuery): Json {
+function queryToJson(query: StoreQuery): Json {
   return {
-    ...rangeOf(query.key, query.rangeEnd),
+    ...rangeToJson(query.key, query.rangeEnd),
     limit: query.limit,
     revision: query.revision,
     sort_order: query.order === undefined ? 'NONE' : `${query.order.toUpperCase()}`,
@@ -111,29 +111,38 @@ function queryOf(query: StoreQuery): Json {
   };
 }
 
-function compareOf({ key, rangeEnd = new Uint8Array(), relation, target, operand }: StoreCompare): Json {
+function compareToJson({ key, rangeEnd = new Uint8Array(), relation, target, operand }: StoreCompare): Json {
   const value = operand instanceof Uint8Array ? base64(operand) : operand;
-  return { ...rangeOf(key, rangeEnd), result: RELATIONS[relation], target: TARGETS[target], [OPERANDS[target]]: value };
+  return {
+    ...rangeToJson(key, rangeEnd),
+    result: RELATIONS[relation],
+    target: TARGETS[target],
+    [OPERANDS[target]]: value,
+  };
 }
 
 /**
  * Converts a result to JSON. In a transaction, each operation reports the revision that its result belongs to, which is
  * the transaction's revision once anything has changed.
  */
-function resultOf(result: KvResult, at: { readonly begin: Revision; hasChanged: boolean }): Json {
+function resultToJson(result: KvResult, at: { readonly begin: Revision; hasChanged: boolean }): Json {
   switch (result.kind) {
     case 'put':
       at.hasChanged = true;
-      return { ...headerOf(at), ...(result.prev !== undefined && { prev_kv: kvOf(result.prev) }) };
+      return { ...headerToJson(at), ...(result.prev !== undefined && { prev_kv: kvToJson(result.prev) }) };
     case 'delete':
       at.hasChanged ||= result.deleted > 0;
-      return { ...headerOf(at), ...countOf('deleted', result.deleted), ...listOf('prev_kvs', result.prevs.map(kvOf)) };
+      return {
+        ...headerToJson(at),
+        ...countField('deleted', result.deleted),
+        ...listField('prev_kvs', result.prevs.map(kvToJson)),
+      };
     case 'range':
       return {
-        ...headerOf(at),
-        ...listOf('kvs', result.kvs.map(kvOf)),
+        ...headerToJson(at),
+        ...listField('kvs', result.kvs.map(kvToJson)),
         ...(result.more && { more: true }),
-        ...countOf('count', result.count),
+        ...countField('count', result.count),
       };
     case 'txn': {
       const names = {
@@ -143,38 +152,38 @@ function resultOf(result: KvResult, at: { readonly begin: Revision; hasChanged: 
         txn: 'response_txn',
         session: '',
       };
-      const responses = result.results.map((part) => ({ [names[part.kind]]: resultOf(part, at) }));
-      return { header: {}, ...(result.succeeded && { succeeded: true }), ...listOf('responses', responses) };
+      const responses = result.results.map((part) => ({ [names[part.kind]]: resultToJson(part, at) }));
+      return { header: {}, ...(result.succeeded && { succeeded: true }), ...listField('responses', responses) };
     }
     case 'session':
       return {};
   }
 }
 
-function headerOf({ begin, hasChanged }: { readonly begin: Revision; readonly hasChanged: boolean }): Json {
+function headerToJson({ begin, hasChanged }: { readonly begin: Revision; readonly hasChanged: boolean }): Json {
   return { header: { revision: `${hasChanged ? begin + 1 : begin}` } };
 }
 
-function kvOf({ key, value, createRevision, modRevision, version, lease = NO_LEASE }: KeyValue): Json {
+function kvToJson({ key, value, createRevision, modRevision, version, lease = NO_LEASE }: KeyValue): Json {
   return {
     key: base64(key),
-    ...countOf('create_revision', createRevision),
+    ...countField('create_revision', createRevision),
     mod_revision: `${modRevision}`,
-    ...countOf('version', version),
+    ...countField('version', version),
     ...(value.length > 0 && { value: base64(value) }),
     ...(lease !== NO_LEASE && { lease }),
   };
 }
 
-function countOf(name: string, count: number): Json {
+function countField(name: string, count: number): Json {
   return count === 0 ? {} : { [name]: `${count}` };
 }
 
-function listOf(name: string, items: readonly Json[]): Json {
+function listField(name: string, items: readonly Json[]): Json {
   return items.length === 0 ? {} : { [name]: items };
 }
 
-function rangeOf(key: Uint8Array, rangeEnd: Uint8Array): Json {
+function rangeToJson(key: Uint8Array, rangeEnd: Uint8Array): Json {
   return { key: base64(key), range_end: base64(rangeEnd) };
 }
 

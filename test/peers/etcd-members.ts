@@ -7,7 +7,7 @@ import { until } from '../support/until.ts';
 import { PeerProcess, runProgram } from './peer.ts';
 import { freePort } from '../support/ports.ts';
 
-const PATIENCE_MS = 30_000;
+const START_TIMEOUT_MS = 30_000;
 
 interface Member {
   readonly url: string;
@@ -102,7 +102,7 @@ export class EtcdMembers implements AsyncDisposable {
     await until(
       'etcd answers',
       () => this.#askAt(url, [...flags, 'endpoint', 'health']).then(() => true, String),
-      PATIENCE_MS,
+      START_TIMEOUT_MS,
     );
   }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { it } from 'node:test';
 import { assertAbove, issueTokens } from '../e2e/issued-tokens.ts';
 import { freshClusterName, type NodeProcess, Scratch, settled } from '../e2e/node-process.ts';
-import { funkctlAgain, kill } from '../e2e/program-runs.ts';
+import { funkctlInProcess, kill } from '../e2e/program-runs.ts';
 import { EtcdMembers } from './etcd-members.ts';
 import { peerOrSkip } from './peer.ts';
 
@@ -27,13 +27,13 @@ it('R-9: --force-new-cluster keeps the keys of a restored etcd, and raises the t
     const node = start(id, '--force-new-cluster');
     await settled([node]);
     assertAbove(await issueTokens(node), lost);
-    assert.match((await funkctlAgain(node, 'kv', 'get', 'colour')).stdout, /blue/);
+    assert.match((await funkctlInProcess(node, 'kv', 'get', 'colour')).stdout, /blue/);
     return node;
   };
 
   const first = start('n1');
   await settled([first]);
-  assert.equal((await funkctlAgain(first, 'kv', 'put', 'colour', 'blue')).code, 0);
+  assert.equal((await funkctlInProcess(first, 'kv', 'put', 'colour', 'blue')).code, 0);
   await kill(first);
   await copyEtcd(data, saved);
   const second = start('n1');

@@ -12,7 +12,7 @@ import { DrivenStore, type SeenWatch } from '../core/kv/driven-store.ts';
 import { type StoreStep, StoreSteps } from '../core/kv/store-steps.ts';
 import { Scratch } from '../e2e/node-process.ts';
 import { until } from '../support/until.ts';
-import { answerOf, eventOf, type Json, requestOf, watchOf } from './etcd-json.ts';
+import { replyToJson, eventToJson, type Json, toGatewayRequest, watchToJson } from './etcd-json.ts';
 import { EtcdMembers } from './etcd-members.ts';
 import { pause, peerOrSkip } from './peer.ts';
 
@@ -25,7 +25,7 @@ const DELETE_ALL: StoreOperation = {
   rangeEnd: Uint8Array.of(0),
   prevKv: false,
 };
-const PATIENCE_MS = 10_000;
+const WAIT_TIMEOUT_MS = 10_000;
 /** etcd delivers past events to a new watch within 100 ms. A compaction before that would cancel the watch. */
 const CATCH_UP_MS = 250;
 
@@ -37,7 +37,7 @@ class EtcdWatch {
   readonly #abort: AbortController = new AbortController();
 
   constructor(request: WatchRequest) {
-    this.request = textOf(request);
+    this.request = formatRequest(request);
   }
 
   async open(url: string, request: Json): Promise<void> {
@@ -79,7 +79,7 @@ async function* linesOf(body: ReadableStream<Uint8Array>): AsyncGenerator<Json> 
 }
 
 /** Formats an event on one line, so that diffs are readable. */
-function lineOf(event: Json): string {
+function formatEventLine(event: Json): string {
   return inspect(event, { breakLength: Number.POSITIVE_INFINITY, sorted: true });
 }
 
@@ -121,7 +121,7 @@ function comparableStep(step: StoreStep, store: DrivenStore): StoreStep {
 }
 
 /** Sends the same requests to the store and to etcd. */
-class Sides {
+class StorePair {
   readonly store: DrivenStore = new DrivenStore();
   readonly #url: string;
   readonly #watches: Map<number, EtcdWatch> = new Map();
@@ -134,8 +134,8 @@ class Sides {
     if (step.kind === 'compact') await this.settle();
     const before = this.store.kv.revision;
     const reply = step.kind === 'read' ? this.store.kv.read({ kind: 'range', ...step.query }) : this.store.apply(step);
-    const answer = await this.etcd(...requestOf(step));
-    assert.deepEqual(comparable(answer, step.kind === 'grantLease'), answerOf(reply, before), where);
+    const answer = await this.etcd(...toGatewayRequest(step));
+    assert.deepEqual(comparable(answer, step.kind === 'grantLease'), replyToJson(reply, before), where);
   }
 
   async etcd(path: string, body: Json): Promise<Json> {
@@ -145,7 +145,7 @@ class Sides {
 
   async watch(request: WatchRequest): Promise<void> {
     const watch = new EtcdWatch(request);
-    await watch.open(this.#url, watchOf(request));
+    await watch.open(this.#url, watchToJson(request));
     this.#watches.set(this.store.watch(request), watch);
   }
 
@@ -155,7 +155,7 @@ class Sides {
     for (const [id, watch] of this.#watches) {
       const count = this.store.watches.get(id)?.events.length ?? 0;
       const hasAll = (): true | string => watch.events.length >= count || `${watch.events.length} of ${count}`;
-      await until(`events of watch ${id}`, hasAll, PATIENCE_MS);
+      await until(`events of watch ${id}`, hasAll, WAIT_TIMEOUT_MS);
     }
     await pause(CATCH_UP_MS);
   }
@@ -166,8 +166,8 @@ class Sides {
     for (const [id, watch] of this.#watches) {
       const { events, compacted } = this.store.watches.get(id) as SeenWatch;
       assert.deepEqual(
-        watch.events.map(lineOf),
-        events.map(eventOf).map(lineOf),
+        watch.events.map(formatEventLine),
+        events.map(eventToJson).map(formatEventLine),
         `${where}, watch ${id}: ${watch.request}`,
       );
       const end = compacted === undefined ? undefined : `${compacted}`;
@@ -179,13 +179,13 @@ class Sides {
   }
 }
 
-async function compareHistory(sides: Sides, seed: number): Promise<void> {
+async function compareHistory(sides: StorePair, seed: number): Promise<void> {
   const steps = new StoreSteps(new SeededRandom(seed));
   const { kv } = sides.store;
   for (let count = 1; count <= STEPS; count++) {
     const step = comparableStep(steps.next(kv.revision, kv.compacted), sides.store);
     if (step.kind === 'watch') await sides.watch(step.request);
-    else await sides.ask(step, `seed ${seed}, step ${count}: ${textOf(step)}`);
+    else await sides.ask(step, `seed ${seed}, step ${count}: ${formatRequest(step)}`);
   }
   await sides.endWatches(`seed ${seed}`);
   for (const { id } of kv.leases())
@@ -193,7 +193,7 @@ async function compareHistory(sides: Sides, seed: number): Promise<void> {
   await sides.ask({ kind: 'store', operation: DELETE_ALL }, `seed ${seed}, the end`);
 }
 
-function textOf(request: StoreStep | WatchRequest): string {
+function formatRequest(request: StoreStep | WatchRequest): string {
   return JSON.stringify(request, (_, held: unknown) =>
     held instanceof Uint8Array ? Buffer.from(held).toString('latin1') : held,
   );
@@ -203,7 +203,7 @@ it('the store responds to every request as etcd does, and delivers the same watc
   if (peerOrSkip(t, 'etcd') === undefined || peerOrSkip(t, 'etcdctl') === undefined) return;
   await using scratch = new Scratch();
   await using etcd = await EtcdMembers.start(scratch.folder, 1);
-  const sides = new Sides(etcd.urls[0] as string);
+  const sides = new StorePair(etcd.urls[0] as string);
   // A new etcd allows one compaction to its first revision.
   await sides.etcd('kv/compaction', { revision: 1 });
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) await compareHistory(sides, seed);

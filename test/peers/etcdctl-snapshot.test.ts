@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { freshClusterName, type NodeProcess, Scratch } from '../e2e/node-process.ts';
-import { funknodeAgain, kill } from '../e2e/program-runs.ts';
+import { funknodeInProcess, kill } from '../e2e/program-runs.ts';
 import { peerOrSkip, runProgram } from './peer.ts';
 
 async function etcdctl(node: NodeProcess, ...words: readonly string[]): Promise<string> {
@@ -33,7 +33,7 @@ it('R-5: an etcdctl snapshot restores keys, leases, users and roles', async (tes
   await etcdctl(first, 'snapshot', 'save', file);
   await kill(first);
 
-  const restored = await funknodeAgain('restore', file, '--data-dir', fresh);
+  const restored = await funknodeInProcess('restore', file, '--data-dir', fresh);
   assert.equal(restored.code, 0, restored.stderr);
   const second = scratch.start({ id: 'n1', cluster, dataDir: fresh });
   await second.operationalUnder({ owners: 1 });

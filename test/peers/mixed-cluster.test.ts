@@ -58,7 +58,7 @@ class Peer {
   }
 
   /** Returns the sorted `name:status:role` of all members. */
-  async picture(): Promise<string> {
+  async memberSummary(): Promise<string> {
     const { members } = JSON.parse(await this.cli('members', '-format=json')) as { readonly members: readonly Shown[] };
     return members
       .map(({ name, status, tags }) => `${name}:${status}:${tags['role'] ?? ''}`)
@@ -71,7 +71,7 @@ class Peer {
   }
 }
 
-class Mixed implements AsyncDisposable {
+class MixedCluster implements AsyncDisposable {
   readonly peers: Map<string, Peer> = new Map();
   readonly #isEncrypted: boolean;
   readonly #folder: string = tempDir('mixed');
@@ -87,7 +87,7 @@ class Mixed implements AsyncDisposable {
     const process = name.startsWith('f') ? this.#ours(name, gossip, rpc, seeds) : this.#agent(name, gossip, rpc, seeds);
     const peer = new Peer(name, gossip, rpc, process, this.#heardBy(name));
     this.peers.set(name, peer);
-    await until(`${name} answers`, async () => await peer.picture().then(() => true as const, String), 60_000);
+    await until(`${name} answers`, async () => await peer.memberSummary().then(() => true as const, String), 60_000);
     return peer;
   }
 
@@ -146,7 +146,7 @@ class Mixed implements AsyncDisposable {
       await until(
         `${what}, as ${peer.name} sees it: ${wanted}`,
         async () => {
-          const seen = (await peer.picture()).split(' ').filter(counts).join(' ');
+          const seen = (await peer.memberSummary()).split(' ').filter(counts).join(' ');
           return seen === wanted || seen;
         },
         withinMs,
@@ -176,7 +176,7 @@ async function hears(peer: Peer, event: string): Promise<void> {
 }
 
 async function live(t: TestContext, isEncrypted: boolean): Promise<void> {
-  await using mixed = new Mixed(isEncrypted);
+  await using mixed = new MixedCluster(isEncrypted);
   for (const name of NAMES) await mixed.start(name);
   await mixed.agree('all are there', everyone(), SEEN_MS);
 
@@ -235,7 +235,11 @@ async function live(t: TestContext, isEncrypted: boolean): Promise<void> {
   while (performance.now() - quietFrom < QUIET_MS) {
     await pause(Math.min(5_000, QUIET_MS));
     for (const name of ['f5', 's5'])
-      assert.doesNotMatch(await mixed.peer(name).picture(), /failed|left/, `after ${performance.now() - quietFrom} ms`);
+      assert.doesNotMatch(
+        await mixed.peer(name).memberSummary(),
+        /failed|left/,
+        `after ${performance.now() - quietFrom} ms`,
+      );
   }
   await mixed.agree('nobody has failed', everyone(tagged), SEEN_MS);
 

@@ -20,7 +20,7 @@ import { failTest } from '../fake-failures.ts';
 
 const NAMES: readonly string[] = ['n1', 'n2', 'n3'];
 /** The timeout allows for starting Prometheus and for three scrapes at one per second. */
-const PATIENCE_MS = 60_000;
+const SCRAPE_TIMEOUT_MS = 60_000;
 
 interface Target {
   readonly health: string;
@@ -93,7 +93,7 @@ async function firstResult<Value>(what: string, look: () => Promise<Value | unde
     found = await look();
     return found !== undefined;
   };
-  await until(what, isFound, PATIENCE_MS);
+  await until(what, isFound, SCRAPE_TIMEOUT_MS);
   return found as Value;
 }
 

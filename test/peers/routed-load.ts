@@ -14,7 +14,7 @@ const ANSWER_MS = 15_000;
 const KEYS = 1_000;
 
 /** An event that a node's program printed. */
-export interface Told {
+export interface PrintedEvent {
   readonly at: number;
   readonly event: string;
   readonly node: string;
@@ -33,7 +33,7 @@ export interface Span {
 }
 
 export class RoutedLoad implements AsyncDisposable {
-  readonly told: Told[] = [];
+  readonly told: PrintedEvent[] = [];
   readonly #children: readonly ChildProcess[];
   readonly #ends: readonly Promise<unknown>[];
   readonly #under: Set<Promise<void>> = new Set();
@@ -47,7 +47,7 @@ export class RoutedLoad implements AsyncDisposable {
         stdio: ['pipe', 'pipe', 'inherit'],
       });
       createInterface({ input: child.stdout }).on('line', (line) => {
-        this.told.push({ ...(JSON.parse(line) as Omit<Told, 'at'>), at: performance.now() });
+        this.told.push({ ...(JSON.parse(line) as Omit<PrintedEvent, 'at'>), at: performance.now() });
       });
       return child;
     });

@@ -23,9 +23,9 @@ import {
   memberRows,
   monitoredEvents,
   noKeyring,
-  type Normalise,
+  type Normalize,
   serfCli,
-  withoutFigures,
+  withoutDurations,
 } from './serf-cli.ts';
 
 const MEET_MS = 60_000;
@@ -54,7 +54,7 @@ async function compare(
   t: TestContext,
   rpcs: readonly [agent: string, node: string],
   args: readonly string[],
-  normalise: Normalise,
+  normalise: Normalize,
 ): Promise<readonly [agent: CliResult, node: CliResult]> {
   const [agent, funknode] = [await serfCli(rpcs[0], args), await serfCli(rpcs[1], args)];
   const shown = `serf ${args.map((arg) => arg.replace(/x{100,}/, ({ length }) => `x*${length}`)).join(' ')}`;
@@ -92,7 +92,7 @@ describe('the serf CLI against a funknode', { skip: skipWithout('serf'), timeout
   });
 
   it('matches an agent for members and info', async (t) => {
-    const table: readonly (readonly [readonly string[], Normalise])[] = [
+    const table: readonly (readonly [readonly string[], Normalize])[] = [
       [['members'], memberRows],
       [['members', '-detailed'], memberRows],
       [['members', '-format=json'], jsonInAnyOrder],
@@ -108,7 +108,7 @@ describe('the serf CLI against a funknode', { skip: skipWithout('serf'), timeout
   });
 
   it('matches an agent for event and query', async (t) => {
-    const table: readonly (readonly [readonly string[], Normalise])[] = [
+    const table: readonly (readonly [readonly string[], Normalize])[] = [
       [['event', 'deploy', 'payload-1'], exactly],
       [['event', '-coalesce=false', 'single'], exactly],
       [['event', 'large', 'x'.repeat(600)], exactly],
@@ -128,14 +128,14 @@ describe('the serf CLI against a funknode', { skip: skipWithout('serf'), timeout
   });
 
   it('matches an agent for tags, join and rtt', async (t) => {
-    const table: readonly (readonly [readonly string[], Normalise])[] = [
+    const table: readonly (readonly [readonly string[], Normalize])[] = [
       [['tags', '-set', 'zone=a', '-set', 'shelf=b'], exactly],
       [['tags', '-delete', 'shelf', '-set', 'zone=c'], exactly],
       [['join', formatEndpoint(s2.address)], exactly],
       [['join', '-replay', formatEndpoint(s2.address), '127.0.0.1:1'], exactly],
       [['join', '127.0.0.1:1'], firstLine],
-      [['rtt', 's1', 's2'], withoutFigures],
-      [['rtt', 's1', 'f1'], withoutFigures],
+      [['rtt', 's1', 's2'], withoutDurations],
+      [['rtt', 's1', 'f1'], withoutDurations],
       [['rtt', 's1', 'nobody'], exactly],
     ];
     for (const [args, normalise] of table) await compare(t, rpcs, args, normalise);

@@ -29,15 +29,15 @@ export function serfCli(rpc: string, args: readonly string[], timeoutMs = 60_000
 }
 
 /** A function that removes the parts of an output that may differ between the two programs. */
-export type Normalise = (text: string) => unknown;
+export type Normalize = (text: string) => unknown;
 
-export const exactly: Normalise = (text) => text;
+export const exactly: Normalize = (text) => text;
 
 /** Sorts the lines, because responses arrive in any order. */
-export const inAnyOrder: Normalise = (text) => text.split('\n').sort();
+export const inAnyOrder: Normalize = (text) => text.split('\n').sort();
 
 /** Sorts the rows and their tags, which Go prints in hash order. */
-export const memberRows: Normalise = (text) =>
+export const memberRows: Normalize = (text) =>
   text
     .split('\n')
     .map((line) =>
@@ -50,27 +50,27 @@ export const memberRows: Normalise = (text) =>
     .sort();
 
 /** Parses JSON and ignores the order of its lists. */
-export const jsonInAnyOrder: Normalise = (text) => sorted(JSON.parse(text));
+export const jsonInAnyOrder: Normalize = (text) => sorted(JSON.parse(text));
 
 /** Matches per-process statistics, which both programs print but with different values. */
-const OWN_FIGURES =
+const PER_PROCESS_STATS =
   /^\t(arch|cpu_count|goroutines|max_procs|os|version|name|\w+_time|\w+_queue|health_score|coordinate_resets) = .*$/;
 
 /**
  * Keeps the sections and field names, which must match an agent's, and removes the tags, which are specific to the
  * node.
  */
-export const infoShape: Normalise = (text) =>
+export const infoShape: Normalize = (text) =>
   text
     .replace(/^tags:\n(?:\t.*\n)*/m, 'tags:\n')
     .split('\n')
-    .map((line) => line.replace(OWN_FIGURES, '\t$1 = *'));
+    .map((line) => line.replace(PER_PROCESS_STATS, '\t$1 = *'));
 
 /** Removes durations. */
-export const withoutFigures: Normalise = (text) => text.replace(/\d+\.\d+/g, '*');
+export const withoutDurations: Normalize = (text) => text.replace(/\d+\.\d+/g, '*');
 
 /** Keeps only the first line, because the rest is an error message whose wording depends on the program. */
-export const firstLine: Normalise = (text) => text.split('\n')[0];
+export const firstLine: Normalize = (text) => text.split('\n')[0];
 
 /**
  * Extracts the user events and queries from monitor output. Each is a block whose lines Go prints in hash order. An
@@ -85,7 +85,7 @@ export function monitoredEvents(text: string): readonly string[] {
 }
 
 /** Normalizes the errors from members that have no keys, because an agent stops after reporting only some of them. */
-export const noKeyring: Normalise = (text) => [
+export const noKeyring: Normalize = (text) => [
   text.replace(/^failed:.*\n/gm, '').replace(/\d\//, '*/'),
   /^failed: +\w+ +Keyring is empty \(encryption not enabled\)$/m.test(text),
 ];

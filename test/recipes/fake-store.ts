@@ -20,7 +20,7 @@ import type { WatchRequest } from '../../src/model/store-request.ts';
 import { StoreRefusedError } from '../../src/recipes/errors.ts';
 import type { ReadAnswer, Store, StoreWatchOutcome, TxnAnswer } from '../../src/recipes/store.ts';
 
-const AGAIN_MS = 100;
+const RETRY_DELAY_MS = 100;
 const LIMIT_MS = 10_000;
 
 interface Watch {
@@ -289,7 +289,7 @@ export class FakeClient implements Store {
     do {
       await Promise.resolve();
       if (!this.isCut) return this.#store.expire();
-      await sleep(AGAIN_MS);
+      await sleep(RETRY_DELAY_MS);
     } while (Date.now() < until && !this.#isClosed);
     throw new UnreachableError('no response: cut off by the test');
   }

@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url';
 import { FunkNode } from '../../src/index.ts';
 import { type Coordination, coordination } from '../../src/recipes.ts';
 import { releasedBuildOrSkip } from '../compat/released-build.ts';
-import { freshClusterName, PATIENCE_MS } from '../e2e/node-process.ts';
+import { freshClusterName, E2E_TIMEOUT_MS } from '../e2e/node-process.ts';
 import { until } from '../support/until.ts';
 
 it('processes running 0.2.0 and this version share schedules and queues', async (t) => {
@@ -24,7 +24,7 @@ it('processes running 0.2.0 and this version share schedules and queues', async 
   await using node = new FunkNode({ clusterName, interface: '127.0.0.1', inMemory: true, bootstrap: true });
   await node.start();
   await node.ready();
-  const options = { namespace: 'shop', ttlMs: PATIENCE_MS };
+  const options = { namespace: 'shop', ttlMs: E2E_TIMEOUT_MS };
   await using older = released.coordination(node, options);
   await using newer = coordination(node, options);
   await Promise.all([takeTurns(older, newer), repeatAborted(older, newer), shareQueue(older, newer)]);
@@ -37,7 +37,7 @@ async function takeTurns(older: Coordination, newer: Coordination): Promise<void
     const schedules = versions.map((shared) =>
       shared.schedule('tick', '* * * * * *', ({ at }) => void times.push(at.getTime()), { catchUp: true }),
     );
-    await until('two more runs', () => times.length >= count || `${times.length}`, PATIENCE_MS);
+    await until('two more runs', () => times.length >= count || `${times.length}`, E2E_TIMEOUT_MS);
     await Promise.all(schedules.map((schedule) => schedule.stop()));
   }
   assert.deepEqual(
@@ -54,10 +54,10 @@ async function repeatAborted(older: Coordination, newer: Coordination): Promise<
     runs.push('newer');
     await once(signal, 'abort');
   });
-  await until('the run starts', () => runs.length > 0 || 'not yet', PATIENCE_MS);
+  await until('the run starts', () => runs.length > 0 || 'not yet', E2E_TIMEOUT_MS);
   await aborted.stop();
   await using _repeating = older.schedule('long', single, () => void runs.push('older'), { catchUp: true });
-  await until('the run is repeated', () => runs.join() === 'newer,older' || runs.join(), PATIENCE_MS);
+  await until('the run is repeated', () => runs.join() === 'newer,older' || runs.join(), E2E_TIMEOUT_MS);
 }
 
 async function shareQueue(older: Coordination, newer: Coordination): Promise<void> {

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { coordination } from '../../src/recipes.ts';
-import { freshClusterName, PATIENCE_MS, Scratch } from '../e2e/node-process.ts';
+import { freshClusterName, E2E_TIMEOUT_MS, Scratch } from '../e2e/node-process.ts';
 import { funkctl, funknode, kill } from '../e2e/program-runs.ts';
 import { PeerProcess, runProgram, skipWithout } from '../peers/peer.ts';
 import { freePort } from '../support/ports.ts';
@@ -26,7 +26,7 @@ interface RestorableStore {
 async function runThroughRestore(store: RestorableStore): Promise<readonly [number, number]> {
   await using shared = coordination(store.endpoint, { namespace: 'shop', ttlMs: TTL_MS });
   const set = (key: string, text: string): Promise<void> => shared.transaction((tx) => tx.put(`config/${key}`, text));
-  await until('the store answers', () => set('colour', 'saved').then(() => true, String), PATIENCE_MS);
+  await until('the store answers', () => set('colour', 'saved').then(() => true, String), E2E_TIMEOUT_MS);
   const released = await shared.lock('released');
   await store.backUp();
   await released.release();
@@ -37,19 +37,19 @@ async function runThroughRestore(store: RestorableStore): Promise<readonly [numb
   };
   for (let count = 0; count < 30; count++) await set('size', `lost ${count}`);
   await set('colour', 'lost');
-  await until('the copy is current', shows('config/colour=lost,config/size=lost 29'), PATIENCE_MS);
+  await until('the copy is current', shows('config/colour=lost,config/size=lost 29'), E2E_TIMEOUT_MS);
   const lost = await shared.lock('lost');
   const taken = shared.queue('mails').take();
   // On a slow machine, the outage can outlast the timeout of a pending call.
   const mail = taken.catch(() => shared.queue('mails').take());
 
   await store.restore();
-  await until('the copy shows the backup', shows('config/colour=saved'), PATIENCE_MS);
+  await until('the copy shows the backup', shows('config/colour=saved'), E2E_TIMEOUT_MS);
   await set('colour', 'new');
   assert.equal(lost.signal.reason?.code, 'FUNK_LOST');
-  await until('the copy follows again', shows('config/colour=new'), PATIENCE_MS);
+  await until('the copy follows again', shows('config/colour=new'), E2E_TIMEOUT_MS);
   await using other = coordination(store.endpoint, { namespace: 'shop' });
-  await using lock = await other.lock('released', { timeoutMs: PATIENCE_MS });
+  await using lock = await other.lock('released', { timeoutMs: E2E_TIMEOUT_MS });
   // The store compares the token with the key's revision, so this would expose any rounding.
   await other.transaction((tx) => tx.put('fenced', `${lock.token}`), { holding: lock });
   await other.queue('mails').put('hello');

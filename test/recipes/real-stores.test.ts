@@ -10,7 +10,7 @@ import { describe, it } from 'node:test';
 import { type Endpoint, FunkNode, formatEndpoint } from '../../src/index.ts';
 import { coordination } from '../../src/recipes.ts';
 import { Scratch } from '../e2e/node-process.ts';
-import { SeverableLine } from '../e2e/severable-line.ts';
+import { SeverableProxy } from '../e2e/severable-line.ts';
 import { EtcdMembers } from '../peers/etcd-members.ts';
 import { PeerProcess, skipWithout } from '../peers/peer.ts';
 import { until } from '../support/until.ts';
@@ -18,7 +18,7 @@ import { ROOT } from '../tools/source-tree.ts';
 
 /** The shortest TTL that etcd grants. */
 const TTL_MS = 2_000;
-const PATIENCE_MS = 60_000;
+const WAIT_TIMEOUT_MS = 60_000;
 
 describe('recipes under process faults', {
   concurrency: true,
@@ -45,7 +45,7 @@ describe('recipes under process faults', {
 
 async function example(url: string): Promise<void> {
   const { lines, ended } = begin('examples/recipes.js', url);
-  await until('the example ends', ended, PATIENCE_MS);
+  await until('the example ends', ended, WAIT_TIMEOUT_MS);
   assert.equal(lines.at(-1), 'done', lines.join('\n'));
 }
 
@@ -58,7 +58,7 @@ async function holders(url: string): Promise<void> {
   const next = async (how: string): Promise<ReturnType<typeof begin>> => {
     const holder = begin('test/recipes/programs/lock-holder.js', url, `${TTL_MS}`, how);
     begun.push(holder);
-    await until(`one that ${how} has the lock`, () => holder.lines.length > 0 || 'not yet', PATIENCE_MS);
+    await until(`one that ${how} has the lock`, () => holder.lines.length > 0 || 'not yet', WAIT_TIMEOUT_MS);
     return holder;
   };
   try {
@@ -68,14 +68,14 @@ async function holders(url: string): Promise<void> {
     const killed = await next('is killed');
     await killed.process.stop('SIGKILL');
     await using shared = coordination(url, { namespace: 'holders', ttlMs: TTL_MS });
-    const lock = await shared.lock('one', { timeoutMs: PATIENCE_MS });
+    const lock = await shared.lock('one', { timeoutMs: WAIT_TIMEOUT_MS });
     stopped.process.signal('SIGCONT');
     for (const [{ lines }, word] of [
       [stopped, 'lost FUNK_LOST'],
       [blocked, 'lost FUNK_LOST'],
       [blocked, 'after the block: false'],
     ] as const)
-      await until(`the loser says "${word}"`, () => lines.includes(word) || lines.join('\n'), PATIENCE_MS);
+      await until(`the loser says "${word}"`, () => lines.includes(word) || lines.join('\n'), WAIT_TIMEOUT_MS);
     const spans = begun.map(({ lines }) => spanOf(lines));
     for (const [at, { token, from }] of spans.entries()) {
       const before = spans[at - 1] ?? { token: 0, to: 0 };
@@ -89,12 +89,12 @@ async function holders(url: string): Promise<void> {
 
 /** Disconnects a holder so that its connections stay open but no data gets through. */
 async function cutOff(url: string): Promise<void> {
-  await using line = await SeverableLine.to(Number(new URL(url).port));
+  await using line = await SeverableProxy.to(Number(new URL(url).port));
   await using away = coordination(`127.0.0.1:${line.port}`, { namespace: 'cut', ttlMs: TTL_MS });
   await using here = coordination(url, { namespace: 'cut', ttlMs: TTL_MS });
   const lock = await away.lock('one');
   line.cut();
-  const next = await here.lock('one', { timeoutMs: PATIENCE_MS });
+  const next = await here.lock('one', { timeoutMs: WAIT_TIMEOUT_MS });
   assert.deepEqual([lock.held(), lock.signal.reason.code], [false, 'FUNK_LOST']);
   assert.ok(next.token > lock.token);
 }

@@ -11,7 +11,7 @@ import { type Coordination, coordination } from '../../src/recipes.ts';
 import { tempDir } from '../support/temp-dir.ts';
 import { until } from '../support/until.ts';
 
-const PATIENT = { connectTimeoutMs: 60_000, timeoutMs: 60_000 };
+const LONG_TIMEOUTS = { connectTimeoutMs: 60_000, timeoutMs: 60_000 };
 const folder = tempDir('recipes');
 // The first node writes the credential for the user `root` to this directory.
 process.env['XDG_CONFIG_HOME'] = folder;
@@ -30,7 +30,7 @@ describe('recipes in a secured cluster', () => {
     endpoints = [addressOf(voter, 'ep.client')];
     const management = addressOf(voter, 'ep.clusterfunk.management');
     const [credentials = assert.fail('no credential for root')] = readCredentials().credentials;
-    admin = await connectManagement(management, { ...PATIENT, credentials });
+    admin = await connectManagement(management, { ...LONG_TIMEOUTS, credentials });
     await admin.changeRole('shop', { change: 'add' });
     await admin.changeRole('shop', { change: 'grant', key: 'shop/', isPrefix: true, allows: 'readWrite' });
     annToken = (await admin.createToken({ user: 'ann', roles: ['shop'] })).token;
@@ -98,7 +98,7 @@ describe('recipes in a secured cluster', () => {
       const { reason = '' } = (await shared.health({ everyMs: 1_000 }).next()).value ?? {};
       return /requires TLS: pass credentials/.test(reason) || reason;
     };
-    await until('the error names TLS', isNamed, PATIENT.timeoutMs);
+    await until('the error names TLS', isNamed, LONG_TIMEOUTS.timeoutMs);
   });
 });
 

@@ -12,7 +12,7 @@ import { mustBecome } from './swarm.ts';
 
 const SEEDS = budget({ quick: 1, full: 3, long: 30 });
 /** The time for gossip to spread a new address, which is a few gossip intervals. */
-const TOLD_MS = 3_000;
+const ADDRESS_SPREAD_MS = 3_000;
 
 /** Changes the addresses of these machines, and waits until all nodes know the new ones. */
 function move(simulation: Simulation, machines: readonly Machine[]): void {
@@ -28,7 +28,7 @@ function move(simulation: Simulation, machines: readonly Machine[]): void {
     }
     return missing(simulation);
   };
-  mustBecome(simulation, 'everybody at the new addresses', unheard, TOLD_MS);
+  mustBecome(simulation, 'everybody at the new addresses', unheard, ADDRESS_SPREAD_MS);
 }
 
 describe('simulated clusters: address changes', () => {

@@ -15,17 +15,17 @@ import type { Machine, Simulation } from './simulation.ts';
 const LOG_SLACK = 40;
 
 /** Describes the first leftover, or returns undefined if there is none. */
-export function leftOver(simulation: Simulation): string | undefined {
+export function findLeftover(simulation: Simulation): string | undefined {
   for (const machine of simulation.running()) {
     const { process } = machine;
     if (process === undefined) continue;
-    const found = leftIn(simulation, machine, process);
+    const found = findLeftoverIn(simulation, machine, process);
     if (found !== undefined) return `${machine.nodeId} has ${found}`;
   }
   return undefined;
 }
 
-function leftIn(simulation: Simulation, machine: Machine, process: SimulatedProcess): string | undefined {
+function findLeftoverIn(simulation: Simulation, machine: Machine, process: SimulatedProcess): string | undefined {
   const stats = process.cluster.stats();
   const { exchanges, held } = simulation.streams.openOf(process);
   const counts: readonly (readonly [string, number])[] = [
@@ -39,7 +39,7 @@ function leftIn(simulation: Simulation, machine: Machine, process: SimulatedProc
     ['events to gossip', stats.serf.eventsQueued],
     ['queries to gossip', stats.serf.queriesQueued],
     ['unapplied entries', lagOf(stats)],
-    ['entries that snapshots should have compacted', tooLong(process, machine)],
+    ['entries that snapshots should have compacted', excessLogEntries(process, machine)],
   ];
   const [what, count] = counts.find(([, left]) => left > 0) ?? [];
   return what === undefined ? undefined : `${count} ${what}`;
@@ -50,7 +50,7 @@ function lagOf({ raft }: Pick<NodeStats, 'raft'>): number {
   return raft.lastIndex - raft.appliedIndex + Object.values(raft.lag).reduce((sum, lag) => sum + lag, 0);
 }
 
-function tooLong({ config }: SimulatedProcess, { directory }: Machine): number {
+function excessLogEntries({ config }: SimulatedProcess, { directory }: Machine): number {
   const { entries, trailing } = config.snapshots ?? DEFAULT_SNAPSHOT_POLICY;
   return Math.max(0, directory.durable.entries.length - Math.ceil(1.1 * entries) - trailing - LOG_SLACK);
 }

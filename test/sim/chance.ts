@@ -5,7 +5,7 @@
 import { SeededRandom } from '../../src/base/random.ts';
 
 /** Creates a generator seeded with the FNV-1a hash of the seed and the name. */
-export function streamOf(seed: number, name: string): SeededRandom {
+export function createRandomStream(seed: number, name: string): SeededRandom {
   let hash = 0x811c9dc5 ^ seed;
   for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193);
   return new SeededRandom(hash ^ (hash >>> 15));
@@ -15,7 +15,7 @@ export class Chance {
   readonly #random: SeededRandom;
 
   constructor(seed: number, name: string) {
-    this.#random = streamOf(seed, name);
+    this.#random = createRandomStream(seed, name);
   }
 
   next(): number {

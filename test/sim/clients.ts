@@ -28,7 +28,7 @@ const KEYS = 5;
 const UNKNOWN_MAX = 7;
 const SEARCH_STEPS_MAX = 300_000;
 
-export interface ClientFigures {
+export interface ClientStats {
   /** The number of operations in the checked histories. */
   readonly operations: number;
   readonly unknown: number;
@@ -110,7 +110,7 @@ export class Clients {
   }
 
   /** Throws a {@link Violation} if a register's history is not linearizable. */
-  judge(): ClientFigures {
+  judge(): ClientStats {
     for (const call of this.#open) this.#giveUp(call);
     let undecided = 0;
     for (const [key, operations] of partition(this.#history, (input) => input.key)) {

@@ -130,7 +130,7 @@ export interface Directory {
    * Simulates the end of the process. Pending requests are lost, and the write in progress may or may not reach the
    * disk.
    */
-  crash(how: Ending): void;
+  crash(how: ProcessExitKind): void;
   /** Replaces the disk with an empty one. */
   wipe(): void;
 
@@ -138,7 +138,7 @@ export interface Directory {
   onRoom: ((room: DiskSpace) => void) | undefined;
   onFailure: ((reason: string) => void) | undefined;
   readonly room: DiskSpace;
-  setRoom(room: DiskSpace): void;
+  setFreeSpace(room: DiskSpace): void;
   /** Stalls or resumes the disk. While it is stalled, writes neither complete nor fail. */
   setStalled(isStalled: boolean): void;
   /** Whether a write has failed since the directory was opened. */
@@ -162,7 +162,7 @@ export interface NotOpened {
   readonly text: string;
 }
 
-export type Ending = 'killed' | 'poweredOff' | 'stopped';
+export type ProcessExitKind = 'killed' | 'poweredOff' | 'stopped';
 
 export function answerTo({ effect, freshDataId }: Operation): ClusterInput {
   switch (effect.kind) {

@@ -5,7 +5,7 @@ import type { ClusterId, LogIndex, DataId } from '../../src/model/ids.ts';
 import type { Entry, SnapshotMeta } from '../../src/model/log.ts';
 import { CONFIGURATION, entries, hardState } from '../io/storage/log-model.ts';
 import { type DiskEffect, LogImage, type Operation } from './directory.ts';
-import { isOneOf } from './disk-claims.ts';
+import { isValidRecovery } from './disk-claims.ts';
 
 const STAMP = '0123456789abcdef' as DataId;
 const CLUSTER = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;
@@ -54,43 +54,43 @@ describe('the state recovered after a crash', () => {
   it('consists of the acknowledged writes plus any prefix of the writes in progress', () => {
     const underWay = asked(two, three);
     for (const found of [after(one), after(one, two), after(one, two, three)])
-      assert.ok(isOneOf(found, after(one), underWay, WHOLE));
+      assert.ok(isValidRecovery(found, after(one), underWay, WHOLE));
   });
 
   it('must not have missing, unrequested or reordered writes', () => {
-    assert.ok(!isOneOf(after(), after(one), [], WHOLE), 'an acknowledged batch is gone');
-    assert.ok(!isOneOf(after(one), after(one, two), [], WHOLE), 'the last acknowledged batch is gone');
-    assert.ok(!isOneOf(after(one, two), after(one), [], WHOLE), 'nobody asked for that');
+    assert.ok(!isValidRecovery(after(), after(one), [], WHOLE), 'an acknowledged batch is gone');
+    assert.ok(!isValidRecovery(after(one), after(one, two), [], WHOLE), 'the last acknowledged batch is gone');
+    assert.ok(!isValidRecovery(after(one, two), after(one), [], WHOLE), 'nobody asked for that');
     assert.ok(
-      !isOneOf(after(one, three), after(one, two), asked(persist(6, 1, 2)), WHOLE),
+      !isValidRecovery(after(one, three), after(one, two), asked(persist(6, 1, 2)), WHOLE),
       'not asked for in this order',
     );
     const altered = after(one);
     altered.entries[1] = entries(2, 1, 1, 21)[0] as Entry;
-    assert.ok(!isOneOf(altered, after(one), [], WHOLE), 'an entry is another');
+    assert.ok(!isValidRecovery(altered, after(one), [], WHOLE), 'an entry is another');
     const forgetful = after(one);
     forgetful.hardState = hardState(0);
-    assert.ok(!isOneOf(forgetful, after(one), [], WHOLE), 'a term is forgotten');
+    assert.ok(!isValidRecovery(forgetful, after(one), [], WHOLE), 'a term is forgotten');
     const stranger = Object.assign(after(one), { dataId: 'fedcba9876543210' as DataId });
-    assert.ok(!isOneOf(stranger, after(one), [], WHOLE), 'another member');
+    assert.ok(!isValidRecovery(stranger, after(one), [], WHOLE), 'another member');
     const unbound = Object.assign(after(one), { clusterId: undefined });
-    assert.ok(!isOneOf(unbound, after(one), [], WHOLE), 'its cluster is forgotten');
+    assert.ok(!isValidRecovery(unbound, after(one), [], WHOLE), 'its cluster is forgotten');
   });
 
   it('may lack a snapshot even if it has writes that were requested later', () => {
     const cut = save(2, 1, 3);
     for (const found of [after(one, cut, two), after(one, two)])
-      assert.ok(isOneOf(found, after(one), asked(cut, two), WHOLE));
+      assert.ok(isValidRecovery(found, after(one), asked(cut, two), WHOLE));
   });
 
   it('may fall back to an older snapshot only after corruption, and only with the entries that follow it', () => {
     const [first, second] = [save(1, 1, 2), save(3, 1, 2)];
     const [older, newer] = [after(one, first), after(one, first, second)];
-    assert.ok(!isOneOf(older, newer, [], WHOLE));
-    assert.ok(isOneOf(older, newer, [], { mayFallBack: true }));
+    assert.ok(!isValidRecovery(older, newer, [], WHOLE));
+    assert.ok(isValidRecovery(older, newer, [], { mayFallBack: true }));
     const short = after(one, first, second);
     short.snapshot = older.snapshot;
     short.entries = short.entries.slice(1);
-    assert.ok(!isOneOf(short, newer, [], { mayFallBack: true }), 'entry 2 is nowhere');
+    assert.ok(!isValidRecovery(short, newer, [], { mayFallBack: true }), 'entry 2 is nowhere');
   });
 });

@@ -13,7 +13,7 @@ const SAVES_MAX = 4;
  * requested after them. After corruption (`mayFallBack`), an older snapshot is acceptable together with the entries
  * that it lacks.
  */
-export function isOneOf(
+export function isValidRecovery(
   found: LogImage,
   durable: LogImage,
   asked: readonly Operation[],

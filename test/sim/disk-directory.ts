@@ -11,7 +11,7 @@ import type { DiskSpace } from '../../src/model/disk-space.ts';
 import type { Yielded } from '../../src/model/yielded-cluster.ts';
 import { finishMovingAside } from '../../src/io/storage/quarantine.ts';
 import {
-  beginAside,
+  abandonData,
   prepareDirectory,
   quarantineName,
   readDirectory,
@@ -20,17 +20,17 @@ import {
 } from '../../src/io/storage/data-directory.ts';
 import { DamagedLogError, DiskFailedError } from '../../src/io/storage/disk-errors.ts';
 import { LogActor } from '../../src/io/storage/disk-log-actor.ts';
-import { failureOf, type LogReply, type LogRequest } from '../../src/io/storage/disk-log-messages.ts';
+import { toLogFailure, type LogReply, type LogRequest } from '../../src/io/storage/disk-log-messages.ts';
 import { encodePersistBatch } from '../../src/io/storage/disk-log-wal.ts';
 import { type Chooser, KEEP_ALL, LOSE_ALL, PowerCut, SimulatedDisk } from '../io/storage/simulated-disk.ts';
 import type { Chance } from './chance.ts';
-import { isOneOf } from './disk-claims.ts';
+import { isValidRecovery } from './disk-claims.ts';
 import {
   answerTo,
   type Directory,
   type DirectoryHost,
   type DiskEffect,
-  type Ending,
+  type ProcessExitKind,
   LogImage,
   type NotOpened,
   type Operation,
@@ -41,7 +41,7 @@ const FOLDER = '/disks/node';
 const MAY_ROT = /^\/disks\/node\/(?:wal\/|snap\/|CLUSTER$|IDENTITY$)/;
 /** These intervals match io/storage/wal-worker.ts. */
 const SEAL_AFTER_MS = 20;
-const LOOK_FOR_ROOM_MS = 1_000;
+const SPACE_CHECK_INTERVAL_MS = 1_000;
 /** The segment size, which is small enough that a run of a few seconds fills several segments. */
 const SEGMENT_BYTES: number = 64 * 1024;
 /** A crash occurs within this many disk operations. */
@@ -49,7 +49,7 @@ const CRASH_WITHIN = 12;
 const START_CRASH_WITHIN = 40;
 const START_CRASHES = 0.08;
 
-interface Asked extends Operation {
+interface PendingOperation extends Operation {
   readonly id: number;
 }
 
@@ -64,7 +64,7 @@ export class DiskDirectory implements Directory {
   #disk: SimulatedDisk = emptyDisk();
   #actor: LogActor | undefined;
   /** The pending requests, oldest first. */
-  #asked: Asked[] = [];
+  #pendingOperations: PendingOperation[] = [];
   #lastId = 0;
   #generation = 0;
   #isScheduled = false;
@@ -72,12 +72,12 @@ export class DiskDirectory implements Directory {
   #isLooking = false;
   #isMakingSpare = false;
   #lastSubmission = 0;
-  #room: DiskSpace = 'enough';
+  #freeSpace: DiskSpace = 'enough';
   #hasFailed = false;
   /** Whether a sector has been corrupted since the last start that found no damage. */
   #isRotten = false;
   /** The state that a start may find, accumulated since the last completed start. */
-  #claims: { readonly durable: LogImage; readonly asked: readonly Asked[] } | undefined;
+  #claims: { readonly durable: LogImage; readonly asked: readonly PendingOperation[] } | undefined;
   #timesSetAside = 0;
   onRoom: ((room: DiskSpace) => void) | undefined;
   onFailure: ((reason: string) => void) | undefined;
@@ -114,7 +114,7 @@ export class DiskDirectory implements Directory {
     // This mirrors `setDirectoryAside` in io/storage/data-directory.ts. The peers and the followed cluster are stored
     // in separate files, which stay in place. Even the marker file for the move needs free space, so the operator frees
     // some first.
-    this.setRoom('enough');
+    this.setFreeSpace('enough');
     finishMovingAside(this.#disk, FOLDER);
     const dataId = this.#mintDataId();
     setDataAside(this.#disk, FOLDER, this.#asideName(), {
@@ -125,22 +125,22 @@ export class DiskDirectory implements Directory {
   }
 
   submit(effect: DiskEffect, done: (input: ClusterInput) => void): void {
-    const operation: Asked = { effect, freshDataId: this.#mintDataId(), done, id: ++this.#lastId };
+    const operation: PendingOperation = { effect, freshDataId: this.#mintDataId(), done, id: ++this.#lastId };
     this.written.apply(effect, operation.freshDataId);
-    this.#asked.push(operation);
+    this.#pendingOperations.push(operation);
     this.#lastSubmission = this.#lastId;
-    this.#actor?.submit(requestOf(operation));
+    this.#actor?.submit(toLogRequest(operation));
     this.#schedule();
   }
 
-  crash(how: Ending): void {
+  crash(how: ProcessExitKind): void {
     this.#generation += 1;
     this.onRoom = undefined;
     this.onFailure = undefined;
-    if (this.#actor !== undefined && !this.#isStalled && !this.#hasFailed) this.#goOn(how);
+    if (this.#actor !== undefined && !this.#isStalled && !this.#hasFailed) this.#runAfterExit(how);
     this.#actor = undefined;
-    this.#claims ??= { durable: this.durable, asked: this.#asked };
-    this.#asked = [];
+    this.#claims ??= { durable: this.durable, asked: this.#pendingOperations };
+    this.#pendingOperations = [];
     this.#isScheduled = false;
     this.#isStalled = false;
     this.#isLooking = false;
@@ -157,10 +157,10 @@ export class DiskDirectory implements Directory {
   }
 
   get room(): DiskSpace {
-    return this.#room;
+    return this.#freeSpace;
   }
 
-  setRoom(room: DiskSpace): void {
+  setFreeSpace(room: DiskSpace): void {
     this.#disk.capacityBytes = room === 'enough' ? Number.POSITIVE_INFINITY : this.#disk.usedBytes;
   }
 
@@ -179,7 +179,7 @@ export class DiskDirectory implements Directory {
 
   mend(): void {
     this.#disk.clearFaults();
-    this.setRoom('enough');
+    this.setFreeSpace('enough');
   }
 
   get isRotten(): boolean {
@@ -189,7 +189,8 @@ export class DiskDirectory implements Directory {
   rot(chance: Chance): boolean {
     // Until the next batch proves the last one durable, corruption of the last batch in those 5 ms is indistinguishable
     // from a torn write.
-    if (this.#isRotten || this.#actor === undefined || this.#actor.wantsSeal || this.#asked.length > 0) return false;
+    if (this.#isRotten || this.#actor === undefined || this.#actor.wantsSeal || this.#pendingOperations.length > 0)
+      return false;
     const found = chance.pick([...this.#disk.files()].filter(([path, { length }]) => length > 0 && MAY_ROT.test(path)));
     if (found === undefined) return false;
     const [path, { length }] = found;
@@ -200,7 +201,7 @@ export class DiskDirectory implements Directory {
 
   #open(): RecoveredLog {
     const { member, clusterId, recovered } = this.#openLog(this.#mintDataId());
-    const image = imageOf(recovered, dataIdOf(member), clusterId);
+    const image = toLogImage(recovered, dataIdOf(member), clusterId);
     image.abandonedClusters = readAbandonedClusters(this.#disk, FOLDER, member);
     this.#judge(image);
     this.durable = image;
@@ -208,7 +209,7 @@ export class DiskDirectory implements Directory {
     this.#claims = undefined;
     this.#isRotten = false;
     this.#hasFailed = false;
-    this.#room = 'enough';
+    this.#freeSpace = 'enough';
     return recovered;
   }
 
@@ -253,10 +254,10 @@ export class DiskDirectory implements Directory {
     const { capacityBytes } = this.#disk;
     this.#disk = isPowerLost ? this.#disk.afterCrash(this.#chooser()) : this.#disk.afterKill();
     this.#disk.capacityBytes = capacityBytes;
-    this.#room = 'enough';
+    this.#freeSpace = 'enough';
     try {
       const { identity, clusterId, log } = readDirectory(FOLDER, this.#disk);
-      const image = imageOf(log, identity?.dataId ?? this.durable.dataId, clusterId);
+      const image = toLogImage(log, identity?.dataId ?? this.durable.dataId, clusterId);
       image.abandonedClusters = this.durable.abandonedClusters;
       this.#judge(image);
       this.durable = image;
@@ -271,10 +272,10 @@ export class DiskDirectory implements Directory {
   #judge(image: LogImage): void {
     if (this.#claims === undefined) return;
     const { durable, asked } = this.#claims;
-    if (isOneOf(image, durable, asked, { mayFallBack: this.#isRotten })) return;
+    if (isValidRecovery(image, durable, asked, { mayFallBack: this.#isRotten })) return;
     const { nodeId } = this.#host;
     throw new Violation(
-      `I-25: ${nodeId} finds ${textOf(image)} where ${textOf(durable)} was durable and ${asked.map(({ effect }) => effect.kind).join(', ') || 'nothing'} under way`,
+      `I-25: ${nodeId} finds ${formatImage(image)} where ${formatImage(durable)} was durable and ${asked.map(({ effect }) => effect.kind).join(', ') || 'nothing'} under way`,
     );
   }
 
@@ -296,7 +297,7 @@ export class DiskDirectory implements Directory {
    * Runs the log thread for a random number of steps after the process ends. After a graceful stop, the thread usually
    * finishes its work.
    */
-  #goOn(how: Ending): void {
+  #runAfterExit(how: ProcessExitKind): void {
     const { chance } = this.#host;
     if (how === 'stopped' && chance.isHit(0.7)) this.#actor?.submit({ kind: 'close', id: ++this.#lastId });
     else this.#disk.cutPowerAfter(chance.below(CRASH_WITHIN));
@@ -320,7 +321,7 @@ export class DiskDirectory implements Directory {
     const hasWorked = this.#step();
     const actor = this.#actor as LogActor;
     if (actor.room !== 'enough') this.#lookForRoom();
-    if (this.#asked.length > 0) {
+    if (this.#pendingOperations.length > 0) {
       if (hasWorked) this.#schedule();
     } else if (actor.wantsSeal) {
       const last = this.#lastSubmission;
@@ -333,27 +334,27 @@ export class DiskDirectory implements Directory {
   /** Performs one unit of work. Returns false if there is none. */
   #step(): boolean {
     const actor = this.#actor as LogActor;
-    const head = this.#asked[0];
+    const head = this.#pendingOperations[0];
     if (head?.effect.kind !== 'resetLog' || !actor.isClosed) return actor.step();
     this.#startOver(head, head.effect);
     return !this.#hasFailed;
   }
 
   /** Resets the directory after the log is closed, in the same way as io/storage/data-directory.ts. */
-  #startOver(operation: Asked, { abandoned }: Extract<DiskEffect, { kind: 'resetLog' }>): void {
+  #startOver(operation: PendingOperation, { abandoned }: Extract<DiskEffect, { kind: 'resetLog' }>): void {
     const abandonedClusters = abandoned === undefined ? [] : [...this.durable.abandonedClusters, abandoned];
     try {
-      beginAside(this.#disk, FOLDER, this.#asideName(), abandonedClusters);
+      abandonData(this.#disk, FOLDER, this.#asideName(), abandonedClusters);
       this.durable.apply(operation.effect, operation.freshDataId);
       const { member } = this.#openLog(operation.freshDataId);
       if (dataIdOf(member) !== operation.freshDataId)
         throw new Violation(`${member} should have started with an empty directory`);
     } catch (error) {
       if (!(error instanceof DiskFailedError)) throw error;
-      this.#onReply({ kind: 'failed', failure: failureOf(error) });
+      this.#onReply({ kind: 'failed', failure: toLogFailure(error) });
       return;
     }
-    this.#asked.shift();
+    this.#pendingOperations.shift();
     this.#isRotten = false;
     operation.done(answerTo(operation));
   }
@@ -375,9 +376,9 @@ export class DiskDirectory implements Directory {
   #lookForRoom(): void {
     if (this.#isLooking) return;
     this.#isLooking = true;
-    this.#after(LOOK_FOR_ROOM_MS, () => {
+    this.#after(SPACE_CHECK_INTERVAL_MS, () => {
       this.#isLooking = false;
-      this.#actor?.lookForRoom();
+      this.#actor?.checkFreeSpace();
       if (!this.#isMakingSpare && !this.#isStalled) this.#workOnSpare();
       if (this.#actor !== undefined && this.#actor.room !== 'enough') this.#lookForRoom();
     });
@@ -386,7 +387,7 @@ export class DiskDirectory implements Directory {
   #onReply(reply: Exclude<LogReply, { kind: 'opened' }>): void {
     switch (reply.kind) {
       case 'room':
-        this.#room = reply.room;
+        this.#freeSpace = reply.room;
         this.onRoom?.(reply.room);
         return;
       case 'done':
@@ -395,7 +396,7 @@ export class DiskDirectory implements Directory {
       case 'refused': {
         const { effect, done } = this.#take(reply.id);
         this.written = this.durable.copy();
-        for (const { effect: asked, freshDataId } of this.#asked) this.written.apply(asked, freshDataId);
+        for (const { effect: asked, freshDataId } of this.#pendingOperations) this.written.apply(asked, freshDataId);
         const isForRoom = reply.failure.kind === 'full';
         const kind = effect.kind === 'saveSnapshot' ? 'snapshotRefused' : 'installRefused';
         done({ kind: isForRoom ? kind : 'persistFailed', reason: JSON.stringify(reply.failure) });
@@ -403,8 +404,8 @@ export class DiskDirectory implements Directory {
       }
       case 'failed':
         this.#hasFailed ||= reply.failure.kind === 'disk';
-        this.#claims ??= { durable: this.durable.copy(), asked: [...this.#asked] };
-        for (const { done } of this.#asked.splice(0))
+        this.#claims ??= { durable: this.durable.copy(), asked: [...this.#pendingOperations] };
+        for (const { done } of this.#pendingOperations.splice(0))
           done({ kind: 'persistFailed', reason: JSON.stringify(reply.failure) });
         this.onFailure?.(JSON.stringify(reply.failure));
         return;
@@ -413,16 +414,16 @@ export class DiskDirectory implements Directory {
 
   #onDone(id: number): void {
     // A reset has further steps to complete after its log is closed.
-    if (this.#asked.find((asked) => asked.id === id)?.effect.kind === 'resetLog') return;
+    if (this.#pendingOperations.find((asked) => asked.id === id)?.effect.kind === 'resetLog') return;
     const operation = this.#take(id);
     this.durable.apply(operation.effect, operation.freshDataId);
     operation.done(answerTo(operation));
   }
 
-  #take(id: number): Asked {
-    const at = this.#asked.findIndex((asked) => asked.id === id);
+  #take(id: number): PendingOperation {
+    const at = this.#pendingOperations.findIndex((asked) => asked.id === id);
     if (at < 0) throw new Violation(`the log of ${this.#host.nodeId} replied to request ${id} twice`);
-    return this.#asked.splice(at, 1)[0] as Asked;
+    return this.#pendingOperations.splice(at, 1)[0] as PendingOperation;
   }
 
   #after(delayMs: number, act: () => void): void {
@@ -448,7 +449,7 @@ export class DiskDirectory implements Directory {
   }
 }
 
-function requestOf({ id, effect }: Asked): LogRequest {
+function toLogRequest({ id, effect }: PendingOperation): LogRequest {
   switch (effect.kind) {
     case 'persist':
       return { kind: 'persist', id, batch: encodePersistBatch(effect.batch) };
@@ -463,7 +464,7 @@ function requestOf({ id, effect }: Asked): LogRequest {
   }
 }
 
-function imageOf(
+function toLogImage(
   { hardState, snapshot, entries, commitHint }: RecoveredLog,
   dataId: DataId,
   clusterId: ClusterId | undefined,
@@ -482,7 +483,7 @@ function emptyDisk(): SimulatedDisk {
   return disk;
 }
 
-function textOf({ clusterId, hardState, snapshot, firstIndex, lastIndex, dataId }: LogImage): string {
+function formatImage({ clusterId, hardState, snapshot, firstIndex, lastIndex, dataId }: LogImage): string {
   const held = `entries ${firstIndex} to ${lastIndex}, snapshot ${snapshot?.meta.lastLog.index ?? 'none'}`;
   return `${dataId} of ${clusterId ?? 'no cluster'}: term ${hardState.term}, vote ${hardState.vote}, ${held}`;
 }

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { replayOf } from './main.ts';
+import { replayCommand } from './main.ts';
 import { runSeed } from './swarm.ts';
 
 const SEEDS = [7, 9, 11, 20, 26, 28, 35, 42, 51, 65];
@@ -12,6 +12,6 @@ const SEEDS = [7, 9, 11, 20, 26, 28, 35, 42, 51, 65];
 describe('simulated clusters: fixed seeds', () => {
   for (const seed of SEEDS)
     it(`satisfy all invariants and recover with seed ${seed}`, () => {
-      assert.equal(runSeed(seed).failure, undefined, replayOf(seed, { longer: '1', with: '{}' }));
+      assert.equal(runSeed(seed).failure, undefined, replayCommand(seed, { longer: '1', with: '{}' }));
     });
 });

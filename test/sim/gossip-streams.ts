@@ -60,7 +60,7 @@ export class GossipStreams {
       this.#host.at(start + afterMs + this.#network.delay(), () => this.#onSyn(pipe, to));
     }
     this.#host.at(start + IDLE_MS, () => {
-      if (pipe.acceptor === undefined) this.#tell(pipe.opener, closed(stream, 'timed out'));
+      if (pipe.acceptor === undefined) this.#notify(pipe.opener, closed(stream, 'timed out'));
     });
   }
 
@@ -68,7 +68,7 @@ export class GossipStreams {
     const other = this.#otherEnd(process, stream);
     const copy = bytes.slice();
     if (other !== undefined)
-      this.#carry(process, other, () => ({ kind: 'streamBytes', stream: other.stream, bytes: copy }));
+      this.#transmit(process, other, () => ({ kind: 'streamBytes', stream: other.stream, bytes: copy }));
   }
 
   close(process: SimulatedProcess, stream: StreamId): void {
@@ -77,7 +77,7 @@ export class GossipStreams {
     const [own, other] = [this.#endOf(process, stream), this.#otherEnd(process, stream)];
     if (own !== undefined) own.isOver = true;
     this.#pipes.get(process)?.delete(stream);
-    if (other !== undefined) this.#carry(process, other, () => closed(other.stream, undefined));
+    if (other !== undefined) this.#transmit(process, other, () => closed(other.stream, undefined));
   }
 
   /** Resets the process's open streams as its kernel would, unless the machine has lost power. */
@@ -87,8 +87,9 @@ export class GossipStreams {
     for (const [stream, pipe] of pipes ?? []) {
       const other = pipe.opener.process === process && pipe.opener.stream === stream ? pipe.acceptor : pipe.opener;
       if (other === undefined) continue;
-      if (isSilent) this.#host.at(this.#host.now + IDLE_MS, () => this.#tell(other, closed(other.stream, 'timed out')));
-      else this.#carry(process, other, () => closed(other.stream, 'reset'));
+      if (isSilent)
+        this.#host.at(this.#host.now + IDLE_MS, () => this.#notify(other, closed(other.stream, 'timed out')));
+      else this.#transmit(process, other, () => closed(other.stream, 'reset'));
     }
   }
 
@@ -97,7 +98,7 @@ export class GossipStreams {
     if (pipe.acceptor !== undefined || pipe.opener.isOver || !process.isUp) return;
     const target = this.#network.listenerAt('streams', to);
     if (target === undefined) {
-      this.#host.at(this.#host.now + this.#network.delay(), () => this.#tell(pipe.opener, closed(stream, 'refused')));
+      this.#host.at(this.#host.now + this.#network.delay(), () => this.#notify(pipe.opener, closed(stream, 'refused')));
       return;
     }
     if (!target.isUp) return;
@@ -110,20 +111,20 @@ export class GossipStreams {
     this.#register(target, accepted, pipe);
     const from = { host: (process.endpoints.get('gossip') as Endpoint).host, port: 40_000 };
     target.receive({ kind: 'streamAccepted', stream: accepted, from });
-    this.#carry(target, pipe.opener, () => ({ kind: 'streamOpened', stream }));
+    this.#transmit(target, pipe.opener, () => ({ kind: 'streamOpened', stream }));
   }
 
   /** Delivers an input to the other end. If the path is cut for ten seconds, both ends time out. */
-  #carry(from: SimulatedProcess, to: End, input: () => ClusterInput): void {
+  #transmit(from: SimulatedProcess, to: End, input: () => ClusterInput): void {
     to.way ??= new OrderedStream(this.#host, {
       isCut: () => this.#network.isCut(from.machine, to.process.machine, 'gossip'),
-      onStuck: () => this.#tell(to, closed(to.stream, 'timed out')),
+      onStuck: () => this.#notify(to, closed(to.stream, 'timed out')),
       patienceMs: IDLE_MS,
     });
-    to.way.carry(this.#network.segmentDelay(), () => this.#tell(to, input()));
+    to.way.carry(this.#network.segmentDelay(), () => this.#notify(to, input()));
   }
 
-  #tell(end: End, input: ClusterInput): void {
+  #notify(end: End, input: ClusterInput): void {
     if (end.isOver || !end.process.isUp) return;
     if (input.kind === 'streamClosed') {
       end.isOver = true;

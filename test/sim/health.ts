@@ -82,11 +82,11 @@ export function configurationOf({ entries, snapshot }: LogImage): Configuration 
 }
 
 /** Returns one status line per machine, for reports. */
-export function standings(simulation: Simulation): string[] {
-  return simulation.machines.map((machine) => `${machine.nodeId}: ${standing(simulation, machine)}`);
+export function machineStatusLines(simulation: Simulation): string[] {
+  return simulation.machines.map((machine) => `${machine.nodeId}: ${machineStatusLine(simulation, machine)}`);
 }
 
-function standing(simulation: Simulation, machine: Machine): string {
+function machineStatusLine(simulation: Simulation, machine: Machine): string {
   const view = simulation.view(machine);
   if (view === undefined) return machine.hasLeft ? 'left' : 'down';
   const { voters, learners } = view.configuration;

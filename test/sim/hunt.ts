@@ -22,7 +22,7 @@ export interface Catch {
 export type Trial = (seed: number) => string | undefined;
 
 /** Loads the simulator that should detect `bug`, with the bug planted. */
-export async function trialOf(bug: PlantedBug): Promise<Trial> {
+export async function loadTrial(bug: PlantedBug): Promise<Trial> {
   const folder = plant(bug);
   const isAboutLeases = bug.by === 'leases';
   if (bug.by === 'node') {

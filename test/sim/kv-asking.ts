@@ -9,7 +9,7 @@ import type { Simulation } from './simulation.ts';
 /** The timeout for one attempt. Most responses arrive sooner, but some take longer. */
 const TRY_MS = 1_200;
 
-interface Place {
+interface ClientContext {
   readonly chance: Chance;
   readonly clusterId: ClusterId | undefined;
 }
@@ -17,7 +17,7 @@ interface Place {
 /** Sends a request to any node, and calls back with undefined if it times out. */
 export function askAnyNode(
   simulation: Simulation,
-  place: Place,
+  place: ClientContext,
   request: KvRequest,
   heard: (answer: KvAnswer | undefined) => void,
 ): void {
@@ -27,7 +27,7 @@ export function askAnyNode(
 /** Works like `askAnyNode`, but for an etcd client. */
 export function askAnyStore(
   simulation: Simulation,
-  place: Place,
+  place: ClientContext,
   request: StoreRequest,
   heard: (answer: StoreAnswer | undefined) => void,
 ): void {
@@ -38,7 +38,7 @@ export function askAnyStore(
 
 function askAny<Answer>(
   simulation: Simulation,
-  { chance, clusterId }: Place,
+  { chance, clusterId }: ClientContext,
   ask: (process: SimulatedProcess, answered: (answer: Answer) => void) => void,
   heard: (answer: Answer | undefined) => void,
 ): void {

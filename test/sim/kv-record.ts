@@ -4,7 +4,13 @@ import type { KvReply } from '../../src/model/kv.ts';
 import { decodeCommand } from '../../src/wire/command/command.ts';
 import { decodeKvBatch } from '../../src/wire/kv/batch.ts';
 import { CommittedLog } from './checkers/committed-log.ts';
-import { type AskedKv, judgeByLog, type JudgedRequest, type KvEntry, type WitnessFigures } from './history/witness.ts';
+import {
+  type RecordedKvCall,
+  judgeByLog,
+  type JudgedRequest,
+  type KvEntry,
+  type WitnessStats,
+} from './history/witness.ts';
 import type { Simulation } from './simulation.ts';
 
 export interface OpenKv<Request extends JudgedRequest = JudgedRequest> {
@@ -14,7 +20,7 @@ export interface OpenKv<Request extends JudgedRequest = JudgedRequest> {
 }
 
 export class KvRecord {
-  readonly #asked: AskedKv[] = [];
+  readonly #asked: RecordedKvCall[] = [];
   readonly #open: Set<OpenKv> = new Set();
   #clock = 0;
 
@@ -36,7 +42,7 @@ export class KvRecord {
   }
 
   /** Throws a violation if a result contradicts the log. Returns undefined if no process has seen the whole log. */
-  judge(simulation: Simulation, clusterId: ClusterId | undefined): WitnessFigures | undefined {
+  judge(simulation: Simulation, clusterId: ClusterId | undefined): WitnessStats | undefined {
     for (const open of this.#open) this.ended(open, undefined);
     const log = logOf(simulation, clusterId);
     return log === undefined ? undefined : judgeByLog(log, this.#asked);

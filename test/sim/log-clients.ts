@@ -24,7 +24,7 @@ import { Violation } from './violation.ts';
 
 const THINK_MS = 120;
 /** A write that gets no response within this time is abandoned, and its outcome is unknown. */
-const PATIENCE_MS = 6_000;
+const WRITE_TIMEOUT_MS = 6_000;
 const KEYS = 3;
 const READER = -1;
 /** The fraction of seeds that also have etcd clients. */
@@ -34,7 +34,7 @@ const UNKNOWN_MAX = 6;
 const OPERATIONS_MAX = 300;
 const SEARCH_STEPS_MAX = 300_000;
 
-export interface LogClientFigures {
+export interface LogClientStats {
   readonly operations: number;
   readonly unknown: number;
   readonly retries: number;
@@ -43,7 +43,7 @@ export interface LogClientFigures {
   readonly witnessed: number;
 }
 
-export const NO_LOG_CLIENTS: LogClientFigures = { operations: 0, unknown: 0, retries: 0, undecided: 0, witnessed: 0 };
+export const NO_LOG_CLIENTS: LogClientStats = { operations: 0, unknown: 0, retries: 0, undecided: 0, witnessed: 0 };
 
 interface Key {
   readonly name: string;
@@ -135,7 +135,7 @@ export class LogClients {
   }
 
   /** Throws a {@link Violation} when a history is not linearizable. */
-  judge(): LogClientFigures {
+  judge(): LogClientStats {
     for (const call of this.#open) this.#giveUp(call);
     let undecided = 0;
     for (const [key, operations] of partition(this.#history, (input) => input.key)) {
@@ -169,8 +169,8 @@ export class LogClients {
 
   #call(client: Client, key: Key, input: RegisterInput, then: () => void): void {
     key.operations += 1;
-    const deadline = this.#simulation.now + PATIENCE_MS;
-    const open = this.#record.called(client.number, requestOf(client, input));
+    const deadline = this.#simulation.now + WRITE_TIMEOUT_MS;
+    const open = this.#record.called(client.number, toKvRequest(client, input));
     const call: Call = { client, input, key, called: this.#clock++, deadline, tries: 0, isUncertain: false, open };
     this.#open.add(call);
     this.#try(call, then);
@@ -267,19 +267,19 @@ export class LogClients {
   }
 }
 
-function requestOf({ session, seq }: Client, input: RegisterInput): KvRequest {
+function toKvRequest({ session, seq }: Client, input: RegisterInput): KvRequest {
   const key = utf8(input.key);
   const query = { key, rangeEnd: new Uint8Array(), limit: 0, keysOnly: false, countOnly: false };
   if (input.kind === 'read') return { kind: 'read', query, consistency: 'linearizable' };
   const put = { kind: 'put', key, value: utf8(String(input.value)), prevKv: true } as const;
-  return { kind: 'mutate', mutation: mutationOf(input, put, query), session: markOf(session, seq) };
+  return { kind: 'mutate', mutation: toMutation(input, put, query), session: markOf(session, seq) };
 }
 
 function markOf(session: number | undefined, seq: number): Extract<KvRequest, { kind: 'mutate' }>['session'] {
   return session === undefined ? undefined : { session, seq, ackedBelow: seq };
 }
 
-function mutationOf(
+function toMutation(
   input: Exclude<RegisterInput, { kind: 'read' }>,
   put: Extract<KvMutation, { kind: 'put' }>,
   query: Extract<KvRequest, { kind: 'read' }>['query'],

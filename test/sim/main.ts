@@ -12,9 +12,9 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Marks } from './marks/marks.ts';
 import { reportMarks } from './marks/report.ts';
-import { longerHarm, type SimulationOptions } from './options.ts';
+import { extendFaultPeriod, type SimulationOptions } from './options.ts';
 import { runParallel, type SeedReport } from './parallel.ts';
-import { overridesOf, parseSchedule, type Schedule, ScheduleError, scheduleOf, scheduleText } from './schedule.ts';
+import { toOverrides, parseSchedule, type Schedule, ScheduleError, toSchedule, formatSchedule } from './schedule.ts';
 import { firstSeed } from './seeds-for.ts';
 import { shrink } from './shrink.ts';
 import { type RunReport, runSeed } from './swarm.ts';
@@ -71,7 +71,7 @@ interface Replay {
 }
 
 /** Returns the command that reproduces a run. */
-export function replayOf(seed: number, { longer, with: given, schedule }: Replay): string {
+export function replayCommand(seed: number, { longer, with: given, schedule }: Replay): string {
   if (schedule !== undefined) return `npm run sim -- --schedule ${schedule} --story`;
   const longerText = longer === '1' ? '' : ` --longer ${longer}`;
   return `npm run sim -- --seed ${seed} --story${longerText}${given === '{}' ? '' : ` --with '${given}'`}`;
@@ -106,7 +106,7 @@ function makeSmaller(seed: number, { overrides, to, print }: Smaller): number {
 
 function keep(report: RunReport, path: string): void {
   const about = `seed ${report.seed}: ${report.failure?.split('\n')[0] ?? 'no invariant is violated'}`;
-  writeFileSync(path, scheduleText(scheduleOf(report, about)));
+  writeFileSync(path, formatSchedule(toSchedule(report, about)));
 }
 
 /** Runs the command given by `args`, and returns the exit code. */
@@ -124,12 +124,12 @@ async function run(args: readonly string[], print: (text: string) => void): Prom
   const { values } = parseArgs({ args: [...args], options: OPTIONS });
   const schedule = values.schedule === undefined ? undefined : readSchedule(values.schedule);
   const written = JSON.parse(values.with) as Partial<SimulationOptions>;
-  const given = { ...(schedule && overridesOf(schedule)), ...written };
+  const given = { ...(schedule && toOverrides(schedule)), ...written };
   const isTold = values.trace || values.story;
   const seed = schedule?.options.seed ?? (values.seed === undefined ? undefined : Number(values.seed));
   const from = seed ?? firstSeed(values.from);
   const longer = Number(values.longer);
-  const changed = (number: number): Partial<SimulationOptions> => ({ ...longerHarm(number, longer), ...given });
+  const changed = (number: number): Partial<SimulationOptions> => ({ ...extendFaultPeriod(number, longer), ...given });
   if (values.shrink) return makeSmaller(from, { overrides: changed(from), to: values.to, print });
   const count = seed === undefined ? Number(values.seeds) : 1;
   const workers = Math.min(Number(values.workers), count);
@@ -144,7 +144,7 @@ async function run(args: readonly string[], print: (text: string) => void): Prom
     else if (!values.quiet) print(line(report));
     if (seed !== undefined && !values.hashes) for (const text of report.standings) print(text);
     if (report.failure !== undefined) print(`  FAILED seed ${report.seed}: ${report.failure}`);
-    if (report.failure !== undefined) print(`  ${replayOf(report.seed, values)}`);
+    if (report.failure !== undefined) print(`  ${replayCommand(report.seed, values)}`);
     if (seed !== undefined && values.to !== undefined) keep(report, values.to);
   };
   // Coverage must start before the cores are loaded, so it needs a separate process.

@@ -7,14 +7,14 @@ import assert from 'node:assert/strict';
 import { availableParallelism } from 'node:os';
 import { describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { replayOf } from './main.ts';
+import { replayCommand } from './main.ts';
 import { runParallel } from './parallel.ts';
 import { firstSeedOfTests } from './seeds-for.ts';
 import type { RunReport } from './swarm.ts';
 import { distribution, Tally } from './tally.ts';
 
-const SEEDS_LEAST = budget({ full: 120, long: 10_000 });
-const SIMULATED_MS_LEAST: number = SEEDS_LEAST * 72_000;
+const SEEDS_MIN = budget({ full: 120, long: 10_000 });
+const SIMULATED_MS_MIN: number = SEEDS_MIN * 72_000;
 /** Each seed injects faults for 10 to 25 s. With this factor, a run lasts 72 s on average. */
 const LONGER = 3.7;
 const WORKERS_MAX = 4;
@@ -22,7 +22,7 @@ const WORKERS_MAX = 4;
  * The seeds run at a lower priority than all other tests. After this time, a quarter of them is enough, so that the
  * test suite stays within its time limit on a slow machine.
  */
-const PATIENCE_MS: number = budget({ full: 10 * 60_000, long: Number.POSITIVE_INFINITY });
+const TIME_BUDGET_MS: number = budget({ full: 10 * 60_000, long: Number.POSITIVE_INFINITY });
 
 describe('simulated clusters: many seeds', () => {
   it('satisfy all invariants and recover with new seeds', async (t) => {
@@ -32,7 +32,7 @@ describe('simulated clusters: many seeds', () => {
     const onReport = (report: RunReport): void => {
       tally.add(report);
       if (report.failure !== undefined)
-        t.diagnostic(`to see it again: ${replayOf(report.seed, { longer: String(LONGER), with: '{}' })}`);
+        t.diagnostic(`to see it again: ${replayCommand(report.seed, { longer: String(LONGER), with: '{}' })}`);
     };
     await runParallel({
       from,
@@ -40,8 +40,8 @@ describe('simulated clusters: many seeds', () => {
       settings: { longer: LONGER, overrides: {} },
       onReport,
       isEnough: (begun) =>
-        (begun >= SEEDS_LEAST && tally.simulatedMs >= SIMULATED_MS_LEAST) ||
-        (begun >= SEEDS_LEAST / 4 && performance.now() - startedAt > PATIENCE_MS),
+        (begun >= SEEDS_MIN && tally.simulatedMs >= SIMULATED_MS_MIN) ||
+        (begun >= SEEDS_MIN / 4 && performance.now() - startedAt > TIME_BUDGET_MS),
     });
     const { reports } = tally;
     t.diagnostic(`seeds ${from} to ${from + reports.length - 1}: ${tally.text()}`);

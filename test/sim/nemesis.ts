@@ -7,7 +7,7 @@ import { PartitionNemesis } from './nemesis-network.ts';
 import { drawSettings } from './nemesis-settings.ts';
 import { type FaultFamily, type PlannedFault, SHRINKING } from './options.ts';
 import type { SimulatedProcess } from './process.ts';
-import type { EtcdHarm } from './simulated-etcd.ts';
+import type { EtcdFaults } from './simulated-etcd.ts';
 import { calm, type Machine, type Simulation } from './simulation.ts';
 
 export interface FaultDone {
@@ -36,7 +36,7 @@ export class Nemesis {
   /** The faults in schedule form, including those that found no target. */
   readonly planned: PlannedFault[] = [];
   #number = 0;
-  #beganAt = 0;
+  #startedAt = 0;
   #isOver = false;
   #isClosed = false;
   /**
@@ -59,7 +59,7 @@ export class Nemesis {
     if (this.#simulation.options.hasEtcd) this.#simulation.etcd.begin(etcdHarm(this.#simulation));
     const { network, options } = this.#simulation;
     network.options = options.network;
-    this.#beganAt = this.#simulation.now;
+    this.#startedAt = this.#simulation.now;
     if (options.schedule === undefined) this.#next();
     else this.#follow(options.schedule, 0);
   }
@@ -87,7 +87,7 @@ export class Nemesis {
         });
     }
     this.#simulation.note('no more faults');
-    this.#letAllIn();
+    this.#readmitAll();
   }
 
   /** Cancels all remaining planned actions. Call it once every node is back. */
@@ -96,7 +96,7 @@ export class Nemesis {
   }
 
   /** Whether all removed nodes have been readmitted. */
-  get isEverybodyIn(): boolean {
+  get areAllReadmitted(): boolean {
     return this.#removed.size === 0;
   }
 
@@ -110,7 +110,7 @@ export class Nemesis {
       const first = this.#chance.below(machines.length);
       const order = [...machines.slice(first), ...machines.slice(0, first)];
       const machine = order.find(({ process }) => process !== undefined)?.number ?? first;
-      const at = this.#simulation.now - this.#beganAt;
+      const at = this.#simulation.now - this.#startedAt;
       if (family !== undefined && !this.#leftOut.has(number)) this.#carryOut({ at, family, machine, number });
       this.#next();
     });
@@ -122,7 +122,7 @@ export class Nemesis {
    */
   #follow(schedule: readonly PlannedFault[], place: number): void {
     const fault = schedule[place];
-    this.#simulation.at(this.#beganAt + (fault?.at ?? Number.POSITIVE_INFINITY), () => {
+    this.#simulation.at(this.#startedAt + (fault?.at ?? Number.POSITIVE_INFINITY), () => {
       if (this.#isOver || fault === undefined) return;
       this.#carryOut(fault);
       this.#follow(schedule, place + 1);
@@ -153,7 +153,7 @@ export class Nemesis {
       case 'powerCut':
         // A node that does not know about the cluster yet would create another one while this cluster's voters are
         // down.
-        if (simulation.machines.some((one) => mayFoundAnother(simulation, one))) return;
+        if (simulation.machines.some((one) => mayCreateAnotherCluster(simulation, one))) return;
         for (const each of simulation.machines) this.#crash(each, 'poweredOff', chance);
         return;
       case 'newAddress':
@@ -228,11 +228,11 @@ export class Nemesis {
 
   /** Fills the disk, keeps it full for a while, and then frees space. */
   #fillDisk({ directory }: Machine, chance: Chance): void {
-    directory.setRoom('low');
+    directory.setFreeSpace('low');
     this.#after(chance.between(100, 2_000), () => {
-      if (directory.room === 'low' && !this.#isOver) directory.setRoom('full');
+      if (directory.room === 'low' && !this.#isOver) directory.setFreeSpace('full');
     });
-    this.#after(chance.between(1_000, 8_000), () => directory.setRoom('enough'));
+    this.#after(chance.between(1_000, 8_000), () => directory.setFreeSpace('enough'));
   }
 
   #crash(machine: Machine, how: 'killed' | 'poweredOff', chance: Chance): void {
@@ -305,10 +305,10 @@ export class Nemesis {
     if (leader === undefined || leader === machine || machine.kind !== 'voter') return;
     this.#removed.set(machine, this.#simulation.now);
     this.#simulation.request(leader, { kind: 'removeNode', node: machine.nodeId });
-    this.#after(chance.between(500, 5_000), () => this.#letIn(machine));
+    this.#after(chance.between(500, 5_000), () => this.#readmit(machine));
   }
 
-  #letIn(machine: Machine): void {
+  #readmit(machine: Machine): void {
     const leader = this.#simulation.leader();
     if (leader === undefined) return;
     this.#simulation.request(leader, { kind: 'addNode', node: machine.nodeId }, (outcome) => {
@@ -319,10 +319,10 @@ export class Nemesis {
   }
 
   /** Retries until every removed node is readmitted. If the leader fails, the request is sent to its successor. */
-  #letAllIn(): void {
+  #readmitAll(): void {
     if (this.#removed.size === 0) return;
-    for (const machine of this.#removed.keys()) this.#letIn(machine);
-    this.#simulation.at(this.#simulation.now + 1_500, () => this.#letAllIn());
+    for (const machine of this.#removed.keys()) this.#readmit(machine);
+    this.#simulation.at(this.#simulation.now + 1_500, () => this.#readmitAll());
   }
 
   #restart(machine: Machine): void {
@@ -347,11 +347,11 @@ function drawAtlas({ options, machines }: Simulation): ReadonlySet<Machine> {
   return new Set(new Chance(options.seed, 'atlas').shuffled(voters).slice(0, Math.max(0, count)));
 }
 
-function mayFoundAnother({ options }: Simulation, { kind, directory }: Machine): boolean {
+function mayCreateAnotherCluster({ options }: Simulation, { kind, directory }: Machine): boolean {
   return !options.hasEtcd && kind === 'voter' && !directory.hasCluster;
 }
 
-function etcdHarm({ options }: Simulation): EtcdHarm {
+function etcdHarm({ options }: Simulation): EtcdFaults {
   const chance = new Chance(options.seed, 'etcd harm');
   return {
     loss: chance.isHit(0.5) ? chance.between(0, 0.1) : 0,

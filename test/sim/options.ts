@@ -165,7 +165,7 @@ export function quietOptions(seed: number, overrides: Partial<SimulationOptions>
 }
 
 /** Returns overrides that extend the seed's fault injection period by `factor`. */
-export function longerHarm(seed: number, factor: number): Partial<SimulationOptions> {
+export function extendFaultPeriod(seed: number, factor: number): Partial<SimulationOptions> {
   return factor === 1 ? {} : { faultsForMs: Math.round(drawOptions(seed).faultsForMs * factor) };
 }
 
@@ -194,7 +194,7 @@ export function drawOptions(seed: number): SimulationOptions {
   const restartGraceMs = wishes.isHit(0.2) ? wishes.between(500, 4_000) : 0;
   const isLan = chance.isHit(0.6);
   const options = quietOptions(seed, {
-    voters: votersOf(seed, 1 + chance.below(7)),
+    voters: chooseVoterCount(seed, 1 + chance.below(7)),
     nonVoters: chance.isHit(0.5) ? chance.below(4) : 0,
     votersWanted: chance.pick([1, 3, 5, 5, 5, 7]) ?? 5,
     clients: chance.below(5),
@@ -225,6 +225,6 @@ export function drawOptions(seed: number): SimulationOptions {
 }
 
 /** Gives every 25th seed a single voter, so that every hundred seeds include enough such clusters (strata.test.ts). */
-function votersOf(seed: number, drawn: number): number {
+function chooseVoterCount(seed: number, drawn: number): number {
   return seed % 25 === 1 ? 1 : drawn;
 }

@@ -62,13 +62,13 @@ function agree(simulation: Simulation, resize: ShardResize, hasCome: (map: Shard
   mustBecome(simulation, `the change "${resize.kind}"`, lacks, 20_000);
 }
 
-const HARM_WITHIN_MS = 400;
+const FAULT_WITHIN_MS = 400;
 
 /** After a short delay, makes a random node crash, pause, become partitioned or hand over. */
-function harm(simulation: Simulation): void {
+function injectFault(simulation: Simulation): void {
   const { chance } = simulation;
   const machine = chance.pick(simulation.running()) as Machine;
-  simulation.at(simulation.now + chance.between(0, HARM_WITHIN_MS), () => {
+  simulation.at(simulation.now + chance.between(0, FAULT_WITHIN_MS), () => {
     switch (chance.below(4)) {
       case 0:
         return simulation.crash(machine, 'killed');
@@ -82,8 +82,8 @@ function harm(simulation: Simulation): void {
   });
 }
 
-function mend(simulation: Simulation): void {
-  simulation.run(HARM_WITHIN_MS);
+function healFaults(simulation: Simulation): void {
+  simulation.run(FAULT_WITHIN_MS);
   simulation.network.heal();
   for (const machine of simulation.machines) if (machine.process === undefined) simulation.start(machine);
   whole(simulation, 'healing', 15_000);
@@ -223,15 +223,15 @@ export const OWNERSHIP_STORIES: readonly Scenario[] = [
       const start = simulation.now;
       for (let round = 0; round < 3; round++) {
         const to = round === 1 ? count - 1 - chance.below(20) : count + 1 + chance.below(40);
-        if (round > 0) harm(simulation);
+        if (round > 0) injectFault(simulation);
         agree(simulation, { kind: 'begin', to }, (map) => map.nextShardCount === to);
         if (round === 0) mustServe(simulation, simulation.machines, 1_000);
-        else mend(simulation);
+        else healFaults(simulation);
         const isTaken = round !== 1;
-        if (round > 0) harm(simulation);
+        if (round > 0) injectFault(simulation);
         agree(simulation, { kind: isTaken ? 'done' : 'abort' }, (map) => map.nextShardCount === undefined);
         if (isTaken) count = to;
-        mend(simulation);
+        healFaults(simulation);
         const map = simulation.view(leaderOf(simulation))?.shardMap;
         if (map?.shardCount !== count) throw new Violation(`the map has ${map?.shardCount} shards, not ${count}`);
       }

@@ -52,13 +52,13 @@ export async function runParallel(run: ParallelRun): Promise<void> {
     fork(path, run.hasMarks === true ? ['--marks'] : [], { serialization: 'advanced', execArgv: WORKER_FLAGS }),
   );
   try {
-    await Promise.all(workers.map((worker) => employ(worker, run, nextSeeds)));
+    await Promise.all(workers.map((worker) => driveWorker(worker, run, nextSeeds)));
   } finally {
     for (const worker of workers) worker.kill();
   }
 }
 
-function employ(worker: ChildProcess, run: ParallelRun, nextSeeds: () => readonly number[]): Promise<void> {
+function driveWorker(worker: ChildProcess, run: ParallelRun, nextSeeds: () => readonly number[]): Promise<void> {
   return new Promise((resolve, reject) => {
     let seeds: readonly number[] = [];
     const giveMore = (): void => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { budget } from '../budget.ts';
-import { hunt, trialOf } from './hunt.ts';
+import { hunt, loadTrial } from './hunt.ts';
 import { PLANTED_BUGS, type PlantedBug } from './planted-bugs.ts';
 import { removePlanted } from './planting.ts';
 import { isPlantedNow } from './seeds-for.ts';
@@ -20,7 +20,7 @@ describe('planted bugs', () => {
 
   for (const bug of PLANTED_BUGS.filter(isHunted)) {
     it(`are detected by ${bug.by}: ${bug.name}`, async (t) => {
-      const trial = await trialOf(bug);
+      const trial = await loadTrial(bug);
       const found: number[] = [];
       for (let i = 0; i < HUNTS; i++) {
         const caught = hunt(trial, 1 + i * SEEDS_APART, bug.seeds);

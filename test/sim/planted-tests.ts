@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { pathToFileURL } from 'node:url';
 
 /** Runs the tests whose names start with `pattern` in a separate process, and returns the names of those that fail. */
-export async function failuresOf(folder: string, tests: readonly string[], pattern: string): Promise<string[]> {
+export async function findFailingTests(folder: string, tests: readonly string[], pattern: string): Promise<string[]> {
   const files = tests.map((name) => pathToFileURL(join(folder, `test/${name}.test.js`)).href);
   const program = files.map((url) => `await import(${JSON.stringify(url)});`).join('');
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;

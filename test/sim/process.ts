@@ -20,7 +20,7 @@ import type { Network, NetworkHost, PortName } from './network.ts';
 import { SimulatedPeerLinks } from './peer-links.ts';
 import type { SimulatedClock } from './simulated-clock.ts';
 import type { SimulatedEtcd } from './simulated-etcd.ts';
-import type { Directory, DiskEffect, Ending } from './directory.ts';
+import type { Directory, DiskEffect, ProcessExitKind } from './directory.ts';
 
 /** As in the real loop, the sockets are read first if a timer is at least this late. */
 const LATE_MS = 25;
@@ -42,7 +42,7 @@ export interface ProcessHost extends NetworkHost {
   onStop(process: SimulatedProcess, reason: string, exitCode: number): void;
 }
 
-export interface ProcessParts {
+export interface SimulatedProcessOptions {
   readonly name: string;
   /** The number of the machine that the process runs on. */
   readonly machine: number;
@@ -98,7 +98,7 @@ export class SimulatedProcess {
   #isUp = true;
   #isPoweredOff = false;
 
-  constructor(parts: ProcessParts, host: ProcessHost) {
+  constructor(parts: SimulatedProcessOptions, host: ProcessHost) {
     this.name = parts.name;
     this.machine = parts.machine;
     this.endpoints = parts.endpoints;
@@ -261,7 +261,7 @@ export class SimulatedProcess {
     this.#extraTurnMs = extraTurnMs;
   }
 
-  end(how: Ending): void {
+  end(how: ProcessExitKind): void {
     if (!this.#isUp) return;
     this.#isUp = false;
     this.#isPoweredOff = how === 'poweredOff';
@@ -418,7 +418,7 @@ export class SimulatedProcess {
         for (const { requestId, answer } of effect.answers) this.#answerKv(requestId, answer);
         return;
       case 'kvWatched':
-        this.watches.give(effect.outputs);
+        this.watches.deliver(effect.outputs);
         return;
       case 'storeAnswers':
         for (const { requestId, answer } of effect.answers) this.#answerStore(requestId, answer);

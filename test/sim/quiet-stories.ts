@@ -32,7 +32,7 @@ function termOf(simulation: Simulation, machine: Machine): number {
 }
 
 /** Broadcasts a user event every `everyMs`. */
-function tell(simulation: Simulation, everyMs: number, untilMs: number): { sent: number } {
+function broadcastEvents(simulation: Simulation, everyMs: number, untilMs: number): { sent: number } {
   const told = { sent: 0 };
   const next = (): void => {
     if (simulation.now >= untilMs) return;
@@ -154,7 +154,7 @@ export const QUIET_STORIES: readonly Scenario[] = [
     play: (simulation) => {
       form(simulation);
       simulation.network.options = simulation.options.network;
-      const told = tell(simulation, 200, simulation.now + 15_000);
+      const told = broadcastEvents(simulation, 200, simulation.now + 15_000);
       simulation.run(8_000);
       split(simulation, [simulation.machines[3] as Machine]);
       simulation.run(2_000);
@@ -172,7 +172,7 @@ export const QUIET_STORIES: readonly Scenario[] = [
     play: (simulation) => {
       form(simulation);
       const [dies, sleeps] = [simulation.machines[3] as Machine, followerOf(simulation)];
-      tell(simulation, 5, simulation.now + 20_000);
+      broadcastEvents(simulation, 5, simulation.now + 20_000);
       simulation.run(2_000);
       const failures = watch(simulation, ['memberFailed']);
       // The pause is long enough for the node to be suspected, but not to be declared dead.

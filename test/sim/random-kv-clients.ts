@@ -20,12 +20,12 @@ import type { KvRecord, OpenKv } from './kv-record.ts';
 import type { Simulation } from './simulation.ts';
 
 const THINK_MS = 150;
-const PATIENCE_MS = 5_000;
+const CALL_TIMEOUT_MS = 5_000;
 const KEYS = 5;
 const FIRST_NUMBER = 1_000;
 const NOWHERE: Uint8Array = new Uint8Array();
 
-interface Wanderer {
+interface RandomClient {
   readonly number: number;
   session: number | undefined;
   seq: number;
@@ -55,18 +55,18 @@ export class RandomKvClients {
     this.#isOver = true;
   }
 
-  #think(wanderer: Wanderer): void {
+  #think(wanderer: RandomClient): void {
     this.#later(this.#chance.exponential(THINK_MS), () => {
       if (this.#isOver) return;
       const again = (): void => this.#think(wanderer);
       if (wanderer.session === undefined) return this.#openSession(wanderer, again);
       const request = this.#requestOf(wanderer);
       const open = this.#record.called(wanderer.number, request);
-      this.#try(wanderer, { open, until: this.#simulation.now + PATIENCE_MS, isUncertain: false }, again);
+      this.#try(wanderer, { open, until: this.#simulation.now + CALL_TIMEOUT_MS, isUncertain: false }, again);
     });
   }
 
-  #openSession(wanderer: Wanderer, then: () => void): void {
+  #openSession(wanderer: RandomClient, then: () => void): void {
     this.#ask({ kind: 'openSession' }, (answer) => {
       const result = answer?.kind === 'reply' && answer.reply.kind === 'done' ? answer.reply.result : undefined;
       if (result?.kind === 'session') wanderer.session = result.session;
@@ -75,7 +75,7 @@ export class RandomKvClients {
   }
 
   #try(
-    wanderer: Wanderer,
+    wanderer: RandomClient,
     {
       open,
       until,
@@ -98,7 +98,7 @@ export class RandomKvClients {
     });
   }
 
-  #close(wanderer: Wanderer, open: OpenKv, reply: Parameters<KvRecord['ended']>[1], then: () => void): void {
+  #close(wanderer: RandomClient, open: OpenKv, reply: Parameters<KvRecord['ended']>[1], then: () => void): void {
     this.#record.ended(open, reply);
     if (open.request.kind === 'mutate') wanderer.seq += 1;
     then();
@@ -109,7 +109,7 @@ export class RandomKvClients {
     if (result.kind === 'txn') for (const each of result.results) this.#note(each);
   }
 
-  #requestOf({ session, seq }: Wanderer): KvRequest {
+  #requestOf({ session, seq }: RandomClient): KvRequest {
     if (this.#chance.isHit(0.35))
       return { kind: 'read', query: this.#query(), consistency: this.#chance.isHit(0.3) ? 'stale' : 'linearizable' };
     const mark = session === undefined ? undefined : { session, seq, ackedBelow: seq };

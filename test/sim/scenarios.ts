@@ -188,10 +188,10 @@ export const SCENARIOS: readonly Scenario[] = [
     play: (simulation) => {
       form(simulation);
       const full = leaderOf(simulation);
-      full.directory.setRoom('low');
+      full.directory.setFreeSpace('low');
       const stillLeads = (): string | undefined => (simulation.leader() === full ? 'it leads' : missing(simulation));
       const took = mustBecome(simulation, 'handing over', stillLeads, 3_000);
-      full.directory.setRoom('full');
+      full.directory.setFreeSpace('full');
       // Commits need both of the other voters from here on, so nothing commits once one of them is gone.
       simulation.run(500);
       const gone = simulation.machines.find(
@@ -202,7 +202,7 @@ export const SCENARIOS: readonly Scenario[] = [
       if (simulation.leader() === full) throw new Violation('a node that cannot write is the leader');
       if (missing(simulation, 'gossip may lag') === undefined)
         throw new Violation('a map was committed by one voter of three');
-      full.directory.setRoom('enough');
+      full.directory.setFreeSpace('enough');
       mustBecome(simulation, 'room again', () => missing(simulation, 'gossip may lag'), 3_000);
       simulation.start(gone);
       whole(simulation, 'the return of the third', 8_000);
@@ -215,9 +215,9 @@ export const SCENARIOS: readonly Scenario[] = [
     play: (simulation) => {
       form(simulation);
       const leader = leaderOf(simulation);
-      for (const { directory } of simulation.machines) directory.setRoom('low');
+      for (const { directory } of simulation.machines) directory.setFreeSpace('low');
       simulation.run(1_000);
-      for (const { directory } of simulation.machines) directory.setRoom('full');
+      for (const { directory } of simulation.machines) directory.setFreeSpace('full');
       for (let i = 0; i < 100; i++) {
         simulation.run(100);
         const lacking = missing(simulation);
@@ -226,7 +226,7 @@ export const SCENARIOS: readonly Scenario[] = [
       }
       if (simulation.leader() !== leader)
         throw new Violation('leadership moved from one node with a full disk to another');
-      for (const { directory } of simulation.machines) directory.setRoom('enough');
+      for (const { directory } of simulation.machines) directory.setFreeSpace('enough');
       simulation.crash(leader, 'killed');
       return mustBecome(simulation, 'room again', () => missing(simulation, 'gossip may lag'), 3_000);
     },

@@ -14,7 +14,7 @@ import { readSchedule, runCommandLine } from './main.ts';
 import { OLD_BUGS } from './old-bugs.ts';
 import { PLANTED_BUGS, type PlantedBug } from './planted-bugs.ts';
 import { type Change, plant, planted, removePlanted } from './planting.ts';
-import { overridesOf, parseSchedule, type Schedule, scheduleOf, scheduleText } from './schedule.ts';
+import { toOverrides, parseSchedule, type Schedule, toSchedule, formatSchedule } from './schedule.ts';
 import type * as Swarm from './swarm.ts';
 import { runSeed } from './swarm.ts';
 
@@ -26,7 +26,7 @@ const SEEDS_APART = 1_000;
 
 const BUGS: readonly (Pick<PlantedBug, 'name' | 'foundBy'> & Change)[] = [...PLANTED_BUGS, ...OLD_BUGS];
 
-function play({ options }: Schedule, overrides: ReturnType<typeof overridesOf>, run = runSeed): string | undefined {
+function play({ options }: Schedule, overrides: ReturnType<typeof toOverrides>, run = runSeed): string | undefined {
   return run(overrides.seed ?? options.seed, { overrides }).failure;
 }
 
@@ -34,14 +34,14 @@ describe('schedules', () => {
   for (const seed of [4, 8, 15, 20])
     it(`reproduce the run of seed ${seed} after being serialized and parsed`, () => {
       const drawn = runSeed(seed);
-      const schedule = parseSchedule(scheduleText(scheduleOf(drawn, 'a test')));
-      const played = runSeed(seed, { overrides: overridesOf(schedule) });
+      const schedule = parseSchedule(formatSchedule(toSchedule(drawn, 'a test')));
+      const played = runSeed(seed, { overrides: toOverrides(schedule) });
       assert.equal(played.hash, drawn.hash);
       assert.deepEqual(played.faultsDone, drawn.faultsDone);
     });
 
   it('are rejected with a description of the problem if they are invalid', () => {
-    const text = scheduleText(scheduleOf(runSeed(4), 'a test'));
+    const text = formatSchedule(toSchedule(runSeed(4), 'a test'));
     const changes: readonly (readonly [string | RegExp, string, RegExp])[] = [
       ['{', '', /^not JSON: /],
       ['"about"', '"abuot"', /^abuot: unknown field/],
@@ -86,7 +86,7 @@ describe('regression schedules', () => {
   for (const name of FILES) {
     const schedule = readSchedule(`${FOLDER}${name}`);
     it(`${name} satisfies all invariants`, () => {
-      assert.equal(play(schedule, overridesOf(schedule)), undefined);
+      assert.equal(play(schedule, toOverrides(schedule)), undefined);
     });
     // One extra packet changes all random draws in the network, so the same faults may need several attempts to trigger
     // the bug again.
@@ -100,7 +100,7 @@ describe('regression schedules', () => {
         const { options } = schedule;
         for (let tries = 1; tries <= TRIES_MAX; tries++) {
           const seed = options.seed + (tries - 1) * SEEDS_APART;
-          const failure = play(schedule, { ...overridesOf(schedule), seed }, broken);
+          const failure = play(schedule, { ...toOverrides(schedule), seed }, broken);
           if (failure === undefined || !bug.foundBy.test(failure)) continue;
           t.diagnostic(`after ${tries} tries`);
           return;

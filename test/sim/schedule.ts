@@ -19,18 +19,18 @@ export interface Schedule {
   readonly faults: readonly PlannedFault[];
 }
 
-export function scheduleOf(report: Pick<RunReport, 'options' | 'planned'>, about: string): Schedule {
+export function toSchedule(report: Pick<RunReport, 'options' | 'planned'>, about: string): Schedule {
   const { faultEveryMs: _, faultsLeftOut: __, schedule: ___, ...options } = report.options;
   return { about, options, faults: report.planned };
 }
 
 /** Returns overrides for `runSeed` that leave no option for the seed to determine. */
-export function overridesOf({ options, faults }: Schedule): SimulationOptions {
+export function toOverrides({ options, faults }: Schedule): SimulationOptions {
   return quietOptions(options.seed, { ...options, schedule: faults });
 }
 
 /** Formats a schedule with one fault per line, so that schedules are easy to diff. */
-export function scheduleText({ faults, options, ...rest }: Schedule): string {
+export function formatSchedule({ faults, options, ...rest }: Schedule): string {
   const head = JSON.stringify({ ...rest, options: { ...options, snapshots: options.snapshots ?? null } }, undefined, 2);
   const lines = faults.map((fault) => `    ${JSON.stringify(fault)}`).join(',\n');
   return `${head.slice(0, -2)},\n  "faults": [${lines === '' ? '' : `\n${lines}\n  `}]\n}\n`;
@@ -49,31 +49,31 @@ export function parseSchedule(text: string): Schedule {
   const { about, catches } = file;
   if (typeof about !== 'string') throw new ScheduleError('about: must be a string');
   if (catches !== undefined && typeof catches !== 'string') throw new ScheduleError('catches: must be a string');
-  const options = optionsOf(object(file['options'], 'options'));
-  const faults = list(file['faults'], 'faults').map(faultOf);
+  const options = parseScheduleOptions(object(file['options'], 'options'));
+  const faults = list(file['faults'], 'faults').map(parseFault);
   for (const [place, { at }] of faults.entries())
     if (at < (faults[place - 1]?.at ?? 0))
       throw new ScheduleError(`faults[${place}].at: ${at} is earlier than the previous fault`);
   return { about, ...(catches !== undefined && { catches }), options, faults };
 }
 
-function optionsOf(given: Readonly<Record<string, unknown>>): ScheduleOptions {
+function parseScheduleOptions(given: Readonly<Record<string, unknown>>): ScheduleOptions {
   if (given['seed'] === undefined) throw new ScheduleError('options.seed: is missing');
   const seed = natural(given['seed'], 'options.seed');
   const { faultEveryMs: _, faultsLeftOut: __, schedule: ___, ...quiet } = quietOptions(seed);
   const read = Object.entries(given).map(([name, value]): readonly [string, unknown] => {
     if (!(name in quiet)) throw new ScheduleError(`options.${name}: no such option`);
-    if (name === 'snapshots') return [name, snapshotsOf(value)];
+    if (name === 'snapshots') return [name, parseSnapshots(value)];
     return [name, like(value, quiet[name as keyof typeof quiet], `options.${name}`)];
   });
   const options = { ...quiet, ...Object.fromEntries(read) };
-  for (const [place, family] of options.faults.entries()) familyOf(family, `options.faults[${place}]`);
+  for (const [place, family] of options.faults.entries()) parseFamily(family, `options.faults[${place}]`);
   if (!Number.isInteger(options.voters) || options.voters < 1)
     throw new ScheduleError('options.voters: must be 1 or more');
   return options;
 }
 
-function snapshotsOf(value: unknown): SimulationOptions['snapshots'] {
+function parseSnapshots(value: unknown): SimulationOptions['snapshots'] {
   if (value === null) return undefined;
   return like(value, { entries: 0, trailing: 0 }, 'options.snapshots');
 }
@@ -92,7 +92,7 @@ function like<T>(value: unknown, model: T, where: string): T {
   throw new ScheduleError(`${where}: must be a ${typeof model}, but is ${JSON.stringify(value) ?? 'missing'}`);
 }
 
-function faultOf(value: unknown, place: number): PlannedFault {
+function parseFault(value: unknown, place: number): PlannedFault {
   const where = `faults[${place}]`;
   const fault = object(value, where);
   const { at } = fault;
@@ -100,13 +100,13 @@ function faultOf(value: unknown, place: number): PlannedFault {
     throw new ScheduleError(`${where}.at: must be the number of milliseconds since fault injection started`);
   return {
     at,
-    family: familyOf(fault['family'], `${where}.family`),
+    family: parseFamily(fault['family'], `${where}.family`),
     machine: natural(fault['machine'], `${where}.machine`),
     number: natural(fault['number'], `${where}.number`),
   };
 }
 
-function familyOf(value: unknown, where: string): PlannedFault['family'] {
+function parseFamily(value: unknown, where: string): PlannedFault['family'] {
   const family = FAULT_FAMILIES.find((known) => known === value);
   if (family === undefined)
     throw new ScheduleError(`${where}: there is no fault ${JSON.stringify(value) ?? 'without a name'}`);

@@ -1,7 +1,7 @@
 /** A worker process for parallel.ts. It runs the seeds that it receives, and reports each result. */
 import { getPriority, setPriority } from 'node:os';
 import { BlockCoverage } from './marks/block-coverage.ts';
-import { longerHarm } from './options.ts';
+import { extendFaultPeriod } from './options.ts';
 import type { SeedJob, SeedReport } from './parallel.ts';
 
 /** The nice value, which gives priority to timing-sensitive tests that run concurrently. */
@@ -22,7 +22,7 @@ process.send?.('done');
 
 async function runAll({ seeds, longer, overrides }: SeedJob): Promise<void> {
   for (const seed of seeds) {
-    const report = runSeed(seed, { overrides: { ...longerHarm(seed, longer), ...overrides } });
+    const report = runSeed(seed, { overrides: { ...extendFaultPeriod(seed, longer), ...overrides } });
     tell(coverage === undefined ? report : { ...report, loaded, ran: await coverage.take() });
     loaded = undefined;
   }

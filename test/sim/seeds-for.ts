@@ -8,13 +8,13 @@ import { fileURLToPath } from 'node:url';
 import { budget } from '../budget.ts';
 
 /** The limit on elapsed time, as a multiple of the requested CPU time. It includes time spent waiting for a CPU. */
-const PATIENCE = 3;
+const ELAPSED_TIME_FACTOR = 3;
 /** The first generated seed. Smaller seeds are reserved for tests and schedules. */
 const FIRST = 10_000_000;
 /** The distance between seed ranges, which exceeds the number of seeds that any run of one commit tries. */
 const APART = 1_000;
 /** The number of seed ranges. Random streams use 32-bit seeds (chance.ts). */
-const PLACES: number = Math.floor((2 ** 32 - FIRST) / APART);
+const SEED_RANGE_COUNT: number = Math.floor((2 ** 32 - FIRST) / APART);
 
 /** Yields seeds until `cpuSeconds` of CPU time have been used. */
 export function* seedsFor(cpuSeconds: number): Generator<number> {
@@ -23,7 +23,7 @@ export function* seedsFor(cpuSeconds: number): Generator<number> {
   const startedAt = performance.now();
   for (let seed = first; ; seed++) {
     const isOver = process.cpuUsage().user - cpuAtStart >= cpuSeconds * 1e6;
-    if (isOver || performance.now() - startedAt >= PATIENCE * cpuSeconds * 1_000) return;
+    if (isOver || performance.now() - startedAt >= ELAPSED_TIME_FACTOR * cpuSeconds * 1_000) return;
     yield seed;
   }
 }
@@ -34,12 +34,12 @@ export function firstSeedOfTests(): number {
 }
 
 export function firstSeed(wanted: string): number {
-  if (wanted === 'now') return placeOf(Math.floor(Date.now() / 1_000));
-  return wanted === 'commit' ? placeOf(Number.parseInt(commit().slice(0, 12), 16)) : Number(wanted);
+  if (wanted === 'now') return seedRangeStart(Math.floor(Date.now() / 1_000));
+  return wanted === 'commit' ? seedRangeStart(Number.parseInt(commit().slice(0, 12), 16)) : Number(wanted);
 }
 
-function placeOf(number: number): number {
-  return FIRST + (number % PLACES) * APART;
+function seedRangeStart(number: number): number {
+  return FIRST + (number % SEED_RANGE_COUNT) * APART;
 }
 
 /** Returns the checked-out commit, or the date if there is no repository. */

@@ -36,7 +36,7 @@ export function shrink(
 }
 
 /** Returns the invariant that a failure message names, without the node that violated it. */
-export function promiseOf(failure: string): string {
+export function violatedInvariant(failure: string): string {
   const [line = ''] = failure.split('\n');
   const promise = line
     .replace(/^(\w*Error): (?=[A-Z]+-\d)/, '')
@@ -55,7 +55,7 @@ class Shrinker {
     this.#seed = seed;
     this.#run = run;
     this.best = best;
-    this.#promise = promiseOf(best.report.failure as string);
+    this.#promise = violatedInvariant(best.report.failure as string);
   }
 
   time(): void {
@@ -141,7 +141,7 @@ class Shrinker {
     const overrides = { ...this.best.overrides, ...change };
     const report = this.#run(this.#seed, overrides);
     const runs = this.best.runs + 1;
-    const isSame = report.failure !== undefined && promiseOf(report.failure) === this.#promise;
+    const isSame = report.failure !== undefined && violatedInvariant(report.failure) === this.#promise;
     this.best = isSame ? { overrides, report, runs } : { ...this.best, runs };
     return isSame;
   }

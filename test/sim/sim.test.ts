@@ -12,7 +12,7 @@ import { LEASE_STORIES } from './lease-stories.ts';
 import { OWNERSHIP_STORIES } from './ownership-stories.ts';
 import type { SimulationOptions } from './options.ts';
 import { playScenario, SCENARIOS } from './scenarios.ts';
-import { promiseOf, shrink } from './shrink.ts';
+import { violatedInvariant, shrink } from './shrink.ts';
 import { type RunReport, runSeed } from './swarm.ts';
 import { distribution, Tally } from './tally.ts';
 
@@ -57,10 +57,13 @@ describe('the swarm simulator', () => {
     assert.deepEqual(shrunk.report.planned, [{ ...culprit, at: 0 }]);
     const { voters, clients, shards } = shrunk.report.options;
     assert.deepEqual([voters, clients, shards], [1, 0, 3]);
-    assert.equal(promiseOf('v12-3 could not leave gracefully'), promiseOf('vff-0 could not leave gracefully'));
+    assert.equal(
+      violatedInvariant('v12-3 could not leave gracefully'),
+      violatedInvariant('vff-0 could not leave gracefully'),
+    );
     for (const other of ['healing: a', 'I-33: a', 'InvariantError: I-15: a', 'InvariantError: a'])
-      assert.notEqual(promiseOf('I-5: a'), promiseOf(other));
-    assert.equal(promiseOf('I-5: index 7'), promiseOf('InvariantError: I-5: index 8\n    at it'));
+      assert.notEqual(violatedInvariant('I-5: a'), violatedInvariant(other));
+    assert.equal(violatedInvariant('I-5: index 7'), violatedInvariant('InvariantError: I-5: index 8\n    at it'));
   });
 
   it('finds no violation with the seeds that once failed', () => {

@@ -29,7 +29,7 @@ export class SimulatedDirectory implements Directory {
   /** Whether the next write fails. The directory then stays failed until a process reopens it (raft.md 11.6). */
   #isFailing = false;
   #hasFailed = false;
-  #room: DiskSpace = 'enough';
+  #freeSpace: DiskSpace = 'enough';
   /** The number of entry batches that still fit after the node has been notified that the disk is full. */
   #slack = 0;
   #isStalled = false;
@@ -73,20 +73,20 @@ export class SimulatedDirectory implements Directory {
 
   mend(): void {
     this.#isFailing = false;
-    this.setRoom('enough');
+    this.setFreeSpace('enough');
   }
 
   get room(): DiskSpace {
-    return this.#room;
+    return this.#freeSpace;
   }
 
   /**
    * Sets the free space. With `low`, snapshots do not fit. With `full`, entries wait for space after a few more
    * batches, and so does everything queued behind them (raft.md 11.6).
    */
-  setRoom(room: DiskSpace): void {
-    if (room === this.#room) return;
-    this.#room = room;
+  setFreeSpace(room: DiskSpace): void {
+    if (room === this.#freeSpace) return;
+    this.#freeSpace = room;
     this.#slack = SLACK_BATCHES;
     this.onRoom?.(room);
     if (room === 'full' || !this.#isHeld) return;
@@ -167,8 +167,8 @@ export class SimulatedDirectory implements Directory {
       if (this.#isHeld) return;
       const operation = this.#queue.shift() as Operation;
       const { kind } = operation.effect;
-      if (this.#room !== 'enough' && (kind === 'saveSnapshot' || kind === 'installSnapshot')) {
-        this.#takeBack();
+      if (this.#freeSpace !== 'enough' && (kind === 'saveSnapshot' || kind === 'installSnapshot')) {
+        this.#undoDequeued();
         const refusal = kind === 'saveSnapshot' ? 'snapshotRefused' : 'installRefused';
         operation.done({ kind: refusal, reason: 'no space left on the device' });
       } else {
@@ -181,13 +181,14 @@ export class SimulatedDirectory implements Directory {
 
   #mustWait(effect: DiskEffect): boolean {
     if (this.#isStalled) return true;
-    if (this.#room !== 'full' || effect.kind !== 'persist' || (effect.batch.entries?.length ?? 0) === 0) return false;
+    if (this.#freeSpace !== 'full' || effect.kind !== 'persist' || (effect.batch.entries?.length ?? 0) === 0)
+      return false;
     this.#slack -= 1;
     return this.#slack < 0;
   }
 
   /** Undoes the request that was just dequeued, so that the two images again differ only by the queued requests. */
-  #takeBack(): void {
+  #undoDequeued(): void {
     this.written = this.durable.copy();
     for (const { effect, freshDataId } of this.#queue) this.written.apply(effect, freshDataId);
   }

@@ -22,7 +22,7 @@ import { Violation } from './violation.ts';
 /** The request timeout of the real etcd link. */
 const ANSWER_MS = 2_000;
 /** If an etcd member does not respond within this time, the request is also sent to another member. */
-const ASKED_AGAIN_MS = 250;
+const HEDGE_AFTER_MS = 250;
 
 export interface EtcdClient {
   readonly machine: number;
@@ -37,7 +37,7 @@ export interface EtcdHost {
   onEtcdOutage(machine: number | undefined): void;
 }
 
-export interface EtcdHarm {
+export interface EtcdFaults {
   /** The fraction of requests and of responses that are lost. */
   readonly loss: number;
   /** The mean time between outages, or Infinity for no outages. */
@@ -45,7 +45,7 @@ export interface EtcdHarm {
   readonly outageForMs: number;
 }
 
-const NO_HARM: EtcdHarm = { loss: 0, outageEveryMs: Number.POSITIVE_INFINITY, outageForMs: 0 };
+const NO_ETCD_FAULTS: EtcdFaults = { loss: 0, outageEveryMs: Number.POSITIVE_INFINITY, outageForMs: 0 };
 
 interface Lease {
   readonly ttlMs: number;
@@ -77,7 +77,7 @@ export class SimulatedEtcd {
   #history: Revision[] = [];
   #revision = 1;
   #compacted = 0;
-  #harm: EtcdHarm = NO_HARM;
+  #harm: EtcdFaults = NO_ETCD_FAULTS;
   #isAway = false;
   readonly #cutOff: Set<number> = new Set();
   readonly #lateness: Map<number, number> = new Map();
@@ -90,13 +90,13 @@ export class SimulatedEtcd {
     this.#meanMs = meanMs;
   }
 
-  begin(harm: EtcdHarm): void {
+  begin(harm: EtcdFaults): void {
     this.#harm = harm;
     this.#planOutage();
   }
 
   end(): void {
-    this.#harm = NO_HARM;
+    this.#harm = NO_ETCD_FAULTS;
     this.#isAway = false;
     this.#cutOff.clear();
     this.#lateness.clear();
@@ -132,19 +132,19 @@ export class SimulatedEtcd {
   #onRequest(client: EtcdClient, id: number, request: EtcdRequest): void {
     let isAnswered = false;
     const answerOnce = (answer: EtcdAnswer): void => {
-      if (!isAnswered) tell(client, { kind: 'etcdAnswer', id, answer });
+      if (!isAnswered) notifyClient(client, { kind: 'etcdAnswer', id, answer });
       isAnswered = true;
     };
     this.#host.at(this.#host.now + ANSWER_MS, () => answerOnce(FAILED));
     this.#try(client, request, answerOnce);
-    if (this.#harm !== NO_HARM && this.#chance.isHit(0.2))
-      this.#later(() => this.#try(client, request, answerOnce), ASKED_AGAIN_MS);
+    if (this.#harm !== NO_ETCD_FAULTS && this.#chance.isHit(0.2))
+      this.#later(() => this.#try(client, request, answerOnce), HEDGE_AFTER_MS);
   }
 
   #try(client: EtcdClient, request: EtcdRequest, onAnswer: (answer: EtcdAnswer) => void): void {
     if (this.#isLost(client)) {
       // A request that timed out may still take effect.
-      if (this.#harm !== NO_HARM && this.#chance.isHit(0.3))
+      if (this.#harm !== NO_ETCD_FAULTS && this.#chance.isHit(0.3))
         this.#later(() => void this.#do(request), this.#chance.between(0, 5 * ANSWER_MS));
       return;
     }
@@ -306,7 +306,7 @@ export class SimulatedEtcd {
   #onWatch(client: EtcdClient, { watch, range, fromRevision }: Extract<EtcdEffect, { kind: 'watchEtcd' }>): void {
     const isCompacted = fromRevision <= this.#compacted;
     if (this.#isLost(client) || isCompacted) {
-      this.#later(() => tell(client, { kind: 'etcdWatchEnded', watch, isCompacted }));
+      this.#later(() => notifyClient(client, { kind: 'etcdWatchEnded', watch, isCompacted }));
       return;
     }
     const one: Watch = { client, watch, range, nextRevision: fromRevision, arrivesAt: 0 };
@@ -344,7 +344,7 @@ export class SimulatedEtcd {
   #arrive(watch: Watch, told: EtcdInput): void {
     const wanted = this.#host.now + 0.1 + this.#chance.exponential(this.#meanMs);
     watch.arrivesAt = Math.max(watch.arrivesAt + 0.001, wanted);
-    this.#host.at(watch.arrivesAt, () => tell(watch.client, told));
+    this.#host.at(watch.arrivesAt, () => notifyClient(watch.client, told));
   }
 
   #drop(client: EtcdClient, number: number): void {
@@ -356,7 +356,7 @@ export class SimulatedEtcd {
     const { outageEveryMs, outageForMs } = this.#harm;
     if (outageEveryMs === Number.POSITIVE_INFINITY) return;
     this.#host.at(this.#host.now + this.#chance.exponential(outageEveryMs), () => {
-      if (this.#harm === NO_HARM) return;
+      if (this.#harm === NO_ETCD_FAULTS) return;
       const victim = this.#chance.isHit(0.5) ? undefined : this.#chance.below(8);
       if (victim === undefined) this.#isAway = true;
       else this.#cutOff.add(victim);
@@ -373,7 +373,7 @@ export class SimulatedEtcd {
 
 const FAILED: EtcdAnswer = { kind: 'failed', reason: 'no answer', isRefused: false };
 
-function tell(client: EtcdClient, told: EtcdInput): void {
+function notifyClient(client: EtcdClient, told: EtcdInput): void {
   client.receive({ kind: 'etcd', answer: told });
 }
 

@@ -29,7 +29,7 @@ import { serfConfig } from '../../src/core/serf/config.ts';
 import { shardingConfig } from '../../src/core/sharding/config.ts';
 import { Chance } from './chance.ts';
 import { type Checker, makeCheckers } from './checkers.ts';
-import type { Directory, Ending } from './directory.ts';
+import type { Directory, ProcessExitKind } from './directory.ts';
 import { DiskDirectory } from './disk-directory.ts';
 import { EventQueue } from './event-queue.ts';
 import { GossipStreams } from './gossip-streams.ts';
@@ -259,7 +259,7 @@ export class Simulation implements ProcessHost {
     });
   }
 
-  crash(machine: Machine, how: Ending): void {
+  crash(machine: Machine, how: ProcessExitKind): void {
     const { process } = machine;
     if (process === undefined) return;
     this.note(`${machine.nodeId} is ${how}`);
@@ -327,7 +327,7 @@ export class Simulation implements ProcessHost {
 
   onEvent(process: SimulatedProcess, event: NodeEvent): void {
     this.trace.mix(event.kind.length, process.machine);
-    const text = textOf(event);
+    const text = formatEvent(event);
     if (text !== undefined) this.note(`${process.name} ${text}`);
     for (const checker of this.checkers) checker.onEvent?.(this, process, event);
     for (const watcher of this.watchers) watcher(process, event);
@@ -339,7 +339,7 @@ export class Simulation implements ProcessHost {
     else this.trace.mix(code, Math.round(this.now * 1_000));
     if (!this.trace.isVerbose || effect.kind === 'notify') return;
     if (effect.kind === 'sendPeer') this.note(`  ${process.name} > ${effect.to} ${effect.bytes.length} bytes`);
-    else this.note(`  ${process.name} ${effect.kind}${detailOf(effect)}`);
+    else this.note(`  ${process.name} ${effect.kind}${formatEffect(effect)}`);
   }
 
   onEtcdOutage(machine: number | undefined): void {
@@ -443,7 +443,7 @@ function tagsOf(
   ]);
 }
 
-function detailOf(effect: ClusterEffect): string {
+function formatEffect(effect: ClusterEffect): string {
   if (effect.kind === 'persist') {
     const { entries, truncateFrom } = effect.batch;
     return ` entries ${entries?.[0]?.index ?? '-'} to ${entries?.at(-1)?.index ?? '-'}, truncated from ${truncateFrom ?? '-'}`;
@@ -454,7 +454,7 @@ function detailOf(effect: ClusterEffect): string {
 }
 
 /** Formats an event as one line if it is relevant to the `--story` output. */
-function textOf(event: NodeEvent): string | undefined {
+function formatEvent(event: NodeEvent): string | undefined {
   switch (event.kind) {
     case 'stateChanged':
       return `${event.from} -> ${event.to}`;

@@ -4,10 +4,10 @@
  * checked after every turn, and each liveness condition has a time limit.
  */
 import { nodeIdOf } from '../../src/model/ids.ts';
-import { leftOver } from './at-rest.ts';
-import { type ClientFigures, Clients } from './clients.ts';
-import { missing, missingVoters, standings, votersOnDisk } from './health.ts';
-import { type LogClientFigures, LogClients, NO_LOG_CLIENTS } from './log-clients.ts';
+import { findLeftover } from './at-rest.ts';
+import { type ClientStats, Clients } from './clients.ts';
+import { missing, missingVoters, machineStatusLines, votersOnDisk } from './health.ts';
+import { type LogClientStats, LogClients, NO_LOG_CLIENTS } from './log-clients.ts';
 import { type FaultDone, Nemesis } from './nemesis.ts';
 import { drawOptions, type PlannedFault, type SimulationOptions } from './options.ts';
 import { type Machine, Simulation } from './simulation.ts';
@@ -16,7 +16,7 @@ import { Violation } from './violation.ts';
 import { WatchClients } from './watch-clients.ts';
 
 /** The interval at which conditions are polled. */
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 /** The time limit for forming a complete cluster after all nodes start, without faults. */
 const FORMED_MS = 15_000;
 /** The time limit for nodes that were stopping or paused when the faults ended to come back. */
@@ -57,8 +57,8 @@ export interface RunReport {
   readonly planned: readonly PlannedFault[];
   readonly formedMs: number | undefined;
   readonly healedMs: number | undefined;
-  readonly clients: ClientFigures;
-  readonly logClients: LogClientFigures;
+  readonly clients: ClientStats;
+  readonly logClients: LogClientStats;
   /** The number of watch events that were verified against the log. */
   readonly watched: number;
   readonly failure: string | undefined;
@@ -103,7 +103,7 @@ export function runSeed(seed: number, settings: RunSettings = {}): RunReport {
     watched: progress.watched ?? 0,
     failure,
     story: failure === undefined ? [] : [...trace.recent],
-    standings: standings(simulation),
+    standings: machineStatusLines(simulation),
   };
 }
 
@@ -114,7 +114,7 @@ export function mustBecome(
   lacking: () => string | undefined,
   withinMs: number,
 ): number {
-  const took = simulation.runUntil(() => lacking() === undefined, withinMs, LOOK_MS);
+  const took = simulation.runUntil(() => lacking() === undefined, withinMs, POLL_INTERVAL_MS);
   if (took === undefined) throw new Violation(`${what}: not within ${withinMs} ms: ${lacking()}`);
   return took;
 }
@@ -122,13 +122,13 @@ export function mustBecome(
 interface Progress {
   formedMs?: number;
   healedMs?: number;
-  clients?: ClientFigures;
-  logClients?: LogClientFigures;
+  clients?: ClientStats;
+  logClients?: LogClientStats;
   watched?: number;
   nemesis?: Nemesis;
 }
 
-const NO_CLIENTS: ClientFigures = { operations: 0, unknown: 0, fenced: 0, undecided: 0 };
+const NO_CLIENTS: ClientStats = { operations: 0, unknown: 0, fenced: 0, undecided: 0 };
 
 function live(simulation: Simulation, progress: Progress): void {
   const { options } = simulation;
@@ -153,7 +153,7 @@ function live(simulation: Simulation, progress: Progress): void {
   mustBecome(
     simulation,
     'readmissions',
-    () => (nemesis.isEverybodyIn ? undefined : 'not all nodes have joined'),
+    () => (nemesis.areAllReadmitted ? undefined : 'not all nodes have joined'),
     ADMITTED_MS,
   );
   progress.healedMs = mustBecome(simulation, 'healing', () => missing(simulation, 'gossip may lag'), HEALED_MS);
@@ -176,7 +176,7 @@ function live(simulation: Simulation, progress: Progress): void {
   progress.watched = watchClients?.judge() ?? 0;
   mustBecome(simulation, 'gossip', () => missing(simulation), GOSSIP_MS);
   mustBecome(simulation, 'voters', () => missingVoters(simulation), VOTERS_MS);
-  mustBecome(simulation, 'nothing left over', () => leftOver(simulation), REST_MS);
+  mustBecome(simulation, 'nothing left over', () => findLeftover(simulation), REST_MS);
   stopAndStart(simulation);
 }
 
@@ -195,7 +195,7 @@ export function stopAndStart(simulation: Simulation): void {
   const order = simulation.chance.shuffled(simulation.running());
   // The last node must be a voter, because a non-voter cannot run alone.
   const sorted = [...order.filter(({ kind }) => kind !== 'voter'), ...order.filter(({ kind }) => kind === 'voter')];
-  for (const machine of sorted) leaveInOrder(simulation, machine);
+  for (const machine of sorted) leaveGracefully(simulation, machine);
   const last = sorted.at(-1) as Machine;
   const voters = votersOnDisk(last).map(nodeIdOf);
   const rival = sorted.find(
@@ -219,7 +219,7 @@ export function stopAndStart(simulation: Simulation): void {
   if (now !== clusterId) throw new Violation(`the cluster ${clusterId} came back as ${now}`);
 }
 
-function leaveInOrder(simulation: Simulation, machine: Machine): void {
+function leaveGracefully(simulation: Simulation, machine: Machine): void {
   let isDone = false;
   simulation.leave(machine, (outcome) => {
     if (outcome?.kind !== 'done') throw new Violation(`${machine.nodeId} could not leave gracefully`);

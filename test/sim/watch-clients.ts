@@ -90,7 +90,7 @@ export class WatchClients {
     for (const { range, stretches } of this.#clients) {
       for (const { from, through, events } of stretches) {
         const expected = model.eventsOf(range, from).filter(({ kv }) => kv.modRevision <= through);
-        const [seen, wanted] = [events.map(textOf), expected.map(textOf)];
+        const [seen, wanted] = [events.map(formatKvEvent), expected.map(formatKvEvent)];
         const at = wanted.findIndex((event, i) => event !== seen[i]);
         if (at >= 0 || seen.length !== wanted.length)
           throw new Violation(
@@ -153,6 +153,6 @@ export class WatchClients {
   }
 }
 
-function textOf({ kind, kv }: KvEvent): string {
+function formatKvEvent({ kind, kv }: KvEvent): string {
   return `${kind} ${fromUtf8(kv.key)} at ${kv.modRevision} version ${kv.version} value ${fromUtf8(kv.value)}`;
 }

@@ -6,7 +6,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
 const HOST: string = fileURLToPath(new URL('../programs/program-host.js', import.meta.url));
-const PATIENCE_MS = 60_000;
+const RUN_TIMEOUT_MS = 60_000;
 
 export interface Run {
   readonly args: readonly string[];
@@ -52,7 +52,7 @@ export class HostedProgram {
       return await new Promise<Ended>((resolve, reject) => {
         const fails = (what: string) => (): void =>
           reject(new Error(`${what}: ${this.#program} ${run.args.join(' ')}`));
-        timer = setTimeout(fails('no end'), PATIENCE_MS);
+        timer = setTimeout(fails('no end'), RUN_TIMEOUT_MS);
         host.once('message', resolve);
         host.once('exit', fails('its host process has exited'));
         host.send(run);

@@ -61,7 +61,11 @@ export function optionsPage(): string {
   const sections = groups.map((group) => {
     const rows = OPTION_KEYS.filter((key) => optionMeta(key).group === group).map((key) => {
       const name = optionName(key);
-      return row([flagOf(name, optionMeta(key)), `\`${environmentName(name)}\``, textOf(optionMeta(key))]);
+      return row([
+        formatFlag(name, optionMeta(key)),
+        `\`${environmentName(name)}\``,
+        formatDescription(optionMeta(key)),
+      ]);
     });
     return `\n## ${group}\n\n| flag and YAML key | environment variable | description |\n|---|---|---|\n${rows.join('')}`;
   });
@@ -80,11 +84,11 @@ function otherNames(): string {
   return `${OTHER_NAMES}${rows.join('')}`;
 }
 
-function flagOf(name: string, meta: OptionMeta): string {
+function formatFlag(name: string, meta: OptionMeta): string {
   return meta.valueName === undefined ? `\`--${name}\`` : `\`--${name} ${meta.valueName}\``;
 }
 
-function textOf(meta: OptionMeta): string {
+function formatDescription(meta: OptionMeta): string {
   const notes = [
     `${capital(meta.text)}.`,
     `Default: ${meta.fallback}.`,

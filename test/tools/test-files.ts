@@ -11,7 +11,7 @@ import { ROOT } from './source-tree.ts';
 
 const REAL_FOLDERS = /^test\/(?:compat|e2e|examples|install|integration|peers)\//;
 const COMMAND_LINE = /^\/\/ Command: npm (?:run )?test(?::(proofs|real))?$/m;
-const ASKS_BUDGET = /^import .* from '(?:\.\.?\/)+budget\.ts';$/m;
+const IMPORTS_BUDGET = /^import .* from '(?:\.\.?\/)+budget\.ts';$/m;
 
 export interface TestFile {
   /** The path of the file, such as `test/core/raft/log.test.ts`. */
@@ -33,7 +33,7 @@ export function testFile(name: string, text: string): TestFile {
   const line = COMMAND_LINE.exec(text);
   const part =
     line === null ? (REAL_FOLDERS.test(name) ? 'real' : 'quick') : ((line[1] ?? 'quick') as TestFile['part']);
-  return { name, part, isSampled: part === 'quick' && ASKS_BUDGET.test(text) };
+  return { name, part, isSampled: part === 'quick' && IMPORTS_BUDGET.test(text) };
 }
 
 export function isSelected({ part, isSampled }: TestFile, selection: Selection): boolean {

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { DecodeError } from '../../src/base/errors.ts';
 import { lzwCompress, lzwDecompress } from '../../src/wire/lzw.ts';
-import { fromHex, hex, tellVectors, vectors } from '../vectors.ts';
+import { fromHex, hex, reportVectors, vectors } from '../vectors.ts';
 
 interface LzwVector {
   readonly name: string;
@@ -52,7 +52,7 @@ describe('LZW', () => {
   }
 
   it('reports its row in the vector summary', (t) => {
-    tellVectors(t, 'lzw', `${pairs.length} read, ${pairs.length} written byte for byte`);
+    reportVectors(t, 'lzw', `${pairs.length} read, ${pairs.length} written byte for byte`);
   });
 
   it('round-trips arbitrary input', () => {

@@ -18,7 +18,7 @@ import { compressIfShorter } from '../../src/wire/memberlist/packet.ts';
 import { StreamDecoder, encodePushPull, encodeStreamUser } from '../../src/wire/memberlist/stream.ts';
 import type { NodeRecord, StreamMessage, StreamProgress } from '../../src/wire/memberlist/stream.ts';
 import { MsgpackWriter } from '../../src/wire/msgpack/writer.ts';
-import { fromHex, hex, scenarioGuard, tellVectors, vectors } from '../vectors.ts';
+import { fromHex, hex, scenarioGuard, reportVectors, vectors } from '../vectors.ts';
 
 interface TcpVector {
   readonly id: string;
@@ -179,7 +179,7 @@ describe('streams captured from real peers', () => {
   it('are counted in the vector summary', (t) => {
     for (const [file, { read, rebuilt, sealed, labelled, refused }] of Object.entries(counts)) {
       const layers = `${sealed} of them sealed, ${labelled} labelled`;
-      tellVectors(t, file, `${read} read, ${layers}; ${rebuilt} rebuilt byte for byte; ${refused} refused`);
+      reportVectors(t, file, `${read} read, ${layers}; ${rebuilt} rebuilt byte for byte; ${refused} refused`);
     }
     const all = Object.values(counts);
     assert.ok(all.reduce((sum, row) => sum + row.sealed, 0) >= 14, 'sealed streams are read');

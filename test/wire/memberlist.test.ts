@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { concatBytes, utf8 } from '../../src/base/bytes.ts';
-import { addressOfHost, hostOfAddress } from '../../src/wire/memberlist/address.ts';
+import { parseIpAddress, formatIpAddress } from '../../src/wire/memberlist/address.ts';
 import { crc32 } from '../../src/wire/memberlist/crc32.ts';
 import {
   TYPE_COMPOUND,
@@ -29,7 +29,7 @@ import { type GossipGuard, labelHeader, NO_GUARD, readLabel } from '../../src/wi
 import { open, seal } from '../../src/wire/memberlist/sealing.ts';
 import { lzwCompress, lzwDecompress } from '../../src/wire/lzw.ts';
 import { MsgpackReader } from '../../src/wire/msgpack/reader.ts';
-import { fromHex, hex, scenarioGuard, tellVectors, vectors } from '../vectors.ts';
+import { fromHex, hex, scenarioGuard, reportVectors, vectors } from '../vectors.ts';
 
 interface Decoded {
   readonly type?: number;
@@ -220,7 +220,7 @@ describe('datagrams captured from real peers', () => {
 
   it('are counted in the vector summary', (t) => {
     for (const [file, { packets, messages, rebuilt }] of Object.entries(table)) {
-      tellVectors(t, file, `${packets} packets, ${messages} messages, ${rebuilt} rebuilt byte for byte`);
+      reportVectors(t, file, `${packets} packets, ${messages} messages, ${rebuilt} rebuilt byte for byte`);
     }
     const rebuilt = Object.values(table).reduce((sum, row) => sum + row.rebuilt, 0);
     assert.ok(rebuilt > 700, `${rebuilt} packets were rebuilt`);
@@ -240,7 +240,7 @@ describe('generated messages', () => {
 
   it('are counted in the vector summary', (t) => {
     const rest = `${list.length - messages.length} parts of streams, whole in tcp-push-pull`;
-    tellVectors(t, 'messages-generated', `${messages.length} read and written byte for byte; ${rest}`);
+    reportVectors(t, 'messages-generated', `${messages.length} read and written byte for byte; ${rest}`);
   });
 
   for (const { name, hex: wire, hex_new_codec: newer, decoded } of messages) {
@@ -278,7 +278,7 @@ describe('a packet', () => {
         agreed += 1;
       }
     }
-    tellVectors(t, 'tolerance', `${agreed} taken or dropped as by a real node`);
+    reportVectors(t, 'tolerance', `${agreed} taken or dropped as by a real node`);
   });
 
   it('with a compound message of up to 127 parts is encoded as in memberlist', (t) => {
@@ -312,7 +312,7 @@ describe('a packet', () => {
     }
     const split = file.compound.vectors.filter(({ count }) => count > 127).length;
     const all = file.compound.vectors.length + file.compress.vectors.length;
-    tellVectors(t, 'compress-compound', `${all} read, ${all - split} written byte for byte; ${split} we would split`);
+    reportVectors(t, 'compress-compound', `${all} read, ${all - split} written byte for byte; ${split} we would split`);
   });
 
   it('is split when it would have more than 127 parts', () => {
@@ -395,9 +395,9 @@ describe('addresses', () => {
   it('are decoded as IPv4 from both the 4-byte and 16-byte forms, and encoded in four bytes', () => {
     const four = Uint8Array.of(10, 88, 0, 1);
     const sixteen = concatBytes([fromHex('00000000000000000000ffff'), four]);
-    assert.equal(hostOfAddress(four), '10.88.0.1');
-    assert.equal(hostOfAddress(sixteen), '10.88.0.1');
-    assert.deepEqual(addressOfHost('10.88.0.1'), four);
+    assert.equal(formatIpAddress(four), '10.88.0.1');
+    assert.equal(formatIpAddress(sixteen), '10.88.0.1');
+    assert.deepEqual(parseIpAddress('10.88.0.1'), four);
   });
 
   it('are formatted according to RFC 5952 for IPv6', () => {
@@ -408,27 +408,27 @@ describe('addresses', () => {
       ['20010db8000000010001000100010001', '2001:db8:0:1:1:1:1:1'],
       ['fe800000000000000000000000000000', 'fe80::'],
     ] as const) {
-      assert.equal(hostOfAddress(fromHex(wire)), text);
-      assert.equal(hex(addressOfHost(text) ?? new Uint8Array(0)), wire);
+      assert.equal(formatIpAddress(fromHex(wire)), text);
+      assert.equal(hex(parseIpAddress(text) ?? new Uint8Array(0)), wire);
     }
-    assert.equal(hex(addressOfHost('fe80::1%eth0') ?? new Uint8Array(0)), 'fe800000000000000000000000000001');
-    assert.equal(hex(addressOfHost('::ffff:10.0.0.1') ?? new Uint8Array(0)), '00000000000000000000ffff0a000001');
+    assert.equal(hex(parseIpAddress('fe80::1%eth0') ?? new Uint8Array(0)), 'fe800000000000000000000000000001');
+    assert.equal(hex(parseIpAddress('::ffff:10.0.0.1') ?? new Uint8Array(0)), '00000000000000000000ffff0a000001');
   });
 
   it('round-trip through their text form', () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (bytes) => {
-        const host = hostOfAddress(bytes) as string;
-        const back = addressOfHost(host) as Uint8Array;
-        assert.equal(hostOfAddress(back), host);
+        const host = formatIpAddress(bytes) as string;
+        const back = parseIpAddress(host) as Uint8Array;
+        assert.equal(formatIpAddress(back), host);
       }),
     );
   });
 
   it('are rejected if their length or format is invalid', () => {
-    assert.equal(hostOfAddress(new Uint8Array(5)), undefined);
+    assert.equal(formatIpAddress(new Uint8Array(5)), undefined);
     for (const text of ['', 'localhost', '1.2.3', '1.2.3.256', '1:2:3', ':::', '1::2::3', '12345::', '::1.2.3.4.5']) {
-      assert.equal(addressOfHost(text), undefined, text);
+      assert.equal(parseIpAddress(text), undefined, text);
     }
   });
 });

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { DecodeError } from '../../src/base/errors.ts';
 import { MsgpackReader, NeedMoreBytes, type MsgpackValue } from '../../src/wire/msgpack/reader.ts';
 import { MsgpackWriter } from '../../src/wire/msgpack/writer.ts';
-import { fromHex, hex, tellVectors, vectors } from '../vectors.ts';
+import { fromHex, hex, reportVectors, vectors } from '../vectors.ts';
 
 interface Primitive {
   readonly name: string;
@@ -72,7 +72,7 @@ describe('msgpack', () => {
       written += 1;
       assert.equal(hex(bytes), vector.wire_hex, vector.name);
     }
-    tellVectors(t, 'msgpack', `${primitives.length} read, ${written} written byte for byte`);
+    reportVectors(t, 'msgpack', `${primitives.length} read, ${written} written byte for byte`);
     assert.ok(written >= primitives.length - 4, `${written} of ${primitives.length} vectors were written`);
   });
 

@@ -8,7 +8,7 @@ import { concatBytes } from '../../src/base/bytes.ts';
 import { MsgpackReader, type MsgpackValue } from '../../src/wire/msgpack/reader.ts';
 import { encodeRpcAnswer, type RpcBody } from '../../src/wire/serf/rpc-answer.ts';
 import { readRpcRequest, type RpcRequest } from '../../src/wire/serf/rpc-request.ts';
-import { fromHex, hex, tellVectors, vectors } from '../vectors.ts';
+import { fromHex, hex, reportVectors, vectors } from '../vectors.ts';
 
 interface Bin {
   readonly bin: string;
@@ -49,7 +49,7 @@ function emptied(value: unknown, like: unknown): unknown {
 }
 
 /** Converts a captured body to the input of our encoder. */
-function bodyOf(captured: Readonly<Record<string, unknown>>): RpcBody | undefined {
+function toRpcBody(captured: Readonly<Record<string, unknown>>): RpcBody | undefined {
   const text = (key: string): string => String(captured[key]);
   const number = (key: string): number => Number(captured[key]);
   const members = ((captured['Members'] ?? []) as readonly Readonly<Record<string, unknown>>[]).map((member) => {
@@ -125,7 +125,7 @@ describe('the Serf agent RPC codec', () => {
         bytes = bytes.subarray(size);
       }
     }
-    tellVectors(t, 'rpc-* requests', `${requests.length} read; ${seen.size} commands`);
+    reportVectors(t, 'rpc-* requests', `${requests.length} read; ${seen.size} commands`);
     assert.equal(seen.size, 21, `commands in the capture: ${[...seen].join(' ')}`);
   });
 
@@ -136,14 +136,14 @@ describe('the Serf agent RPC codec', () => {
       for (let at = 0; at < objects.length; at++) {
         const header = objects[at] as { readonly Error: string; readonly Seq: number };
         const next = objects[at + 1];
-        const body = next === undefined || 'Error' in next ? undefined : bodyOf(next);
+        const body = next === undefined || 'Error' in next ? undefined : toRpcBody(next);
         if (body !== undefined) at += 1;
         parts.push(encodeRpcAnswer(header.Seq, header.Error, body));
         counts.set(body?.kind ?? 'plain', (counts.get(body?.kind ?? 'plain') ?? 0) + 1);
       }
       assert.equal(hex(concatBytes(parts)), text);
     }
-    tellVectors(t, 'rpc-* answers', `${answers.length} written byte for byte; ${counts.size} kinds of body`);
+    reportVectors(t, 'rpc-* answers', `${answers.length} written byte for byte; ${counts.size} kinds of body`);
     assert.deepEqual([...counts.keys()].sort(), [
       'coordinate',
       'join',

@@ -14,7 +14,7 @@ import {
 import { decodeQueryPayload, encodeQueryPayload } from '../../src/wire/serf/payloads.ts';
 import { decodePushPull, encodePushPull } from '../../src/wire/serf/push-pull.ts';
 import { decodeTags, encodeTags } from '../../src/wire/serf/tags.ts';
-import { fromHex, hex, tellVectors, vectors } from '../vectors.ts';
+import { fromHex, hex, reportVectors, vectors } from '../vectors.ts';
 
 interface Decoded {
   readonly type: number;
@@ -64,10 +64,10 @@ describe('Serf messages', () => {
       assert.equal(hex(roundTrip(fromHex(vector.hex), vector.decoded.type)), vector.hex, vector.id ?? vector.name);
       written[captured.includes(vector) ? 'captured' : 'generated'] += 1;
     }
-    tellVectors(t, 'serf-messages', `${captured.length}, ${written.captured} read and written byte for byte`);
+    reportVectors(t, 'serf-messages', `${captured.length}, ${written.captured} read and written byte for byte`);
     const others = generated.length - written.generated;
     const rest = `${others} filters and tags in tests of their own`;
-    tellVectors(t, 'messages-generated serf', `${written.generated} read and written byte for byte; ${rest}`);
+    reportVectors(t, 'messages-generated serf', `${written.generated} read and written byte for byte; ${rest}`);
     assert.deepEqual([...kinds].sort(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
   });
 

@@ -9,7 +9,7 @@ import { META_ORDER, TAG_SET } from '../../src/model/tags.ts';
 import {
   checkTags,
   decodeTagSetMessage,
-  digestOf,
+  computeTagDigest,
   encodeTagSetMessage,
   gossipedTags,
   parseDigest,
@@ -35,7 +35,7 @@ function many(count: number, valueBytes = 40): [string, string][] {
   return Array.from({ length: count }, (_, i) => [`tag-${String(i).padStart(3, '0')}`, 'v'.repeat(valueBytes)]);
 }
 
-function carriedOf(tags: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+function tagsInGossip(tags: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   return decodeTags(gossipedTags(tags).meta) as ReadonlyMap<string, string>;
 }
 
@@ -48,25 +48,25 @@ describe('tags that fit in the gossip metadata', () => {
   });
 
   it('can use the metadata up to its last byte', () => {
-    const room = META_SIZE_MAX - encodeTags(new Map([['a', 'x'.repeat(100)]])).length + 100;
-    const whole = new Map([['a', 'x'.repeat(room)]]);
+    const maxValueBytes = META_SIZE_MAX - encodeTags(new Map([['a', 'x'.repeat(100)]])).length + 100;
+    const whole = new Map([['a', 'x'.repeat(maxValueBytes)]]);
     assert.equal(encodeTags(whole).length, META_SIZE_MAX);
     assert.equal(gossipedTags(whole).digest, undefined);
-    assert.notEqual(gossipedTags(new Map([['a', 'x'.repeat(room + 1)]])).digest, undefined);
+    assert.notEqual(gossipedTags(new Map([['a', 'x'.repeat(maxValueBytes + 1)]])).digest, undefined);
   });
 });
 
 describe('tags that exceed the gossip metadata', () => {
   it("keep the well-known tags in gossip, regardless of the other tags' names", () => {
     const tags = new Map([...many(100), ...OWN, ['a.first', 'x'.repeat(200)] as const]);
-    const carried = carriedOf(tags);
+    const carried = tagsInGossip(tags);
     for (const [name, value] of OWN) assert.equal(carried.get(name), value, name);
-    assert.equal(carried.get(TAG_SET), digestOf(encodeTags(tags)).text);
+    assert.equal(carried.get(TAG_SET), computeTagDigest(encodeTags(tags)).text);
   });
 
   it('are gossiped in a fixed order: well-known tags, other endpoints, and then the rest by name', () => {
     const tags = new Map([...many(100, 20), ...OWN, ['ep.zebra', '10.0.0.1:1'] as const, ['zone', 'a'] as const]);
-    const carried = new Set(carriedOf(tags).keys());
+    const carried = new Set(tagsInGossip(tags).keys());
     assert.ok(carried.has('ep.zebra') && carried.has('zone'));
     const others = many(100).map(([name]) => name);
     const kept = others.filter((name) => carried.has(name));
@@ -114,8 +114,8 @@ describe('tags that exceed the gossip metadata', () => {
 describe('a tag set', () => {
   const tags = new Map([...OWN, ...many(100)]);
   const set = encodeTags(tags);
-  const digest = digestOf(set);
-  const carried = carriedOf(tags);
+  const digest = computeTagDigest(set);
+  const carried = tagsInGossip(tags);
 
   it('is identified by a canonical digest of its size and hash', () => {
     assert.deepEqual(parseDigest(digest.text), digest);
@@ -139,7 +139,7 @@ describe('a tag set', () => {
     const lie = new Map([...carried, ['fn.role', 'non-voter']]);
     assert.equal(verifyTagSet(set, digest, lie), 'tag fn.role differs from its value in gossip');
     const nested = encodeTags(new Map([...tags, [TAG_SET, 'x']]));
-    assert.match(String(verifyTagSet(nested, digestOf(nested), new Map())), /contains the tag fn\.tags itself/);
+    assert.match(String(verifyTagSet(nested, computeTagDigest(nested), new Map())), /contains the tag fn\.tags itself/);
   });
 
   it('has a single canonical encoding', () => {

@@ -12,13 +12,16 @@ export async function takeBackup(file: string, options: GlobalOptions): Promise<
   const signal = AbortSignal.timeout(options.timeoutMs);
   const backup = await withNode(options, (client) => storeBackup(file, client.backup({ signal })));
   if (backup.ledBy === '') printNotice(`Warning: ${NO_LEADER}`);
-  if (options.json) return printJson(factsOf(backup, file));
+  if (options.json) return printJson(summarizeBackup(backup, file));
   const { index, term } = backup.meta.lastLog;
   const size = `${backup.image.length} bytes of state`;
   printLine(`${printable(file)}: ${size} of node ${printable(backup.takenBy)}, through index ${index} of term ${term}`);
 }
 
-function factsOf({ meta, takenBy, takenAt, ledBy, clusterName, mapVersion }: BackupFile, file: string): unknown {
+function summarizeBackup(
+  { meta, takenBy, takenAt, ledBy, clusterName, mapVersion }: BackupFile,
+  file: string,
+): unknown {
   const { clusterId, lastLog } = meta;
   const mayLackChanges = ledBy === '';
   return {

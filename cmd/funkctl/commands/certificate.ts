@@ -3,7 +3,7 @@
  * cert-manager.
  */
 import { join } from 'node:path';
-import { endOf } from '../../../src/client/login.ts';
+import { credentialExpiry } from '../../../src/client/login.ts';
 import { makeDirectoryDurablySync, writeDurablySync } from '../../../src/io/storage/durable-files.ts';
 import { readCredentials } from '../../../src/io/tls/credential-file.ts';
 import { withNode } from '../connection.ts';
@@ -14,12 +14,12 @@ import { printJson, printLine } from '../output.ts';
 
 export async function writeCertificate(folder: string, options: GlobalOptions): Promise<void> {
   // Connecting renews the certificate if renewal is due.
-  const shown = await withNode(options, async (client) => {
+  const presented = await withNode(options, async (client) => {
     await client.whoAmI();
     return client.credentials;
   });
   const credential = readCredentials().credentials.find(
-    ({ domain }) => domain !== undefined && domain === shown?.domain,
+    ({ domain }) => domain !== undefined && domain === presented?.domain,
   );
   if (credential === undefined)
     throw new ExitError(
@@ -34,7 +34,7 @@ export async function writeCertificate(folder: string, options: GlobalOptions): 
   } catch (error) {
     throw new ExitError(EXIT_REFUSED, `failed to write the certificate files: ${String(error)}`, { cause: error });
   }
-  const endsInMs = endOf(credential).endsAt - Date.now();
+  const endsInMs = credentialExpiry(credential).endsAt - Date.now();
   if (options.json) return printJson({ folder, files: Object.keys(files), endsInMs });
   printLine(
     `Wrote ${Object.keys(files).join(', ')} to ${folder}. The certificate expires in ${formatDuration(endsInMs)}.`,

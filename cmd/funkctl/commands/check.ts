@@ -5,12 +5,12 @@ import { errorMessage } from '../../../src/model/text/error-text.ts';
 import {
   type ClusterReading,
   type Finding,
-  findingsIn,
+  runChecks,
   type Grade,
   GRADES,
   type NodeReading,
   type Thresholds,
-  worstOf,
+  worstGrade,
 } from '../checks.ts';
 import { withNode } from '../connection.ts';
 import { ExitError } from '../exit-codes.ts';
@@ -21,24 +21,24 @@ import { abbreviated } from '../../../src/model/text/printed-text.ts';
 export type CheckFormat = 'text' | 'json' | 'prometheus';
 
 /** The number of nodes that are queried concurrently. */
-const AT_ONCE = 32;
-const ASK_MS = 3_000;
+const CONCURRENCY = 32;
+const REQUEST_TIMEOUT_MS = 3_000;
 /** Shard moves and leader elections are routine, so a problem is reported only if it persists after this delay. */
 const SETTLING_MS = 2_000;
 
 /** Runs the checks. The exit code is 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). */
 export async function checkCluster(thresholds: Thresholds, format: CheckFormat, options: GlobalOptions): Promise<void> {
-  const look = async (client: ManagementClient): Promise<readonly Finding[]> =>
-    findingsIn(await readCluster(client), thresholds);
+  const collectFindings = async (client: ManagementClient): Promise<readonly Finding[]> =>
+    runChecks(await readCluster(client), thresholds);
   const findings = await withNode(options, async (client) => {
-    const first = await look(client);
-    if (worstOf(first) === 'ok') return first;
+    const first = await collectFindings(client);
+    if (worstGrade(first) === 'ok') return first;
     await sleep(SETTLING_MS);
-    return await look(client);
+    return await collectFindings(client);
   }).catch((error: unknown): readonly Finding[] => [
     { name: 'cluster', grade: 'unknown', text: abbreviated(errorMessage(error)) },
   ]);
-  const grade = worstOf(findings);
+  const grade = worstGrade(findings);
   if (format === 'json') printJson({ grade, findings });
   else for (const line of (format === 'prometheus' ? prometheusLines : plainLines)(grade, findings)) printLine(line);
   if (grade !== 'ok') throw new ExitError(GRADES.indexOf(grade), '');
@@ -50,9 +50,9 @@ async function readCluster(client: ManagementClient): Promise<ClusterReading> {
     ({ serfState, managementAddress }) => serfState === 'alive' && managementAddress !== '',
   );
   const nodes = new Map<string, NodeReading>();
-  for (let at = 0; at < present.length; at += AT_ONCE)
+  for (let at = 0; at < present.length; at += CONCURRENCY)
     await Promise.all(
-      present.slice(at, at + AT_ONCE).map(async (member) => {
+      present.slice(at, at + CONCURRENCY).map(async (member) => {
         const reading = await readNode(member, client);
         if (reading !== undefined) nodes.set(member.name, reading);
       }),
@@ -66,8 +66,12 @@ async function readNode(
   { credentials }: ManagementClient,
 ): Promise<NodeReading | undefined> {
   try {
-    const terms = { timeoutMs: ASK_MS, connectTimeoutMs: ASK_MS, ...(credentials && { credentials }) };
-    using node = await connectManagement(managementAddress, terms);
+    const connectOptions = {
+      timeoutMs: REQUEST_TIMEOUT_MS,
+      connectTimeoutMs: REQUEST_TIMEOUT_MS,
+      ...(credentials && { credentials }),
+    };
+    using node = await connectManagement(managementAddress, connectOptions);
     const askedAt = Date.now();
     const { status } = await node.status();
     const roundTripMs = Date.now() - askedAt;

@@ -1,13 +1,13 @@
 /** `funkctl diag`: lists all services that mDNS finds within five seconds. */
 import type { GlobalOptions } from '../options.ts';
-import { look } from '../mdns.ts';
+import { searchMdns } from '../mdns.ts';
 import { printable, printJson, printTable } from '../output.ts';
 
 const DIAG_MS = 5_000;
 
 export async function diagnose(options: GlobalOptions): Promise<void> {
   const forMs = Math.min(DIAG_MS, options.timeoutMs);
-  const found = await look(options, { forMs, wanted: 'everything', until: 'timeout' });
+  const found = await searchMdns(options, { forMs, wanted: 'everything', until: 'timeout' });
   const ofCluster = found.filter(
     ({ instance }) => options.clusterName === undefined || instance.startsWith(`${options.clusterName}_`),
   );

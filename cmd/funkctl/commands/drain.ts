@@ -8,18 +8,18 @@ import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice } from '../output.ts';
 
-const LOOK_MS = 250;
+const POLL_INTERVAL_MS = 250;
 
 /** Drains a node, by default the connected one, and prints the number of remaining shards to stderr. */
 export async function drainNode(node: string | undefined, options: GlobalOptions): Promise<void> {
   const drained = await withNode(options, async (client) => {
     const name = node ?? (await client.status()).status.nodeId;
-    const over = new AbortController();
-    const progress = options.json ? Promise.resolve() : printProgress(client, name, over.signal);
+    const finished = new AbortController();
+    const progress = options.json ? Promise.resolve() : printProgress(client, name, finished.signal);
     try {
       return await client.drain({ node: name, timeoutMs: options.timeoutMs });
     } finally {
-      over.abort();
+      finished.abort();
       await progress;
     }
   });
@@ -39,18 +39,18 @@ export async function undrainNode(node: string | undefined, options: GlobalOptio
  * Prints a line whenever the number of shards changes, until the drain ends. If the drain is rejected, the error
  * arrives before the first line.
  */
-async function printProgress(client: ManagementClient, node: string, over: AbortSignal): Promise<void> {
+async function printProgress(client: ManagementClient, node: string, finished: AbortSignal): Promise<void> {
   let printed = 0;
-  while (!over.aborted) {
-    await sleep(LOOK_MS, undefined, { signal: over }).catch(() => undefined);
-    if (over.aborted) return;
+  while (!finished.aborted) {
+    await sleep(POLL_INTERVAL_MS, undefined, { signal: finished }).catch(() => undefined);
+    if (finished.aborted) return;
     // If the shard map cannot be read, the drain request itself reports the cause.
     const map = await client.shardMap({ ownersOnly: true }).then(
       (answer) => answer.map,
       () => null,
     );
     const count = map?.owners.find((owner) => owner.nodeId === node)?.shardCount ?? 0;
-    if (count !== printed && !over.aborted) printNotice(`${printable(node)}: ${count} shards left`);
+    if (count !== printed && !finished.aborted) printNotice(`${printable(node)}: ${count} shards left`);
     printed = count;
   }
 }

@@ -8,13 +8,14 @@ import { printable, printJson, printLine, printTable } from '../output.ts';
 const KINDS: readonly string[] = ['member', 'leader', 'map', 'command', 'refusal', 'voters', 'node', 'warning'];
 
 export async function showEvents(question: EventFilter, options: GlobalOptions): Promise<void> {
-  const strange = question.kinds?.find((kind) => !KINDS.includes(kind));
-  if (strange !== undefined) throw new ExitError(EXIT_USAGE, `--kind ${strange}: expected one of ${KINDS.join(', ')}`);
+  const unknownKind = question.kinds?.find((kind) => !KINDS.includes(kind));
+  if (unknownKind !== undefined)
+    throw new ExitError(EXIT_USAGE, `--kind ${unknownKind}: expected one of ${KINDS.join(', ')}`);
   const answer = await withNode(options, (client) => client.operations.events(question));
   if (options.json) return printJson(answer);
   if (answer.events.length === 0) return printLine(`Node ${printable(answer.nodeId)} has no matching events`);
   const rows = answer.events.map(({ atMs, kind, text, by }) => [
-    timeText(new Date(atMs)),
+    formatLocalTime(new Date(atMs)),
     printable(kind),
     printable(by === '' ? text : `${text} (by ${by})`),
   ]);
@@ -22,7 +23,7 @@ export async function showEvents(question: EventFilter, options: GlobalOptions):
 }
 
 /** Formats a date in local time, as in a node's text log: `2026-03-01 14:05:09`. */
-function timeText(at: Date): string {
+function formatLocalTime(at: Date): string {
   const two = (value: number): string => String(value).padStart(2, '0');
   const day = `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())}`;
   return `${day} ${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}`;

@@ -24,7 +24,7 @@ export async function getResource(kind: string, name: string | undefined, option
       `member ${printable(name)} not found; run "funkctl get member" to list all members`,
     );
   if (options.json) return printJson({ ...answer, members: nodes });
-  printTable([['NAME', 'ROLE', 'AGE', 'STATE', 'API-ADDR', 'HEARTBEAT'], ...nodes.map(rowOf)]);
+  printTable([['NAME', 'ROLE', 'AGE', 'STATE', 'API-ADDR', 'HEARTBEAT'], ...nodes.map(formatRow)]);
 }
 
 function isNode({ role, tags }: ClusterMember): boolean {
@@ -32,20 +32,20 @@ function isNode({ role, tags }: ClusterMember): boolean {
   return role !== 'NonMember' && (kind === 'voter' || kind === 'non-voter' || role === 'Leader' || role === 'Follower');
 }
 
-function rowOf(member: ClusterMember): Cell[] {
+function formatRow(member: ClusterMember): Cell[] {
   const isPrimary = member.tags[TAG_ROLE] === 'voter' || member.role === 'Leader' || member.role === 'Follower';
   return [
     printable(member.name),
     isPrimary ? 'primary' : 'secondary',
     member.serfState === '' ? 'unknown' : formatShortDuration(member.ageMs),
-    stateOf(member),
+    formatState(member),
     member.managementAddress === '' ? '-' : printable(member.managementAddress),
     member.heardMsAgo < 0 ? 'unknown' : `${formatShortDuration(member.heardMsAgo)} ago`,
   ];
 }
 
 /** Formats the STATE column, in which `Standby` means that the node has no vote. */
-function stateOf({ role, serfState }: ClusterMember): Cell {
+function formatState({ role, serfState }: ClusterMember): Cell {
   if (serfState === '') return { text: 'unknown', color: 'red' };
   if (serfState === 'failed' || serfState === 'left') return { text: serfState, color: 'red' };
   return role === 'Leader' || role === 'Follower' ? role : 'Standby';

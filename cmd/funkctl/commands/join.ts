@@ -1,6 +1,6 @@
 /** `funkctl join`: makes a node join the members at the given gossip addresses. */
 import { CallRefusedError, type ManagementClient } from '../../../src/client.ts';
-import { noEndpoint, parseEndpoint } from '../../../src/model/endpoint.ts';
+import { invalidEndpointMessage, parseEndpoint } from '../../../src/model/endpoint.ts';
 import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -10,7 +10,7 @@ const GOSSIP_PORT = 7946;
 
 export async function joinAddresses(addresses: readonly string[], options: GlobalOptions): Promise<void> {
   const wrong = addresses.find((address) => (parseEndpoint(address, GOSSIP_PORT)?.port ?? 0) === 0);
-  if (wrong !== undefined) throw new ExitError(EXIT_REFUSED, noEndpoint(wrong));
+  if (wrong !== undefined) throw new ExitError(EXIT_REFUSED, invalidEndpointMessage(wrong));
   const failures = await withNode(options, (client) => join(client, addresses));
   const answered = addresses.length - failures.length;
   for (const failure of failures) printNotice(`${printable(failure)}`);

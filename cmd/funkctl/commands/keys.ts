@@ -4,7 +4,7 @@ import { withNode } from '../connection.ts';
 import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice, printTable } from '../output.ts';
-import { acksOf } from './reachability.ts';
+import { pingMembers } from './reachability.ts';
 
 const DONE: Readonly<Record<Exclude<KeyOperation, 'list'>, string>> = {
   install: 'Key installed',
@@ -24,19 +24,19 @@ export async function manageKeys(
     const result = await client.keys(operation, query);
     const isComplete = result.responses >= result.members;
     // The keys have already changed, so print the result even if the unresponsive members cannot be identified.
-    return { answer: result, silent: isComplete ? [] : await silentOf(client, members).catch(() => []) };
+    return { answer: result, silent: isComplete ? [] : await findUnresponsiveMembers(client, members).catch(() => []) };
   });
   if (options.json) printJson(answer);
   else if (operation === 'list') printKeys(answer);
   for (const { nodeId, text } of answer.messages) printNotice(`${printable(nodeId)}: ${printable(text) || 'failed'}`);
-  const problem = problemOf(answer, silent);
+  const problem = describeProblem(answer, silent);
   if (problem !== undefined) throw new ExitError(EXIT_REFUSED, problem);
   if (operation !== 'list' && !options.json)
     printLine(`${DONE[operation]} on ${answer.responses} of ${answer.members} nodes`);
 }
 
 /** Returns an error message if any member failed or did not respond, which Serf also treats as an error. */
-function problemOf({ members, responses, failures }: KeysAnswer, silent: readonly string[]): string | undefined {
+function describeProblem({ members, responses, failures }: KeysAnswer, silent: readonly string[]): string | undefined {
   if (responses >= members) return failures === 0 ? undefined : `${failures} of ${members} nodes reported failure`;
   const failed = failures === 0 ? '' : `, ${failures} of them with a failure`;
   const whom = silent.length === 0 ? '' : `; no response from ${silent.map(printable).join(', ')}`;
@@ -48,9 +48,12 @@ function problemOf({ members, responses, failures }: KeysAnswer, silent: readonl
  * Returns the names of the members that do not respond to a ping. The response to a key operation only says how many
  * members are missing.
  */
-async function silentOf(client: ManagementClient, members: readonly ClusterMember[]): Promise<readonly string[]> {
+async function findUnresponsiveMembers(
+  client: ManagementClient,
+  members: readonly ClusterMember[],
+): Promise<readonly string[]> {
   const silent = new Set(members.map(({ name }) => name));
-  for await (const name of acksOf(client)) silent.delete(name);
+  for await (const name of pingMembers(client)) silent.delete(name);
   return [...silent];
 }
 

@@ -23,32 +23,32 @@ export interface CasFlags {
 
 export async function getKeys(key: string, flags: GetFlags, options: GlobalOptions): Promise<void> {
   const { revision, kvs, more, count } = await withKv(options, (kv, call) =>
-    kv.range(keysOf(key, flags.prefix), {
+    kv.range(selectKeys(key, flags.prefix), {
       ...call,
       limit: flags.limit ?? 0,
       keysOnly: flags.keysOnly ?? false,
       consistency: flags.stale === true ? 'stale' : 'linearizable',
     }),
   );
-  if (options.json) return printJson({ revision, kvs: kvs.map(shown), more, count });
+  if (options.json) return printJson({ revision, kvs: kvs.map(toJsonEntry), more, count });
   if (kvs.length === 0 && flags.prefix !== true)
     throw new ExitError(EXIT_REFUSED, `key ${printable(key)} does not exist`);
   for (const kv of kvs) {
-    if (flags.prefix !== true) printLine(printable(textOf(kv.value)));
-    else if (flags.keysOnly === true) printLine(printable(textOf(kv.key)));
-    else printLine(`${printable(textOf(kv.key))} ${printable(textOf(kv.value))}`);
+    if (flags.prefix !== true) printLine(printable(decodeText(kv.value)));
+    else if (flags.keysOnly === true) printLine(printable(decodeText(kv.key)));
+    else printLine(`${printable(decodeText(kv.key))} ${printable(decodeText(kv.value))}`);
   }
   if (more) printNotice(`${kvs.length} of ${count} keys`);
 }
 
 export async function putKey(key: string, value: string, options: GlobalOptions): Promise<void> {
-  const { revision, prev } = await withKv(options, async (kv, call) => kv.put(key, await valueOf(value), call));
-  if (options.json) return printJson({ revision, prev: prev && shown(prev) });
+  const { revision, prev } = await withKv(options, async (kv, call) => kv.put(key, await readValue(value), call));
+  if (options.json) return printJson({ revision, prev: prev && toJsonEntry(prev) });
   printLine(`Revision ${revision}`);
 }
 
 export async function deleteKeys(key: string, { prefix }: GetFlags, options: GlobalOptions): Promise<void> {
-  const { revision, deleted } = await withKv(options, (kv, call) => kv.delete(keysOf(key, prefix), call));
+  const { revision, deleted } = await withKv(options, (kv, call) => kv.delete(selectKeys(key, prefix), call));
   if (options.json) return printJson({ revision, deleted });
   printLine(`${deleted} deleted`);
 }
@@ -64,9 +64,9 @@ export async function compareAndSet(
   if (given !== 1)
     throw new ExitError(EXIT_USAGE, 'specify exactly one of --expect, --expect-revision and --expect-absent');
   const expected = modRevision === undefined ? expect : { modRevision };
-  const done = await withKv(options, async (kv, call) => kv.compareAndSet(key, expected, await valueOf(value), call));
+  const done = await withKv(options, async (kv, call) => kv.compareAndSet(key, expected, await readValue(value), call));
   const { revision, succeeded, current } = done;
-  if (options.json) printJson({ revision, succeeded, current: current && shown(current) });
+  if (options.json) printJson({ revision, succeeded, current: current && toJsonEntry(current) });
   else if (succeeded) printLine(`Revision ${revision}`);
   if (succeeded) return;
   const what = current === undefined ? 'it does not exist' : `it was last changed in revision ${current.modRevision}`;
@@ -87,12 +87,12 @@ async function withKv<T>(
   });
 }
 
-function keysOf(key: string, isPrefix: boolean | undefined): KvKeys {
+function selectKeys(key: string, isPrefix: boolean | undefined): KvKeys {
   return isPrefix === true ? { prefix: key } : key;
 }
 
 /** Returns the argument, or the content of stdin if the argument is `-`. */
-async function valueOf(text: string): Promise<string | Uint8Array> {
+async function readValue(text: string): Promise<string | Uint8Array> {
   if (text !== '-') return text;
   const pieces: Uint8Array[] = [];
   for await (const piece of process.stdin) pieces.push(piece as Uint8Array);
@@ -100,20 +100,20 @@ async function valueOf(text: string): Promise<string | Uint8Array> {
 }
 
 /** Converts an entry for JSON output, with its key and value both as text and in base64. */
-function shown({ key, value, ...revisions }: KeyValue): Readonly<Record<string, unknown>> {
+function toJsonEntry({ key, value, ...revisions }: KeyValue): Readonly<Record<string, unknown>> {
   return {
-    key: textOf(key),
-    value: textOf(value),
+    key: decodeText(key),
+    value: decodeText(value),
     ...revisions,
-    keyBase64: base64Of(key),
-    valueBase64: base64Of(value),
+    keyBase64: encodeBase64(key),
+    valueBase64: encodeBase64(value),
   };
 }
 
-function textOf(bytes: Uint8Array): string {
+function decodeText(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString();
 }
 
-function base64Of(bytes: Uint8Array): string {
+function encodeBase64(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('base64');
 }

@@ -7,7 +7,7 @@ import {
   NodeNotReachedError,
   WrongAuthorityError,
 } from '../../../src/client.ts';
-import { endOf } from '../../../src/client/login.ts';
+import { credentialExpiry } from '../../../src/client/login.ts';
 import { deleteCredential, keptPath, readCredentials, storeCredential } from '../../../src/io/tls/credential-file.ts';
 import { readUserFile, SECRET_BYTES_MAX } from '../../../src/io/user-file.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
@@ -15,20 +15,20 @@ import { ownAddresses } from '../connection.ts';
 import { EXIT_REFUSED, EXIT_UNREACHABLE, EXIT_USAGE, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine } from '../output.ts';
-import { askedFor, readSecretInput } from '../secret-input.ts';
+import { promptSecret, readSecretInput } from '../secret-input.ts';
 
 /** The duration of an mDNS search. */
-const LOOK_MS = 1_000;
+const MDNS_SEARCH_MS = 1_000;
 /** The maximum number of nodes found by mDNS to try. */
 const NODES_MAX = 32;
 
 export async function login(given: string | undefined, options: GlobalOptions): Promise<void> {
-  const token = await tokenOf(given);
-  const credential = await credentialBy(token, options);
+  const token = await resolveToken(given);
+  const credential = await requestCredential(token, options);
   const held = readCredentials().credentials.find(({ domain }) => domain === credential.domain);
   const path = storeCredential(credential);
   const { clusterName, user } = credential;
-  const endsInMs = endOf(credential).endsAt - Date.now();
+  const endsInMs = credentialExpiry(credential).endsAt - Date.now();
   if (options.json) return printJson({ clusterName, user, endsInMs, path });
   printLine(`Logged in as ${printable(user)} to cluster ${printable(clusterName)}. Your credential is in ${path}.`);
   if (held !== undefined && held.user !== user)
@@ -60,7 +60,7 @@ export function logout({ clusterName, json }: GlobalOptions): void {
  * Exchanges the token for a credential. Without `--endpoint`, it tries nodes on this machine and then nodes found by
  * mDNS. The token is sent only to a node of the cluster that issued it.
  */
-async function credentialBy(token: string, options: GlobalOptions): Promise<Credential> {
+async function requestCredential(token: string, options: GlobalOptions): Promise<Credential> {
   const signal = AbortSignal.timeout(options.timeoutMs);
   if (options.endpoint !== undefined) return await logIn(options.endpoint, token, { signal });
   for await (const endpoint of nodesNearby(options)) {
@@ -77,15 +77,15 @@ async function credentialBy(token: string, options: GlobalOptions): Promise<Cred
 async function* nodesNearby(options: GlobalOptions): AsyncGenerator<Endpoint> {
   for (const host of ownAddresses(options.interface)) yield { host, port: MANAGEMENT_PORT };
   if (!options.zeroconf) return;
-  const { look } = await import('../mdns.ts');
-  const found = await look(options, { forMs: LOOK_MS, wanted: 'everything', until: 'timeout' }).catch(() => []);
+  const { searchMdns: look } = await import('../mdns.ts');
+  const found = await look(options, { forMs: MDNS_SEARCH_MS, wanted: 'everything', until: 'timeout' }).catch(() => []);
   // Instance names have the form `<cluster>_<kind>_<id>`.
   const nodes = found.filter(({ instance }) => instance.includes('_mgmt_'));
   for (const { endpoint } of nodes.slice(0, NODES_MAX)) yield endpoint;
 }
 
-async function tokenOf(given: string | undefined): Promise<string> {
-  if (given === undefined && process.stdin.isTTY) return await askedFor('Token');
+async function resolveToken(given: string | undefined): Promise<string> {
+  if (given === undefined && process.stdin.isTTY) return await promptSecret('Token');
   if (given === undefined || given === '-') return (await readSecretInput()).trim();
   if (given.trim().toLowerCase().startsWith('fnk1-')) return given;
   const text = readUserFile(given, { bytesMax: SECRET_BYTES_MAX });

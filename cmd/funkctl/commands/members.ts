@@ -29,16 +29,16 @@ export async function showMembers(options: MembersOptions): Promise<void> {
   const more = options.tags === true;
   printTable([
     ['NAME', 'ROLE', 'AGE', 'STATE', 'API-ADDR', 'HEARTBEAT', ...(more ? ['ADDRESS', 'TAGS'] : [])],
-    ...answer.members.map((member) => [...rowOf(member), ...(more ? addressAndTags(member) : [])]),
+    ...answer.members.map((member) => [...formatRow(member), ...(more ? addressAndTags(member) : [])]),
   ]);
-  saySpare(answer.members);
+  printSpares(answer.members);
 }
 
 /**
  * Lists the spares, which have the `voter` role but no vote because the number of voters is kept odd. With two nodes,
  * for example, only one votes.
  */
-function saySpare(members: readonly ClusterMember[]): void {
+function printSpares(members: readonly ClusterMember[]): void {
   const spare = members.filter(
     ({ role, tags, serfState, isRemoved }) =>
       role === 'NonVoter' && tags[TAG_ROLE] === 'voter' && serfState === 'alive' && !isRemoved,
@@ -51,7 +51,7 @@ function saySpare(members: readonly ClusterMember[]): void {
   );
 }
 
-function rowOf(member: ClusterMember): Cell[] {
+function formatRow(member: ClusterMember): Cell[] {
   return [
     printable(member.name),
     member.role,

@@ -8,9 +8,9 @@ import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine } from '../output.ts';
 
-const PATIENCE_MS = 5_000;
-const ASK_EVERY_MS = 200;
-const PASSING: readonly string[] = ['FUNK_NO_LEADER', 'FUNK_NOT_LEADER', 'FUNK_LEADER_UNREACHABLE'];
+const RETRY_TIMEOUT_MS = 5_000;
+const RETRY_INTERVAL_MS = 200;
+const TRANSIENT_REASONS: readonly string[] = ['FUNK_NO_LEADER', 'FUNK_NOT_LEADER', 'FUNK_LEADER_UNREACHABLE'];
 
 export async function removeNode(node: string, options: GlobalOptions): Promise<void> {
   const leaderId = await withNode(options, (client) => remove(client, node));
@@ -31,18 +31,18 @@ async function remove(client: ManagementClient, node: string): Promise<string> {
     if (!isRefused || status.leaderId !== node) throw error;
     // A leader cannot remove itself.
     await client.stepDown();
-    return await byTheNext(client, node);
+    return await removeViaNextLeader(client, node);
   }
 }
 
 /** Retries the removal until the nodes have learned who the new leader is. */
-async function byTheNext(client: ManagementClient, node: string): Promise<string> {
-  for (const until = Date.now() + PATIENCE_MS; ; await sleep(ASK_EVERY_MS)) {
+async function removeViaNextLeader(client: ManagementClient, node: string): Promise<string> {
+  for (const until = Date.now() + RETRY_TIMEOUT_MS; ; await sleep(RETRY_INTERVAL_MS)) {
     try {
       return await client.removeNode(node);
     } catch (error) {
-      const isPassing = error instanceof CallRefusedError && PASSING.includes(error.reason);
-      if (!isPassing || Date.now() > until) throw error;
+      const isTransient = error instanceof CallRefusedError && TRANSIENT_REASONS.includes(error.reason);
+      if (!isTransient || Date.now() > until) throw error;
     }
   }
 }

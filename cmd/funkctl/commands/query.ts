@@ -14,7 +14,7 @@ export interface QueryArguments {
   readonly wait?: number;
 }
 
-export async function askMembers(query: QueryArguments, options: GlobalOptions): Promise<void> {
+export async function queryMembers(query: QueryArguments, options: GlobalOptions): Promise<void> {
   const { name, payload, node, tag, ack, relayFactor, wait } = query;
   if (!/^[0-5]$/.test(relayFactor)) throw new ExitError(EXIT_USAGE, `--relay-factor ${relayFactor}: expected 0 to 5`);
   const tags = Object.fromEntries(tag.map(tagFilter));

@@ -8,7 +8,7 @@ import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printIndented, printJson, printLine } from '../output.ts';
 
-interface Reached {
+interface ReachabilityResult {
   readonly total: number;
   readonly live: readonly string[];
   readonly acked: readonly string[];
@@ -25,14 +25,17 @@ export interface ReachabilityOptions extends GlobalOptions {
 }
 
 export async function testReachability(options: ReachabilityOptions): Promise<void> {
-  const reached = await withNode(options, (client) => ask(client, options));
+  const reached = await withNode(options, (client) => measureReachability(client, options));
   if (options.json) printJson(reached);
   else report(reached, options);
   if (reached.missing.length + reached.unexpected.length + reached.duplicates.length > 0)
     throw new ExitError(EXIT_REFUSED, 'the members that responded differ from those that gossip lists as alive');
 }
 
-async function ask(client: ManagementClient, { json, verbose }: ReachabilityOptions): Promise<Reached> {
+async function measureReachability(
+  client: ManagementClient,
+  { json, verbose }: ReachabilityOptions,
+): Promise<ReachabilityResult> {
   const { members } = await client.members();
   const gossiped = members.filter(({ serfState }) => serfState !== '');
   const live = gossiped.filter(({ serfState }) => serfState === 'alive').map(({ name }) => name);
@@ -44,7 +47,7 @@ async function ask(client: ManagementClient, { json, verbose }: ReachabilityOpti
   const duplicates = new Set<string>();
   const startedAt = performance.now();
   let lastAt = startedAt;
-  for await (const from of acksOf(client)) {
+  for await (const from of pingMembers(client)) {
     lastAt = performance.now();
     if (acked.has(from)) duplicates.add(from);
     acked.add(from);
@@ -63,12 +66,12 @@ async function ask(client: ManagementClient, { json, verbose }: ReachabilityOpti
 }
 
 /** Pings all members and yields their names as their acks arrive. */
-export async function* acksOf(client: ManagementClient): AsyncGenerator<string, void, undefined> {
+export async function* pingMembers(client: ManagementClient): AsyncGenerator<string, void, undefined> {
   for await (const message of client.query({ name: '_serf_ping', wantsAck: true }))
     if (message.kind === 'ack') yield message.from;
 }
 
-function report(reached: Reached, { verbose }: ReachabilityOptions): void {
+function report(reached: ReachabilityResult, { verbose }: ReachabilityOptions): void {
   const { duplicates, missing, unexpected, seconds, lastAckSeconds } = reached;
   if (verbose)
     printLine(`Query time: ${seconds.toFixed(2)} sec, time to last response: ${lastAckSeconds.toFixed(2)} sec`);

@@ -7,7 +7,7 @@ import { EXIT_TIMED_OUT, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice } from '../output.ts';
 
-const TRY_AGAIN_MS = 1_000;
+const RETRY_INTERVAL_MS = 1_000;
 
 export interface PermitFlags {
   readonly holder?: string;
@@ -34,18 +34,18 @@ export async function takePermit(flags: PermitFlags, options: GlobalOptions): Pr
       // Keep retrying across a leader change.
       if (waitMs === undefined || !isRetryable(error)) throw error;
       const { message } = error;
-      if (performance.now() + TRY_AGAIN_MS > until)
+      if (performance.now() + RETRY_INTERVAL_MS > until)
         throw new ExitError(EXIT_TIMED_OUT, `not granted within ${formatDuration(waitMs)}: ${message}`, {
           cause: error,
         });
       if (message !== printed) printNotice(`waiting: ${printable(message)}`);
       printed = message;
-      await sleep(TRY_AGAIN_MS);
+      await sleep(RETRY_INTERVAL_MS);
     }
   }
 }
 
-export async function givePermit(holder: string | undefined, options: GlobalOptions): Promise<void> {
+export async function releasePermit(holder: string | undefined, options: GlobalOptions): Promise<void> {
   const leaderId = await withNode(options, (client) => client.releaseRestartPermit(holder));
   if (options.json) return printJson({ leaderId, given: true });
   printLine('Permit released');

@@ -10,10 +10,10 @@ import { printable, printJson, printLine } from '../output.ts';
 
 type Answer = Awaited<ReturnType<ManagementClient['rotateCa']>>;
 
-const ASK_EVERY_MS = 300;
+const POLL_INTERVAL_MS = 300;
 /** The timeout for each phase. Nodes normally need about a second. */
-const PATIENCE_MS = 60_000;
-const PASSING: readonly string[] = [
+const PHASE_TIMEOUT_MS = 60_000;
+const TRANSIENT_REASONS: readonly string[] = [
   'FUNK_NO_LEADER',
   'FUNK_NOT_LEADER',
   'FUNK_LEADER_UNREACHABLE',
@@ -29,7 +29,7 @@ const NOT_DONE: Readonly<Record<string, string>> = {
   signing: 'have no certificate from the new CA yet',
   ended: 'still trust the old CA',
 };
-const LATER: readonly string[] = [
+const NEXT_STEPS: readonly string[] = [
   'Users and programs still have credentials from the old CA, which remains trusted. funkctl renews a credential when it is used; run "funkctl certificate DIR" to renew exported files.',
   'When all credentials are renewed, remove the old CA: funkctl certificate rotate-ca --drop-old',
 ];
@@ -40,10 +40,10 @@ export async function rotateAuthority(dropsFormer: boolean, options: GlobalOptio
     if (!options.json) printLine(text);
   };
   let answer = await step({}, options);
-  for (let since = Date.now(); !isOver(answer, dropsFormer); ) {
+  for (let since = Date.now(); !isComplete(answer, dropsFormer); ) {
     const { phase, exchange, waitingFor } = answer;
-    if (waitingFor.length > 0 && Date.now() - since > PATIENCE_MS) throw notReady(answer);
-    if (waitingFor.length > 0) await sleep(ASK_EVERY_MS);
+    if (waitingFor.length > 0 && Date.now() - since > PHASE_TIMEOUT_MS) throw notReady(answer);
+    if (waitingFor.length > 0) await sleep(POLL_INTERVAL_MS);
     // The user's credential must be reissued by the new CA before the old CA is dropped.
     else if (phase === 'signing') await withNode(options, (client) => client.whoAmI());
     const next = await step({ exchange, dropsFormer: dropsFormer && phase === 'signing' }, options);
@@ -56,25 +56,25 @@ export async function rotateAuthority(dropsFormer: boolean, options: GlobalOptio
   if (options.json) return printJson(answer);
   say(DONE[answer.phase] ?? answer.phase);
   if (answer.away.length > 0) say(`These nodes are down and will need a token to rejoin: ${names(answer.away)}`);
-  if (answer.phase === 'signing') for (const line of LATER) say(line);
+  if (answer.phase === 'signing') for (const line of NEXT_STEPS) say(line);
 }
 
-function isOver({ phase, waitingFor }: Answer, dropsFormer: boolean): boolean {
+function isComplete({ phase, waitingFor }: Answer, dropsFormer: boolean): boolean {
   return waitingFor.length === 0 && phase === (dropsFormer ? 'ended' : 'signing');
 }
 
 /** Performs one step, and retries while the cluster elects a leader. This is safe because steps are idempotent. */
 async function step(given: Parameters<ManagementClient['rotateCa']>[0], options: GlobalOptions): Promise<Answer> {
-  const hasBegun = given?.exchange !== undefined;
-  for (const until = Date.now() + PATIENCE_MS; ; await sleep(ASK_EVERY_MS)) {
+  const hasStarted = given?.exchange !== undefined;
+  for (const until = Date.now() + PHASE_TIMEOUT_MS; ; await sleep(POLL_INTERVAL_MS)) {
     try {
       return await withNode(options, (client) => client.rotateCa(given));
     } catch (error) {
-      const isPassing =
+      const isTransient =
         error instanceof CallRefusedError
-          ? PASSING.includes(error.reason)
-          : error instanceof UnreachableError && hasBegun;
-      if (!isPassing || Date.now() > until) throw error;
+          ? TRANSIENT_REASONS.includes(error.reason)
+          : error instanceof UnreachableError && hasStarted;
+      if (!isTransient || Date.now() > until) throw error;
     }
   }
 }

@@ -50,13 +50,13 @@ export function setChange(flags: SetFlags): ShardSettingsChange {
     ...(flags.replicas !== undefined && { replicas: parseCount(flags.replicas, '--replicas') }),
     ...(flags.moveCap !== undefined && { moveCap: parseCount(flags.moveCap, '--move-cap') }),
     ...(flags.workerQuarantine !== undefined && { workerQuarantineMs: parseQuarantine(flags.workerQuarantine) }),
-    ...(flags.weight.length > 0 && { nodeWeights: flags.weight.map(weightOf) }),
-    ...(flags.cost.length > 0 && { shardCosts: flags.cost.map(costOf) }),
-    ...(flags.pin.length > 0 && { pin: flags.pin.map((text) => ruleOf(text, '--pin')) }),
-    ...(flags.avoid.length > 0 && { avoid: flags.avoid.map((text) => ruleOf(text, '--avoid')) }),
+    ...(flags.weight.length > 0 && { nodeWeights: flags.weight.map(parseWeight) }),
+    ...(flags.cost.length > 0 && { shardCosts: flags.cost.map(parseCost) }),
+    ...(flags.pin.length > 0 && { pin: flags.pin.map((text) => parseRule(text, '--pin')) }),
+    ...(flags.avoid.length > 0 && { avoid: flags.avoid.map((text) => parseRule(text, '--avoid')) }),
     ...(flags.exclude.length > 0 && { exclude: flags.exclude }),
   };
-  return someChange(change);
+  return requireChange(change);
 }
 
 /** Builds the settings change for `plan`, which may be empty. */
@@ -65,23 +65,25 @@ export function plannedChange(flags: PlanFlags): ShardSettingsChange {
   return {
     ...(replicas !== undefined && { replicas: parseCount(replicas, '--with-replicas') }),
     ...(moveCap !== undefined && { moveCap: parseCount(moveCap, '--with-move-cap') }),
-    nodeWeights: flags.withWeight.map(weightOf),
-    shardCosts: flags.withCost.map(costOf),
-    pin: flags.withPin.map((text) => ruleOf(text, '--with-pin')),
-    avoid: flags.withAvoid.map((text) => ruleOf(text, '--with-avoid')),
+    nodeWeights: flags.withWeight.map(parseWeight),
+    shardCosts: flags.withCost.map(parseCost),
+    pin: flags.withPin.map((text) => parseRule(text, '--with-pin')),
+    avoid: flags.withAvoid.map((text) => parseRule(text, '--with-avoid')),
     exclude: flags.withExclude,
   };
 }
 
 export function unsetChange(flags: UnsetFlags): ShardSettingsChange {
-  return someChange({
+  return requireChange({
     ...(flags.replicas === true && { replicas: 0 }),
     ...(flags.moveCap === true && { moveCap: 0 }),
     ...(flags.workerQuarantine === true && { workerQuarantineMs: WORKER_QUARANTINE_DEFAULT_MS }),
     ...(flags.weight.length > 0 && { nodeWeights: flags.weight.map((node) => ({ node, weight: undefined })) }),
-    ...(flags.cost.length > 0 && { shardCosts: flags.cost.map((text) => ({ ...rangeOf(text, '--cost'), cost: 1 })) }),
-    ...(flags.pin.length > 0 && { unpin: flags.pin.map((text) => rangeOf(text, '--pin')) }),
-    ...(flags.avoid.length > 0 && { unavoid: flags.avoid.map((text) => ruleOf(text, '--avoid')) }),
+    ...(flags.cost.length > 0 && {
+      shardCosts: flags.cost.map((text) => ({ ...parseRange(text, '--cost'), cost: 1 })),
+    }),
+    ...(flags.pin.length > 0 && { unpin: flags.pin.map((text) => parseRange(text, '--pin')) }),
+    ...(flags.avoid.length > 0 && { unavoid: flags.avoid.map((text) => parseRule(text, '--avoid')) }),
     ...(flags.exclude.length > 0 && { include: flags.exclude }),
   });
 }
@@ -105,25 +107,25 @@ function parseQuarantine(text: string): number {
   return Math.round(ms);
 }
 
-function weightOf(text: string): { readonly node: string; readonly weight: number } {
+function parseWeight(text: string): { readonly node: string; readonly weight: number } {
   const [node, value] = splitPair(text, '--weight', 'node=number');
   const weight = Number(value);
   if (!(weight > 0)) throw usage(`--weight ${text}: the number must be above 0`);
   return { node, weight };
 }
 
-function costOf(text: string): { readonly from: number; readonly to: number; readonly cost: number } {
+function parseCost(text: string): { readonly from: number; readonly to: number; readonly cost: number } {
   const [shards, cost] = splitPair(text, '--cost', 'shards=number');
-  return { ...rangeOf(shards, '--cost'), cost: parseCount(cost, '--cost') };
+  return { ...parseRange(shards, '--cost'), cost: parseCount(cost, '--cost') };
 }
 
-function ruleOf(text: string, flag: string): { readonly from: number; readonly to: number; readonly node: string } {
+function parseRule(text: string, flag: string): { readonly from: number; readonly to: number; readonly node: string } {
   const [shards, node] = splitPair(text, flag, 'shards=node');
-  return { ...rangeOf(shards, flag), node };
+  return { ...parseRange(shards, flag), node };
 }
 
 /** Parses a shard such as `7`, or a range such as `0-99`. */
-function rangeOf(text: string, flag: string): { readonly from: number; readonly to: number } {
+function parseRange(text: string, flag: string): { readonly from: number; readonly to: number } {
   const match = /^(\d{1,9})(?:-(\d{1,9}))?$/.exec(text);
   if (match === null) throw usage(`${flag}: "${text}" is not a shard such as 7 or a range such as 0-99`);
   const from = Number(match[1]);
@@ -136,7 +138,7 @@ function splitPair(text: string, flag: string, form: string): [string, string] {
   return [text.slice(0, at), text.slice(at + 1)];
 }
 
-function someChange(change: ShardSettingsChange): ShardSettingsChange {
+function requireChange(change: ShardSettingsChange): ShardSettingsChange {
   if (Object.keys(change).length === 0) throw usage('specify at least one setting; see --help');
   return change;
 }

@@ -41,12 +41,12 @@ export async function planShards(request: PlanRequest, options: GlobalOptions): 
     ]),
   ]);
   printLine('');
-  for (const line of explained(plan)) printLine(line);
+  for (const line of explainPlan(plan)) printLine(line);
   printLine('');
   printLine('This is a dry run: nothing was changed.');
 }
 
-function explained(plan: ShardPlan): string[] {
+function explainPlan(plan: ShardPlan): string[] {
   const total = plan.shardCount + plan.nextShardCount;
   const lines = [`${plan.moved} of ${total} shards would move; ${fewest(plan)}.`];
   for (const move of plan.moves.slice(0, MOVES_SHOWN)) lines.push(`  ${moveLine(move)}`);

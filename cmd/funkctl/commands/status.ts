@@ -10,7 +10,7 @@ import { pausesText } from './pause.ts';
 export async function showStatus(options: GlobalOptions): Promise<void> {
   const { status, yourAddress } = await withNode(options, (client) => client.status());
   if (options.json) return printJson({ ...status, yourAddress });
-  printPairs([...pairsOf(status), ['Your IP', yourAddress]]);
+  printPairs([...statusPairs(status), ['Your IP', yourAddress]]);
 }
 
 const DISK_TEXTS: Readonly<Record<string, string>> = {
@@ -23,7 +23,7 @@ const HEALTH_TEXTS: Readonly<Record<string, string>> = {
   loop: 'the event loop is delayed because the machine is overloaded; another voter, if there is one, takes over as leader',
 };
 
-function pairsOf(status: NodeStatus): [string, string][] {
+function statusPairs(status: NodeStatus): [string, string][] {
   const raftCount = status.voterCount + status.learnerCount;
   const { waiting } = status;
   return [
@@ -94,9 +94,9 @@ function votersText({ voterCount: count, votersDown: down, waiting }: NodeStatus
   const more = down === 0 ? '' : `${down} ${down === 1 ? 'is' : 'are'} down, and `;
   const further = down === 0 ? '' : spare === 0 ? 'further ' : ' more';
   // A two-node cluster has only one voter, because with two voters the failure of either would stop the cluster.
-  const cure =
+  const advice =
     count === 1 && down === 0 && raftCount > 1 ? '; add a third node to get 3 voters, of which one can fail' : '';
-  return `${count}: ${more}${spare === 0 ? `no ${further}failure can be tolerated` : `${spare}${further} can fail`}${cure}`;
+  return `${count}: ${more}${spare === 0 ? `no ${further}failure can be tolerated` : `${spare}${further} can fail`}${advice}`;
 }
 
 function sizePairs({ minVoters, shrunkFrom, voterCount }: NodeStatus): [string, string][] {

@@ -26,9 +26,9 @@ const HOURS_SHOWN_MAX = 72;
 const FOR_VOTERS: TokenFlags = { role: [], once: false };
 
 export async function createToken(flags: TokenFlags, options: GlobalOptions): Promise<void> {
-  const question = questionOf(flags);
-  const made = await withNode(options, (client) => make(client, question));
-  print(made, options);
+  const question = toTokenRequest(flags);
+  const issued = await withNode(options, (client) => issueToken(client, question));
+  print(issued, options);
 }
 
 export async function listTokens(options: GlobalOptions): Promise<void> {
@@ -53,27 +53,34 @@ export async function revokeToken(idOrToken: string, options: GlobalOptions): Pr
 }
 
 export async function rotateTokens(options: GlobalOptions): Promise<void> {
-  const made = await withNode(options, async (client) => {
+  const issued = await withNode(options, async (client) => {
     await client.revokeAllTokens();
-    return await make(client, questionOf(FOR_VOTERS));
+    return await issueToken(client, toTokenRequest(FOR_VOTERS));
   });
-  print(made, options);
+  print(issued, options);
 }
 
-interface MadeToken {
+interface IssuedToken {
   readonly created: CreatedToken;
   /** The node's status, or undefined if the status request failed. */
   readonly status: NodeStatus | undefined;
 }
 
-async function make(client: ManagementClient, question: CreateTokenOptions): Promise<MadeToken> {
+async function issueToken(client: ManagementClient, question: CreateTokenOptions): Promise<IssuedToken> {
   const created = await client.createToken(question);
   // The token is shown only once, so print it even if the node's address cannot be fetched.
   const answer = await client.status().catch(() => undefined);
   return { created, status: answer?.status };
 }
 
-function questionOf({ nodeRole, user, permission, role, lastsMs, once: isForOneUse }: TokenFlags): CreateTokenOptions {
+function toTokenRequest({
+  nodeRole,
+  user,
+  permission,
+  role,
+  lastsMs,
+  once: isForOneUse,
+}: TokenFlags): CreateTokenOptions {
   const times = { isForOneUse, ...(lastsMs !== undefined && { ttlMs: lastsMs }) };
   const roles = [...(permission === undefined ? [] : [MANAGEMENT_ROLES[permission]]), ...role];
   if (user === undefined) {
@@ -93,7 +100,7 @@ function questionOf({ nodeRole, user, permission, role, lastsMs, once: isForOneU
 }
 
 /** Prints only the token to stdout, so that scripts can capture it. */
-function print({ created, status }: MadeToken, options: GlobalOptions): void {
+function print({ created, status }: IssuedToken, options: GlobalOptions): void {
   if (options.json) return printJson(created);
   printLine(created.token);
   const uses = created.isForOneUse ? ' and can be used once' : '';

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../src/model/text/error-text.ts';
-import { findingsOf } from '../../../src/model/verdict.ts';
+import { diagnoseCluster } from '../../../src/model/verdict.ts';
 import { withNode } from '../connection.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printJson } from '../output.ts';
@@ -13,8 +13,8 @@ import { TopState } from '../top-screen.ts';
 /** The redraw interval, which keeps the displayed ages current while nothing changes. */
 const DRAW_MS = 1_000;
 /** The delay between a change and the redraw, so that a burst of changes is drawn once. */
-const DRAW_SOON_MS = 100;
-const AGAIN_MS = 500;
+const DRAW_DEBOUNCE_MS = 100;
+const RECONNECT_DELAY_MS = 500;
 /** Escape sequences that switch to the alternate screen and hide the cursor, and that switch back. */
 const BEGIN_SCREEN = '\u001b[?1049h\u001b[?25l';
 const END_SCREEN = '\u001b[?25h\u001b[?1049l';
@@ -32,7 +32,7 @@ export async function showTop(options: GlobalOptions): Promise<void> {
     }
   });
   const facts = state.facts(Date.now());
-  if (options.json) return printJson(facts === undefined ? {} : { findings: findingsOf(facts), facts });
+  if (options.json) return printJson(facts === undefined ? {} : { findings: diagnoseCluster(facts), facts });
   // The lines are already escaped and may contain color codes.
   process.stdout.write(`${state.lines(Date.now(), { rows: Number.POSITIVE_INFINITY, columns: 100 }).join('\n')}\n`);
 }
@@ -42,7 +42,7 @@ class TopScreen {
   readonly #state: TopState = new TopState();
   readonly #aborter: AbortController = new AbortController();
   #problem: string | undefined;
-  #soon: NodeJS.Timeout | undefined;
+  #drawTimer: NodeJS.Timeout | undefined;
 
   constructor(options: GlobalOptions) {
     this.#options = options;
@@ -65,7 +65,7 @@ class TopScreen {
       await this.#follow();
     } finally {
       clearInterval(timer);
-      clearTimeout(this.#soon);
+      clearTimeout(this.#drawTimer);
       process.stdout.off('resize', redraw);
       if (process.stdin.isTTY) process.stdin.setRawMode(false).off('data', onKey).pause();
       process.stdout.write(END_SCREEN);
@@ -92,7 +92,7 @@ class TopScreen {
         this.#problem = errorMessage(error);
       }
       this.#draw();
-      await sleep(AGAIN_MS, undefined, { signal }).catch(() => undefined); // The wait was aborted.
+      await sleep(RECONNECT_DELAY_MS, undefined, { signal }).catch(() => undefined); // The wait was aborted.
     }
   }
 
@@ -103,14 +103,14 @@ class TopScreen {
         onAnswer();
         this.#problem = undefined;
         this.#state.take(change, Date.now());
-        this.#soon ??= setTimeout(() => this.#draw(), DRAW_SOON_MS);
+        this.#drawTimer ??= setTimeout(() => this.#draw(), DRAW_DEBOUNCE_MS);
       }
     });
   }
 
   #draw(): void {
-    clearTimeout(this.#soon);
-    this.#soon = undefined;
+    clearTimeout(this.#drawTimer);
+    this.#drawTimer = undefined;
     const { rows = 24, columns = 80 } = process.stdout;
     const lines = this.#state.lines(Date.now(), { rows, columns }, this.#problem).slice(0, rows - 1);
     // Overwrite the old lines one by one, because clearing the screen first would cause flicker.

@@ -12,7 +12,7 @@ export interface UserFlags {
   readonly role: readonly string[];
 }
 
-const RIGHTS = ['admin', 'operate', 'read'] as const satisfies readonly ManagementRight[];
+const PERMISSIONS = ['admin', 'operate', 'read'] as const satisfies readonly ManagementRight[];
 const RESERVED: readonly string[] = Object.values(MANAGEMENT_ROLES);
 
 export async function listUsers(options: GlobalOptions): Promise<void> {
@@ -20,7 +20,7 @@ export async function listUsers(options: GlobalOptions): Promise<void> {
   if (options.json) return printJson({ users });
   const rows = users.map(({ name, roles, hasPassword }) => [
     printable(name),
-    RIGHTS.find((right) => roles.includes(MANAGEMENT_ROLES[right])) ?? '-',
+    PERMISSIONS.find((right) => roles.includes(MANAGEMENT_ROLES[right])) ?? '-',
     roles
       .filter((role) => !RESERVED.includes(role))
       .map(printable)
@@ -47,7 +47,7 @@ export async function deleteUser(user: string, options: GlobalOptions): Promise<
   if (!options.json) printLine(`User ${printable(user)} deleted; their tokens and certificates are no longer valid`);
 }
 
-export async function changeRights(
+export async function changePermissions(
   user: string,
   kind: 'grant' | 'revoke',
   flags: UserFlags,
@@ -74,8 +74,8 @@ export async function listRoles(options: GlobalOptions): Promise<void> {
   const own = roles.filter(({ name }) => !RESERVED.includes(name));
   if (options.json) return printJson({ roles: own });
   const rows = own.map(({ name, keys }) => {
-    const bearers = users.filter((user) => user.roles.includes(name)).map((user) => printable(user.name));
-    return [printable(name), keys.map(printable).join(', ') || '-', bearers.join(', ') || '-'];
+    const holders = users.filter((user) => user.roles.includes(name)).map((user) => printable(user.name));
+    return [printable(name), keys.map(printable).join(', ') || '-', holders.join(', ') || '-'];
   });
   printTable([['ROLE', 'KEYS', 'USERS'], ...rows]);
 }

@@ -1,5 +1,5 @@
 /** `funkctl whoami`: shows the caller's identity, credential and permissions, and when the credential expires. */
-import { endOf } from '../../../src/client/login.ts';
+import { credentialExpiry } from '../../../src/client/login.ts';
 import { withNode } from '../connection.ts';
 import { formatDuration } from '../../../src/model/text/durations.ts';
 import type { GlobalOptions } from '../options.ts';
@@ -11,7 +11,7 @@ export async function showCaller(options: GlobalOptions): Promise<void> {
   const { isEnforced, user, nodeId, shown, rights, roles, keys } = answer;
   const certificate = shown === 'certificate' ? credentials?.certificate : undefined;
   // The cluster reports the expiry time only for tokens.
-  const endsInMs = certificate === undefined ? answer.endsInMs : endOf({ certificate }).endsAt - Date.now();
+  const endsInMs = certificate === undefined ? answer.endsInMs : credentialExpiry({ certificate }).endsAt - Date.now();
   if (!isEnforced) return printLine('This cluster is not secured: anyone who can reach its ports has full access.');
   const ends = endsInMs === 0 ? '' : `, which expires in ${formatDuration(endsInMs)}`;
   printPairs([

@@ -77,7 +77,7 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
     .option(...TOKEN_FLOOR_FLAG)
     .action(async (file: string, flags: RestoreFlags) => {
       const { dataDir, nodeId, peers } = flags;
-      const own = nodeId === undefined ? undefined : nodeIdOf(nodeId, '--node-id');
+      const own = nodeId === undefined ? undefined : parseNodeId(nodeId, '--node-id');
       const together = peers === undefined ? undefined : readPeers(peers);
       const options = { nodeId: own, peers: together, tokenFloor: parseTokenFloor(flags.tokenFloor) };
       const outcome = await restoreBackup(dataDir, await verifyBackup(file), options);
@@ -87,7 +87,7 @@ export function addBackupVerbs(program: Command, onCode: (code: number) => void)
 }
 
 /** Runs `recover force-new-cluster`, and resolves with the exit code. */
-export async function forceAfter(folder: string, flags: ForceOptions): Promise<number> {
+export async function runForceNewCluster(folder: string, flags: ForceOptions): Promise<number> {
   const { yes, peers, from } = flags;
   const tokenFloor = parseTokenFloor(flags.tokenFloor);
   if ((peers === undefined) !== (from === undefined))
@@ -189,12 +189,12 @@ function readPeers(path: string): NodeId[] {
     throw new ConfigError([`${problem}: ${errorMessage(cause)}`]);
   }
   if (!Array.isArray(value) || value.length === 0 || value.length > PEERS_MAX) throw new ConfigError([problem]);
-  const peers = value.map((peer: unknown) => nodeIdOf(String(peer), path));
+  const peers = value.map((peer: unknown) => parseNodeId(String(peer), path));
   if (new Set(peers).size < peers.length) throw new ConfigError([`${path} lists a node twice`]);
   return peers;
 }
 
-function nodeIdOf(text: string, where: string): NodeId {
+function parseNodeId(text: string, where: string): NodeId {
   if (!isNodeId(text)) throw new ConfigError([`${where}: "${text}" is not a node id`]);
   return text;
 }

@@ -6,19 +6,19 @@ import type { Log } from '../logging.ts';
 import { programOption, type Settings } from '../settings.ts';
 
 /** Called once the node is running. The returned function is called before the node stops. */
-export type Beside = (node: FunkNode, log: Log) => () => void;
+export type StartProgramTasks = (node: FunkNode, log: Log) => () => void;
 
 /**
  * Runs the node, unless the options request another action. Resolves with the exit code.
  * @throws {ConfigError}
  */
-export async function runBeside(
+export async function runWithProgramTasks(
   settings: Settings,
   config: NodeConfig,
-  run: (beside: Beside) => Promise<number>,
+  run: (beside: StartProgramTasks) => Promise<number>,
 ): Promise<number> {
   if (programOption(settings, 'signalUpgrade')) {
-    const { askForUpgrade } = await import('./upgrade.ts');
+    const { requestUpgrade: askForUpgrade } = await import('./upgrade.ts');
     return await askForUpgrade(config);
   }
   // The listener is never removed, because without one, a signal during startup or a second signal would kill the
@@ -31,10 +31,10 @@ export async function runBeside(
   const [processor, memory] = [programOption(settings, 'cpuProfileFile'), programOption(settings, 'memoryProfileFile')];
   const files = { processor, memory };
   const hasProfile = processor !== undefined || memory !== undefined;
-  const profiles = hasProfile ? await (await import('../profiles.ts')).beginProfiles(files) : undefined;
+  const profiles = hasProfile ? await (await import('../profiles.ts')).startProfiling(files) : undefined;
   const objects = await prepareObjects(settings);
   try {
-    return await run((node, log) => besideNode(node, log, { upgradeAsked, objects }));
+    return await run((node, log) => startBackgroundTasks(node, log, { upgradeAsked, objects }));
   } finally {
     await profiles?.write();
   }
@@ -57,7 +57,7 @@ async function prepareObjects(settings: Settings): Promise<Task | undefined> {
   };
 }
 
-function besideNode(
+function startBackgroundTasks(
   node: FunkNode,
   log: Log,
   { upgradeAsked, objects }: { readonly upgradeAsked: Promise<void>; readonly objects: Task | undefined },

@@ -1,7 +1,7 @@
 /** `funknode config`: prints every setting, its value and where it was set. */
 import type { EndpointName, HandlerSpec, NodeConfig } from '../../../src/config/node-config.ts';
 import { type OptionKey, optionMeta, optionName, readOption, releasedName } from '../../../src/config/option-table.ts';
-import { inOrder, resolveSettings, type Settings } from '../settings.ts';
+import { orderedSettings, resolveSettings, type Settings } from '../settings.ts';
 import { printable, printableJson } from '../../../src/model/text/printed-text.ts';
 
 interface Row {
@@ -16,7 +16,7 @@ interface Row {
 /** @throws {ConfigError} if a node could not start with these settings. */
 export function configText(settings: Settings, asJson: boolean): string {
   const config = resolveSettings(settings);
-  const rows = inOrder(settings).map(([key, setting]): Row => {
+  const rows = orderedSettings(settings).map(([key, setting]): Row => {
     const read = readOption(key, setting?.value);
     const isHidden = optionMeta(key).isSecret === true && setting !== undefined;
     const value = isHidden ? '(hidden)' : 'value' in read ? plain(read.value) : undefined;
@@ -29,17 +29,17 @@ export function configText(settings: Settings, asJson: boolean): string {
       place: setting?.place,
     };
   });
-  return asJson ? jsonOf(rows) : tableOf(rows);
+  return asJson ? formatJson(rows) : formatTable(rows);
 }
 
-function jsonOf(rows: readonly Row[]): string {
+function formatJson(rows: readonly Row[]): string {
   const entries = rows.flatMap(({ name, releasedName, value, source, place }) =>
     [releasedName, name].map((key) => [key, { value, source, ...(place && { place }) }]),
   );
   return `${printableJson(JSON.stringify(Object.fromEntries(entries), null, 2))}\n`;
 }
 
-function tableOf(rows: readonly Row[]): string {
+function formatTable(rows: readonly Row[]): string {
   const lines = rows.map(({ name, shown, source, place }) => [name, shown, place ?? source].map(printable));
   const all = [['SETTING', 'VALUE', 'SOURCE'], ...lines] as [string, string, string][];
   const widths = [0, 1].map((column) => Math.max(...all.map((line) => (line[column] as string).length)));

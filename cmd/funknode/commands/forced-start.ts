@@ -17,8 +17,8 @@ import { formatExactDuration } from '../../../src/model/text/durations.ts';
 /** A marker file in the data directory that prevents the option from being applied twice. */
 const DONE_FILE = 'FORCED';
 /** Polling takes 10 s in total, or longer on a busy machine. Gossip finds a live voter much sooner. */
-const LOOKS = 100;
-const LOOK_MS = 100;
+const POLL_COUNT = 100;
+const POLL_INTERVAL_MS = 100;
 
 /**
  * Forces a new cluster, unless that was already done or there is no cluster data.
@@ -47,7 +47,7 @@ export async function forceOnce(config: NodeConfig, floor?: string): Promise<voi
   const others = configuration.voters.map(nodeIdOf).filter((voter) => voter !== nodeId);
   // Force a new cluster even for a single voter, because its directory may be an old copy that would issue the same
   // tokens again.
-  const answering = others.length === 0 ? undefined : await firstToAnswer(config, others);
+  const answering = others.length === 0 ? undefined : await findLiveVoter(config, others);
   if (answering !== undefined)
     throw new ConfigError([
       `force-new-cluster: voter ${answering} is still running, and both clusters would serve the same shards: nothing was changed. Remove the option, or stop that node permanently first`,
@@ -83,15 +83,15 @@ function markDone(dataDir: string): void {
  * Returns the first of `voters` that gossip finds alive. It starts this node with its real configuration, so that it
  * uses the correct keys and certificates.
  */
-async function firstToAnswer(config: NodeConfig, voters: readonly string[]): Promise<string | undefined> {
-  say(`looking for the other voters for ${formatExactDuration(LOOKS * LOOK_MS)}: ${voters.join(', ')}`);
+async function findLiveVoter(config: NodeConfig, voters: readonly string[]): Promise<string | undefined> {
+  say(`looking for the other voters for ${formatExactDuration(POLL_COUNT * POLL_INTERVAL_MS)}: ${voters.join(', ')}`);
   const node = new FunkNode({ ...config, thread: 'caller' });
   await node.start();
   try {
-    for (let look = 0; look < LOOKS; look++) {
+    for (let poll = 0; poll < POLL_COUNT; poll++) {
       const alive = node.members.find(({ name, status }) => voters.includes(name) && status === 'alive');
       if (alive !== undefined) return alive.name;
-      await sleep(LOOK_MS);
+      await sleep(POLL_INTERVAL_MS);
     }
     return undefined;
   } finally {

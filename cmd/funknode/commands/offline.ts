@@ -26,7 +26,7 @@ import { ConfigError } from '../../../src/config/node-config.ts';
 import { EXIT_DONE, EXIT_USAGE, exitCodeOf } from '../exit-codes.ts';
 import {
   addBackupVerbs,
-  forceAfter,
+  runForceNewCluster,
   type ForceOptions,
   inspectionLines,
   refuseWithoutYes,
@@ -92,7 +92,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
   const rejoin = recover
     .command('rejoin <data-dir>')
     .description('move the data to quarantine/, so that the node rejoins as a new member');
-  rejoin.option('--yes', 'confirm the change').action(act(rejoinAfter));
+  rejoin.option('--yes', 'confirm the change').action(act(runRejoin));
   const force = recover.command('force-new-cluster <data-dir>');
   force
     .description("create a new cluster from this node's state, with this node as the only voter")
@@ -100,7 +100,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
   force.option('--peers <file>', 'JSON file with the IDs of all initial voters; use the same file on each');
   force.option('--from <backup>', 'with --peers: a backup of the most up-to-date voter; use the same file on each');
   force.option(...TOKEN_FLOOR_FLAG);
-  force.action(act<ForceOptions>(forceAfter));
+  force.action(act<ForceOptions>(runForceNewCluster));
   const admin = recover.command('admin [data-dir]');
   admin
     .description('issue a new root credential for a secured cluster; the node may be running')
@@ -146,12 +146,12 @@ interface Options {
 }
 
 /** Throws if the directory is missing, which would otherwise look like an empty, valid log. */
-function refuseMissing(folder: string): void {
+function requireDirectory(folder: string): void {
   if (!existsSync(folder)) throw new ConfigError([`directory ${folder} does not exist`]);
 }
 
 function dumpWal(folder: string, asJson: boolean): number {
-  refuseMissing(folder);
+  requireDirectory(folder);
   const { segments, verdict } = walDump(folder);
   if (asJson) {
     for (const { file, batches } of segments)
@@ -161,7 +161,7 @@ function dumpWal(folder: string, asJson: boolean): number {
             file,
             offset,
             header,
-            records: records instanceof FormatFault ? records : records.map(shown),
+            records: records instanceof FormatFault ? records : records.map(toPrintableRecord),
           },
           'line',
         );
@@ -180,14 +180,14 @@ function* segmentLines({ file, size, header, batches }: SegmentDump): Generator<
 function* batchLines({ offset, header, records }: BatchDump): Generator<string> {
   yield `  @${offset} batch ${header.sequence}: ${header.recordCount} records, ${header.payloadSize} bytes`;
   if (records instanceof FormatFault) yield `    damaged at byte ${records.offset}: ${records.reason}`;
-  else for (const record of records) yield `    ${JSON.stringify(shown(record))}`;
+  else for (const record of records) yield `    ${JSON.stringify(toPrintableRecord(record))}`;
 }
 
 /**
  * Prepares a record for printing. It adds the decoded meaning of entries, prints other bytes in hexadecimal, and
  * truncates long values.
  */
-function shown(record: LogRecord): unknown {
+function toPrintableRecord(record: LogRecord): unknown {
   const means = record.kind === 'entry' ? describeEntry(record.entry) : undefined;
   return JSON.parse(
     JSON.stringify(means === undefined ? record : { ...record, means }, (_key, value: unknown) => {
@@ -199,7 +199,7 @@ function shown(record: LogRecord): unknown {
 }
 
 function verifyWal(folder: string): number {
-  refuseMissing(folder);
+  requireDirectory(folder);
   const { segments, verdict } = walDump(folder);
   const batches = segments.reduce((sum, segment) => sum + segment.batches.length, 0);
   printLine(`${folder}: ${segments.length} segments, ${batches} batches`);
@@ -216,7 +216,7 @@ function conclude(trouble: StorageError | undefined, folder: string): number {
 }
 
 function verifySnap(folder: string): number {
-  refuseMissing(folder);
+  requireDirectory(folder);
   const verdicts = verifySnapshots(folder);
   if (verdicts.length === 0) printLine(`${folder} has no snapshot`);
   for (const { file, bytes, result } of verdicts) {
@@ -242,7 +242,7 @@ function makeAdminCredential(folder: string | undefined, { output }: AdminOption
   return EXIT_DONE;
 }
 
-async function rejoinAfter(folder: string, { yes }: Options): Promise<number> {
+async function runRejoin(folder: string, { yes }: Options): Promise<number> {
   requireNodeData(folder);
   if (yes !== true) {
     return refuseWithoutYes(

@@ -6,10 +6,10 @@ import { errorMessage, errorStack } from '../../../src/model/text/error-text.ts'
 import { bannerFields, bannerText } from '../banner.ts';
 import { EXIT_DONE, exitCodeOf } from '../exit-codes.ts';
 import { growHeapWhenBusy } from '../heap-growth.ts';
-import { noticingSecured, sayHowToJoin } from '../join-command.ts';
+import { interceptSecuredEvent, printJoinCommand } from '../join-command.ts';
 import { type Log, openLog } from '../logging.ts';
 import { Narrator } from '../narrator.ts';
-import { systemdSender, tellSystemd } from '../systemd.ts';
+import { systemdSender, notifySystemd } from '../systemd.ts';
 import { isHangUp, listenForStop } from '../signals.ts';
 import { EXIT_FAILED } from '../../../src/model/exit-codes.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
@@ -35,19 +35,19 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
     isTerminal: process.stderr.isTTY,
     folder: config.logDir,
   });
-  const stopAsked = listenForStop(
+  const stopRequested = listenForStop(
     process,
     () => performance.now(),
     (code) => process.exit(code),
   );
-  crashLoudly(log);
+  exitOnUncaughtErrors(log);
   growHeapWhenBusy();
   for (const warning of warnings) log.say('warn', 'setting', warning);
   // Nothing else runs in this process, so a separate thread for the node would only waste memory.
-  const logger = noticingSecured(log, (credential) => {
+  const logger = interceptSecuredEvent(log, (credential) => {
     const gossip = node.view().endpoints.get(TAG_EP_SERF);
     const isTerminal = process.stdout.isTTY && process.stderr.isTTY;
-    if (gossip !== undefined) void sayHowToJoin(log, credential, { config: node.config, gossip, isTerminal });
+    if (gossip !== undefined) void printJoinCommand(log, credential, { config: node.config, gossip, isTerminal });
   });
   const inThread = (settings: NodeConfig): NodeConfig => ({ ...settings, thread: settings.thread ?? 'caller' });
   const onReload = (): NodeConfig => {
@@ -67,31 +67,31 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
     });
   });
   narrator.start();
-  let endShow: () => void = () => undefined;
+  let stopTasks: () => void = () => undefined;
   try {
     // A stop signal may arrive before startup is complete.
     const started = node.start();
-    const first = await Promise.race([started.then(() => undefined), stopAsked, ended]);
+    const first = await Promise.race([started.then(() => undefined), stopRequested, ended]);
     // A failed start also emits a `stopped` event. Await the start to get the error with the cause.
     if (typeof first === 'number') await started;
     if (first === undefined) {
-      await hasPublished(node);
+      await waitForEndpoints(node);
       log.nameNode(node.id);
       // The node's address is not final until this point.
       const isSecured = isSecuredNode(node);
       for (const warning of configWarnings(node.config, { isSecured })) log.say('warn', 'warning', warning);
       showBanner(log, { version, config: node.config, view: node.view(), dataDir: node.dataDir, isSecured });
-      narrator.tell();
+      narrator.startLogging();
       const endRunning = onRunning?.(node, log);
       const send = systemdSender((reason) => log.say('warn', 'systemd', `failed to notify systemd: ${reason}`));
-      const endTelling = tellSystemd(node, { environment: process.env, pid: process.pid, send });
-      endShow = () => {
-        endTelling();
+      const stopNotifying = notifySystemd(node, { environment: process.env, pid: process.pid, send });
+      stopTasks = () => {
+        stopNotifying();
         endRunning?.();
       };
     }
-    const cause = first ?? (await Promise.race([stopAsked, ended]));
-    endShow();
+    const cause = first ?? (await Promise.race([stopRequested, ended]));
+    stopTasks();
     if (cause === EXIT_DONE) await node.stop();
     if (typeof cause === 'number') return cause;
     log.say('info', 'stopping', `${cause}: leaving the cluster; a second signal exits immediately`);
@@ -99,7 +99,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
     await node.stop();
     return EXIT_DONE;
   } catch (error) {
-    endShow();
+    stopTasks();
     log.say('error', 'failed', abbreviated(errorMessage(error)));
     await node.stop().catch((later: unknown) => log.say('error', 'failed', String(later)));
     return exitCodeOf(error);
@@ -107,7 +107,7 @@ export async function runNode({ version, config, warnings, readSettings, onRunni
 }
 
 /** Waits until the view contains the node's endpoints, which takes one or two event loop turns after the start. */
-async function hasPublished(node: FunkNode): Promise<void> {
+async function waitForEndpoints(node: FunkNode): Promise<void> {
   for (let turn = 0; turn < TURNS_MAX && node.view().endpoints.size === 0; turn++) {
     await new Promise((resolve) => setImmediate(resolve));
   }
@@ -127,7 +127,7 @@ function showBanner(log: Log, facts: Parameters<typeof bannerText>[0]): void {
  * Logs uncaught errors and exits without leaving the cluster. Entry points catch their own errors and the loop handles
  * the core's, so an error that gets this far has interrupted unknown work.
  */
-function crashLoudly(log: Log): void {
+function exitOnUncaughtErrors(log: Log): void {
   const crash = (error: unknown): void => {
     log.say('error', 'broken', errorStack(error));
     process.exit(EXIT_FAILED);

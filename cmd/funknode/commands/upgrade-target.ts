@@ -22,10 +22,10 @@ export function findUpgradeTarget(lockFile: string, recordedPid: number): Upgrad
     return programProblem(recordedPid, command.trim().split(' ')) ?? { pid: recordedPid };
   }
   // If /proc was mounted for an outer namespace, its pids differ from the ones that this process uses.
-  if (pidsOf('self').join() !== String(process.pid)) return { problem: ELSEWHERE };
+  if (readNamespacePids('self').join() !== String(process.pid)) return { problem: ELSEWHERE };
   const pid = readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
-    .find((name) => pidsOf(name).at(-1) === recordedPid && hasOpen(name, lockFile));
+    .find((name) => readNamespacePids(name).at(-1) === recordedPid && hasOpen(name, lockFile));
   if (pid === undefined) return { problem: ELSEWHERE };
   return (
     programProblem(Number(pid), readProc(pid, 'cmdline').split('\0')) ?? handlerProblem(pid) ?? { pid: Number(pid) }
@@ -50,7 +50,7 @@ function handlerProblem(pid: string): UpgradeTarget | undefined {
  * Returns a process's pid in each namespace, from the namespace of /proc inward to its own. The list is empty if the
  * process has exited.
  */
-function pidsOf(pid: string): readonly number[] {
+function readNamespacePids(pid: string): readonly number[] {
   return (statusField(pid, 'NSpid') ?? statusField(pid, 'Pid'))?.split(/\s+/).map(Number) ?? [];
 }
 

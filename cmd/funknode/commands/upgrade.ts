@@ -18,13 +18,13 @@ import { directoriesBelow } from './own-directories.ts';
 import { findUpgradeTarget } from './upgrade-target.ts';
 import { canSendSignals } from '../../../src/io/platform/signals.ts';
 
-const TRY_AGAIN_MS = 1_000;
+const RETRY_INTERVAL_MS = 1_000;
 
 /**
  * Signals the node that is running on the configured data directory. Resolves with the exit code.
  * @throws {ConfigError} if no node or several nodes are running, or if the node cannot be signaled.
  */
-export async function askForUpgrade({ dataDir, dataRoot }: NodeConfig): Promise<number> {
+export async function requestUpgrade({ dataDir, dataRoot }: NodeConfig): Promise<number> {
   if (!canSendSignals())
     throw new ConfigError([
       'signal-upgrade: Windows has no SIGUSR2: run `funkctl restart-permit acquire`, then restart the node',
@@ -76,13 +76,13 @@ function refusal(folder: string, cause: unknown): ConfigError {
  */
 export async function stopWhenPermitted(node: FunkNode, log: Log, signal: AbortSignal): Promise<void> {
   log.say('info', 'upgrade', 'SIGUSR2: this node stops as soon as the cluster permits a restart');
-  for (let said = ''; ; ) {
+  for (let lastLogged = ''; ; ) {
     const refusal = await permitRefusal(node);
     signal.throwIfAborted();
     if (refusal === undefined) break;
-    if (refusal !== said) log.say('info', 'upgrade', `no restart yet: ${refusal}`);
-    said = refusal;
-    await sleep(TRY_AGAIN_MS, undefined, { signal });
+    if (refusal !== lastLogged) log.say('info', 'upgrade', `no restart yet: ${refusal}`);
+    lastLogged = refusal;
+    await sleep(RETRY_INTERVAL_MS, undefined, { signal });
   }
   // Stop the node the way an operator would, so that it hands over its shards and leadership first.
   process.kill(process.pid, 'SIGTERM');

@@ -1,5 +1,5 @@
 /** The authorization interface that servers consult before they execute a caller's request. */
-import type { Caller, Need, Refusal, Standing } from '../../model/access.ts';
+import type { Caller, AccessRequirement, Refusal, Principal } from '../../model/access.ts';
 import type { NodeId } from '../../model/ids.ts';
 
 export interface AccessControl {
@@ -12,7 +12,7 @@ export interface AccessControl {
    * Returns the reason for denying the request, or undefined if it is allowed. It decides synchronously, based on this
    * node's copy of the users and roles. See {@link decide}.
    */
-  refusal(caller: Caller, need: Need): Refusal | undefined;
+  refusal(caller: Caller, need: AccessRequirement): Refusal | undefined;
   /**
    * Fetches the cluster's latest users and roles, and verifies the caller's password, after a request was denied. It
    * never rejects, and takes at most a few seconds.
@@ -20,7 +20,7 @@ export interface AccessControl {
   settle(caller: Caller): Promise<void>;
   /** Returns the user that the caller is authenticated as, or undefined if there is none or the caller is a node. */
   userOf(caller: Caller): string | undefined;
-  standingOf(caller: Caller): Standing;
+  standingOf(caller: Caller): Principal;
   /**
    * Writes a record to the audit log. `method` has the form `service/method`, and `refusal` is undefined if the request
    * was allowed.
@@ -67,7 +67,7 @@ export interface Logins {
   logIn(user: string, password: string): Promise<string | undefined>;
 }
 
-export const NOBODY: Standing = {
+export const ANONYMOUS: Principal = {
   user: undefined,
   node: undefined,
   shown: 'none',
@@ -83,7 +83,7 @@ export const OPEN_ACCESS: AccessControl = {
   refusal: () => undefined,
   settle: () => Promise.resolve(),
   userOf: () => undefined,
-  standingOf: () => NOBODY,
+  standingOf: () => ANONYMOUS,
   record: () => undefined,
   audit: () => [],
   lasting: (caller) => caller,
@@ -91,7 +91,11 @@ export const OPEN_ACCESS: AccessControl = {
 };
 
 /** Returns the refusal for the first of several requirements that is not met. */
-export function refusalOf(access: AccessControl, caller: Caller, needs: readonly Need[]): Refusal | undefined {
+export function firstRefusal(
+  access: AccessControl,
+  caller: Caller,
+  needs: readonly AccessRequirement[],
+): Refusal | undefined {
   for (const need of needs) {
     const refusal = access.refusal(caller, need);
     if (refusal !== undefined) return refusal;
@@ -106,9 +110,9 @@ export function refusalOf(access: AccessControl, caller: Caller, needs: readonly
 export async function decide(
   access: AccessControl,
   caller: Caller,
-  needs: readonly Need[],
+  needs: readonly AccessRequirement[],
 ): Promise<Refusal | undefined> {
-  if (refusalOf(access, caller, needs) === undefined) return undefined;
+  if (firstRefusal(access, caller, needs) === undefined) return undefined;
   await access.settle(caller);
-  return refusalOf(access, caller, needs);
+  return firstRefusal(access, caller, needs);
 }

@@ -13,7 +13,7 @@ export class ForbiddenError extends FunkError {
   readonly code = 'FUNK_FORBIDDEN';
 }
 
-export function errorOfRefusal({ kind, reason }: Refusal): FunkError {
+export function toAccessError({ kind, reason }: Refusal): FunkError {
   if (kind === 'unready') return new NoLeaderError(reason);
   return kind === 'unknown' ? new UnknownCallerError(reason) : new ForbiddenError(reason);
 }

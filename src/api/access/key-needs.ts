@@ -1,7 +1,7 @@
 /** Determines which keys a store request reads and writes, for {@link AccessControl}. */
 import { unreachable } from '../../base/assert.ts';
 import { EMPTY_BYTES } from '../../base/bytes.ts';
-import type { Need } from '../../model/access.ts';
+import type { AccessRequirement } from '../../model/access.ts';
 import type { KvRequest, KvResult, LeaseId, StoreOperation } from '../../model/kv.ts';
 import { NO_LEASE } from '../../model/kv.ts';
 
@@ -9,22 +9,22 @@ import { NO_LEASE } from '../../model/kv.ts';
  * Returns the permissions that an operation requires. The rules match etcd's, and also apply to nested transactions.
  * Returning previous values requires read access, and so does comparing a key.
  */
-export function needsOf(operation: StoreOperation): Need[] {
+export function permissionsForOperation(operation: StoreOperation): AccessRequirement[] {
   switch (operation.kind) {
     case 'range':
       return [{ kind: 'readKeys', range: operation }];
     case 'put':
     case 'delete': {
       const range = { key: operation.key, rangeEnd: operation.kind === 'put' ? EMPTY_BYTES : operation.rangeEnd };
-      const write: Need = { kind: 'writeKeys', range };
+      const write: AccessRequirement = { kind: 'writeKeys', range };
       return operation.prevKv ? [write, { kind: 'readKeys', range }] : [write];
     }
     case 'txn': {
-      const compared = operation.compares.map(({ key, ...compare }): Need => {
+      const compared = operation.compares.map(({ key, ...compare }): AccessRequirement => {
         const rangeEnd = 'rangeEnd' in compare ? (compare.rangeEnd ?? EMPTY_BYTES) : EMPTY_BYTES;
         return { kind: 'readKeys', range: { key, rangeEnd } };
       });
-      return [...compared, ...[...operation.success, ...operation.failure].flatMap(needsOf)];
+      return [...compared, ...[...operation.success, ...operation.failure].flatMap(permissionsForOperation)];
     }
     default:
       return unreachable(operation);
@@ -32,12 +32,12 @@ export function needsOf(operation: StoreOperation): Need[] {
 }
 
 /** Returns the permissions that a `funk.v1.Kv` request requires. */
-export function needsOfKvRequest(request: KvRequest): Need[] {
+export function permissionsForKvRequest(request: KvRequest): AccessRequirement[] {
   switch (request.kind) {
     case 'read':
       return [{ kind: 'readKeys', range: request.query }];
     case 'mutate':
-      return needsOf(request.mutation);
+      return permissionsForOperation(request.mutation);
     case 'openSession':
     case 'closeSession':
       return [{ kind: 'known' }];
@@ -47,10 +47,10 @@ export function needsOfKvRequest(request: KvRequest): Need[] {
 }
 
 /** Returns the permissions that are required to receive the result. */
-export function needsOfResult(result: KvResult): Need[] {
-  if (result.kind === 'txn') return result.results.flatMap(needsOfResult);
-  const told = result.kind === 'put' ? [result.prev] : result.kind === 'delete' ? result.prevs : [];
-  const kvs = result.kind === 'range' ? result.kvs : told;
+export function permissionsForResult(result: KvResult): AccessRequirement[] {
+  if (result.kind === 'txn') return result.results.flatMap(permissionsForResult);
+  const previous = result.kind === 'put' ? [result.prev] : result.kind === 'delete' ? result.prevs : [];
+  const kvs = result.kind === 'range' ? result.kvs : previous;
   return kvs.flatMap((kv) => (kv ? [{ kind: 'readKeys', range: { key: kv.key, rangeEnd: EMPTY_BYTES } }] : []));
 }
 

@@ -1,6 +1,6 @@
 /** Controls access to the pages of the HTTP servers. */
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Caller, Need, Peer } from '../../model/access.ts';
+import type { Caller, AccessRequirement, Peer } from '../../model/access.ts';
 import { type AccessControl, decide } from './access-control.ts';
 import { callerOf } from './passed-caller.ts';
 
@@ -11,7 +11,7 @@ export interface RefusedPage {
 
 /** The challenge for a 401 response, which makes browsers prompt for a user name and password. */
 export const AUTHENTICATE = 'Basic realm="funknode", charset="UTF-8"';
-const READ: Need = { kind: 'manage', right: 'read' };
+const READ: AccessRequirement = { kind: 'manage', right: 'read' };
 
 /**
  * Returns true if the caller may see all details of a page that is polled every few seconds and shows less to other
@@ -31,7 +31,7 @@ export function maySeeAll(access: AccessControl, peer: () => Peer, headers: Inco
  * Returns the error response, or undefined if the caller may see the page. `peer` is called only if access control is
  * enforced.
  */
-export async function refusalOfPage(
+export async function checkPageAccess(
   access: AccessControl,
   peer: () => Peer,
   headers: IncomingHttpHeaders,

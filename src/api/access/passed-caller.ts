@@ -22,7 +22,7 @@ export function callerOf(peer: Peer, sent: (name: string) => string | undefined)
 }
 
 /** Returns the metadata to send with a forwarded call, so that the other node authorizes the same caller. */
-export function passedOn({ identity, token }: Caller): Readonly<Record<string, string>> {
+export function forwardingMetadata({ identity, token }: Caller): Readonly<Record<string, string>> {
   if (token !== undefined) return { authorization: token };
   if (identity?.kind !== 'user') return {};
   const since = identity.since === undefined ? '' : `.${identity.since}`;

@@ -78,7 +78,7 @@ interface KvChecks {
 }
 
 /** `part` checks keys and values, and `rest` wraps the checks of fields that have a default. */
-function checksOf(part: Check, rest: (check: Check) => Check): KvChecks {
+function createKvChecks(part: Check, rest: (check: Check) => Check): KvChecks {
   const flag = rest(yesOrNo);
   const range = { key: part, rangeEnd: rest(part) };
   const query = { ...range, limit: rest(count), keysOnly: flag, countOnly: flag };
@@ -99,8 +99,8 @@ function checksOf(part: Check, rest: (check: Check) => Check): KvChecks {
   return { compares, operations, mutation: kinds({ put, delete: remove, txn }), query };
 }
 
-const given: KvChecks = checksOf(textOrBytes, optional);
-const complete: KvChecks = checksOf(bytes, (check) => check);
+const given: KvChecks = createKvChecks(textOrBytes, optional);
+const complete: KvChecks = createKvChecks(bytes, (check) => check);
 
 /** Checks a request in its normalized form. */
 export const kvRequest: Check = kinds({
@@ -147,41 +147,41 @@ export const KV_ARGUMENTS: Readonly<
 // Normalization
 
 /** Returns a copy, because a request may be sent or retried long after the call that passed it. */
-export function bytesOf(part: KvBytes): Uint8Array {
+export function toKvBytes(part: KvBytes): Uint8Array {
   return toOwnBytes(part);
 }
 
-export function rangeOf(wanted: KvKeys): KeyRange {
+export function toKeyRange(wanted: KvKeys): KeyRange {
   if (typeof wanted === 'string' || wanted instanceof Uint8Array)
-    return { key: bytesOf(wanted), rangeEnd: EMPTY_BYTES };
-  if ('end' in wanted) return { key: bytesOf(wanted.key), rangeEnd: bytesOf(wanted.end) };
-  return prefixRange(bytesOf(wanted.prefix));
+    return { key: toKvBytes(wanted), rangeEnd: EMPTY_BYTES };
+  if ('end' in wanted) return { key: toKvBytes(wanted.key), rangeEnd: toKvBytes(wanted.end) };
+  return prefixRange(toKvBytes(wanted.prefix));
 }
 
-export function mutationOf(mutation: KvMutationInput): KvMutation {
-  if (mutation.kind !== 'txn') return operationOf(mutation) as KvMutation;
+export function toKvMutation(mutation: KvMutationInput): KvMutation {
+  if (mutation.kind !== 'txn') return toKvOperation(mutation) as KvMutation;
   const { compares, success, failure = [] } = mutation;
   return {
     kind: 'txn',
-    compares: compares.map(compareOf),
-    success: success.map(operationOf),
-    failure: failure.map(operationOf),
+    compares: compares.map(toKvCompare),
+    success: success.map(toKvOperation),
+    failure: failure.map(toKvOperation),
   };
 }
 
-function operationOf(operation: KvOperationInput): KvOperation {
-  const key = bytesOf(operation.key);
+function toKvOperation(operation: KvOperationInput): KvOperation {
+  const key = toKvBytes(operation.key);
   if (operation.kind === 'put')
-    return { kind: 'put', key, value: bytesOf(operation.value), prevKv: operation.prevKv ?? false };
-  const rangeEnd = bytesOf(operation.rangeEnd ?? EMPTY_BYTES);
+    return { kind: 'put', key, value: toKvBytes(operation.value), prevKv: operation.prevKv ?? false };
+  const rangeEnd = toKvBytes(operation.rangeEnd ?? EMPTY_BYTES);
   if (operation.kind === 'delete') return { kind: 'delete', key, rangeEnd, prevKv: operation.prevKv ?? false };
   const { limit = 0, keysOnly = false, countOnly = false } = operation;
   return { kind: 'range', key, rangeEnd, limit, keysOnly, countOnly };
 }
 
-function compareOf(compare: KvCompareInput): KvCompare {
+function toKvCompare(compare: KvCompareInput): KvCompare {
   const { relation, target } = compare;
-  const key = bytesOf(compare.key);
-  if (target === 'value') return { key, relation, target, operand: bytesOf(compare.operand) };
+  const key = toKvBytes(compare.key);
+  if (target === 'value') return { key, relation, target, operand: toKvBytes(compare.operand) };
   return { key, relation, target, operand: compare.operand };
 }

@@ -29,10 +29,10 @@ import {
   type KvKeys,
   type KvMutationInput,
   type KvOperationInput,
-  mutationOf,
-  rangeOf,
+  toKvMutation,
+  toKeyRange,
 } from './kv-arguments.ts';
-import { entryOf, type KvOperationResult, type KvText, resultOf } from './kv-entries.ts';
+import { toKvEntry, type KvOperationResult, type KvText, toOperationResult } from './kv-entries.ts';
 import { BusyError, type KvDone, NoLeaderError } from './kv-errors.ts';
 import type { NodeHandle } from '../node-handle.ts';
 import { type Lane, Lanes, type Ticket } from './kv-sessions.ts';
@@ -108,14 +108,14 @@ export interface KvTxnAnswer {
 }
 
 /** The errors that guarantee that a request is not in any log, so that it can be retried. */
-const CERTAINLY_NOT: ReadonlySet<string> = new Set(['FUNK_NO_LEADER', 'FUNK_BUSY']);
+const NOT_APPLIED_CODES: ReadonlySet<string> = new Set(['FUNK_NO_LEADER', 'FUNK_BUSY']);
 /** The errors after which a write may have taken effect. It can be retried only within a session. */
-const UNCERTAIN: ReadonlySet<string> = new Set(['FUNK_OUTCOME_UNKNOWN', 'FUNK_TIMED_OUT', 'FUNK_UNREACHABLE']);
+const UNCERTAIN_CODES: ReadonlySet<string> = new Set(['FUNK_OUTCOME_UNKNOWN', 'FUNK_TIMED_OUT', 'FUNK_UNREACHABLE']);
 /**
  * The errors that come from the store itself, which knows about a session's earlier attempts. Other errors say nothing
  * about those attempts.
  */
-const SETTLED: ReadonlySet<string> = new Set([
+const DEFINITIVE_CODES: ReadonlySet<string> = new Set([
   'FUNK_STORE_FULL',
   'FUNK_INVALID_KV_REQUEST',
   'FUNK_SESSION_MISUSED',
@@ -124,7 +124,7 @@ const SETTLED: ReadonlySet<string> = new Set([
 const UNKNOWN = 'the write may have taken effect, or may still take effect: read the key before writing again';
 const TIMEOUT_MS = 10_000;
 /** The timeout of one attempt, which is longer than a node waits for a leader. */
-const TRY_MS = 5_000;
+const ATTEMPT_TIMEOUT_MS = 5_000;
 /** The timeout for closing a session. A session that stays open expires automatically. */
 const CLOSE_MS = 1_000;
 const TIMER_STEP_MS = 50;
@@ -132,9 +132,9 @@ const TIMER_STEP_MS = 50;
  * The fraction of an attempt's timeout for which the node may wait for a leader. The rest allows its response to
  * arrive.
  */
-const LEADER_WAIT_PART = 0.5;
-const FIRST_PAUSE_MS = 5;
-const LONGEST_PAUSE_MS = 500;
+const LEADER_WAIT_FRACTION = 0.5;
+const BACKOFF_MIN_MS = 5;
+const BACKOFF_MAX_MS = 500;
 
 /**
  * A client for the key-value store. A failed call rejects with an error whose `code` indicates whether anything has
@@ -165,9 +165,9 @@ export class KvClient implements AsyncDisposable {
     value: KvBytes,
     options?: KvCallOptions,
   ): Promise<{ readonly revision: Revision; readonly prev: (KeyValue & KvText) | undefined }> {
-    const { revision, result } = await this.#mutate(mutationOf({ kind: 'put', key, value, prevKv: true }), options);
+    const { revision, result } = await this.#mutate(toKvMutation({ kind: 'put', key, value, prevKv: true }), options);
     assert(result.kind === 'put', 'a put must return a put result');
-    return { revision, prev: result.prev && entryOf(result.prev) };
+    return { revision, prev: result.prev && toKvEntry(result.prev) };
   }
 
   /**
@@ -181,10 +181,10 @@ export class KvClient implements AsyncDisposable {
 
   async range(keys: KvKeys, options: KvRangeOptions = {}): Promise<KvRangeAnswer> {
     const { limit = 0, keysOnly = false, consistency = 'linearizable' } = options;
-    const query = { ...rangeOf(keys), limit, keysOnly, countOnly: false };
+    const query = { ...toKeyRange(keys), limit, keysOnly, countOnly: false };
     const { revision, result } = await this.#read({ kind: 'read', query, consistency }, options);
     assert(result.kind === 'range', 'a range request must return a range result');
-    return { revision, kvs: result.kvs.map(entryOf), more: result.more, count: result.count };
+    return { revision, kvs: result.kvs.map(toKvEntry), more: result.more, count: result.count };
   }
 
   /** Deletes a key or a range of keys. Resolves with the revision and the number of deleted keys. */
@@ -192,7 +192,7 @@ export class KvClient implements AsyncDisposable {
     keys: KvKeys,
     options?: KvCallOptions,
   ): Promise<{ readonly revision: Revision; readonly deleted: number }> {
-    const { revision, result } = await this.#mutate({ kind: 'delete', ...rangeOf(keys), prevKv: false }, options);
+    const { revision, result } = await this.#mutate({ kind: 'delete', ...toKeyRange(keys), prevKv: false }, options);
     assert(result.kind === 'delete', 'a delete must return a delete result');
     return { revision, deleted: result.deleted };
   }
@@ -232,18 +232,18 @@ export class KvClient implements AsyncDisposable {
     failure: readonly (KvOperation | KvOperationInput)[] = [],
     options?: KvCallOptions,
   ): Promise<KvTxnAnswer> {
-    const { revision, result } = await this.#mutate(mutationOf({ kind: 'txn', compares, success, failure }), options);
+    const { revision, result } = await this.#mutate(toKvMutation({ kind: 'txn', compares, success, failure }), options);
     assert(result.kind === 'txn', 'a transaction must return a transaction result');
-    return { revision, succeeded: result.succeeded, results: result.results.map(resultOf) };
+    return { revision, succeeded: result.succeeded, results: result.results.map(toOperationResult) };
   }
 
   /** Performs a put, a delete or a transaction. It takes effect at most once, no matter how often it is retried. */
   async mutate(mutation: KvMutation | KvMutationInput, options?: KvCallOptions): Promise<KvDone> {
-    const done = await this.#mutate(mutationOf(mutation), options);
+    const done = await this.#mutate(toKvMutation(mutation), options);
     // The result is copied because a node in this thread keeps the original for the session.
     const { result } = done;
-    if (result.kind !== 'txn') return { ...done, result: resultOf(result) };
-    return { ...done, result: { ...result, results: result.results.map(resultOf) } };
+    if (result.kind !== 'txn') return { ...done, result: toOperationResult(result) };
+    return { ...done, result: { ...result, results: result.results.map(toOperationResult) } };
   }
 
   /** Closes the client's sessions on a best-effort basis. Sessions that cannot be closed expire after an hour. */
@@ -291,7 +291,7 @@ export class KvClient implements AsyncDisposable {
       if (tried.kind === 'done') return tried.done;
       const { error } = tried;
       if (tried.kind === 'failed') {
-        if (!isUncertain || SETTLED.has(codeOf(error))) throw error;
+        if (!isUncertain || DEFINITIVE_CODES.has(codeOf(error))) throw error;
         deadline.signal?.throwIfAborted();
         const refusal = errorMessage(error);
         throw new OutcomeUnknownError(`the retry was refused (${refusal}); ${UNKNOWN}`, { cause: error });
@@ -301,18 +301,21 @@ export class KvClient implements AsyncDisposable {
           cause: error,
         });
       if (tried.kind === 'uncertain') isUncertain = true;
-      await this.#pause(retries, deadline, isUncertain, error);
+      await this.#backOff(retries, deadline, isUncertain, error);
     }
   }
 
-  async #tryIn({ lane, seq }: Ticket, mutation: KvMutation, deadline: Deadline): Promise<Tried> {
+  async #tryIn({ lane, seq }: Ticket, mutation: KvMutation, deadline: Deadline): Promise<AttemptResult> {
     let session: number;
     try {
       session = lane.known ?? (await this.#openSession(lane, deadline));
     } catch (error) {
       deadline.signal?.throwIfAborted();
       // Without a session the write has not been sent.
-      return { kind: CERTAINLY_NOT.has(codeOf(error)) || UNCERTAIN.has(codeOf(error)) ? 'notDone' : 'failed', error };
+      return {
+        kind: NOT_APPLIED_CODES.has(codeOf(error)) || UNCERTAIN_CODES.has(codeOf(error)) ? 'notDone' : 'failed',
+        error,
+      };
     }
     try {
       const mark = { session, seq, ackedBelow: lane.ackedBelow };
@@ -323,8 +326,8 @@ export class KvClient implements AsyncDisposable {
         await lane.forget(session);
         return { kind: 'expired', error };
       }
-      if (CERTAINLY_NOT.has(code)) return { kind: 'notDone', error };
-      return { kind: UNCERTAIN.has(code) ? 'uncertain' : 'failed', error };
+      if (NOT_APPLIED_CODES.has(code)) return { kind: 'notDone', error };
+      return { kind: UNCERTAIN_CODES.has(code) ? 'uncertain' : 'failed', error };
     }
   }
 
@@ -336,10 +339,10 @@ export class KvClient implements AsyncDisposable {
         return await this.#try(request, deadline);
       } catch (error) {
         const code = codeOf(error);
-        if (CERTAINLY_NOT.has(code)) refusal = error;
-        else if (!UNCERTAIN.has(code)) throw error;
+        if (NOT_APPLIED_CODES.has(code)) refusal = error;
+        else if (!UNCERTAIN_CODES.has(code)) throw error;
         // A rejection that gives a reason is more informative than a timeout of the last attempt.
-        await this.#pause(retries, deadline, false, refusal ?? error);
+        await this.#backOff(retries, deadline, false, refusal ?? error);
       }
     }
   }
@@ -350,9 +353,9 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Waits before a retry. Throws if there is no time left for another attempt. */
-  async #pause(retries: number, deadline: Deadline, isUncertain: boolean, cause: unknown): Promise<void> {
+  async #backOff(retries: number, deadline: Deadline, isUncertain: boolean, cause: unknown): Promise<void> {
     deadline.signal?.throwIfAborted();
-    const pauseMs = backoffMs(retries, FIRST_PAUSE_MS, LONGEST_PAUSE_MS) * (0.5 + this.#random.next());
+    const pauseMs = backoffMs(retries, BACKOFF_MIN_MS, BACKOFF_MAX_MS) * (0.5 + this.#random.next());
     if (deadline.leftMs <= pauseMs) {
       if (isUncertain) throw new OutcomeUnknownError(`timed out; ${UNKNOWN}`, { cause });
       throw cause;
@@ -380,7 +383,7 @@ export class KvClient implements AsyncDisposable {
   }
 }
 
-type Tried =
+type AttemptResult =
   | { readonly kind: 'done'; readonly done: KvDone }
   /**
    * With `notDone`, the write is definitely not in any log. With `expired`, this attempt is not, but an earlier one may
@@ -390,7 +393,7 @@ type Tried =
 
 /** Returns the timeouts for one attempt, such that the node responds before the client gives up. */
 function tryWithin(timeoutMs: number): Pick<KvTryOptions, 'timeoutMs' | 'leaderWaitMs'> {
-  return { timeoutMs, leaderWaitMs: Math.floor(timeoutMs * LEADER_WAIT_PART) };
+  return { timeoutMs, leaderWaitMs: Math.floor(timeoutMs * LEADER_WAIT_FRACTION) };
 }
 
 class Deadline {
@@ -413,7 +416,7 @@ class Deadline {
    * duration.
    */
   get tryMs(): number {
-    return Math.min(TRY_MS, Math.max(1, Math.ceil(this.leftMs / TIMER_STEP_MS)) * TIMER_STEP_MS);
+    return Math.min(ATTEMPT_TIMEOUT_MS, Math.max(1, Math.ceil(this.leftMs / TIMER_STEP_MS)) * TIMER_STEP_MS);
   }
 
   /**

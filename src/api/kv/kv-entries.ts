@@ -28,7 +28,7 @@ export type KvOperationResult =
       readonly count: number;
     };
 
-export function entryOf(kv: KeyValue): KeyValue & KvText {
+export function toKvEntry(kv: KeyValue): KeyValue & KvText {
   return Object.defineProperties({ ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) }, TEXTS) as KeyValue &
     KvText;
 }
@@ -47,14 +47,14 @@ const TEXTS: PropertyDescriptorMap = {
   },
 };
 
-export function resultOf(result: KvResult): KvOperationResult {
+export function toOperationResult(result: KvResult): KvOperationResult {
   switch (result.kind) {
     case 'put':
-      return { ...result, prev: result.prev && entryOf(result.prev) };
+      return { ...result, prev: result.prev && toKvEntry(result.prev) };
     case 'delete':
-      return { ...result, prevs: result.prevs.map(entryOf) };
+      return { ...result, prevs: result.prevs.map(toKvEntry) };
     default:
       assert(result.kind === 'range', 'a transaction must contain only puts, deletes and ranges');
-      return { ...result, kvs: result.kvs.map(entryOf) };
+      return { ...result, kvs: result.kvs.map(toKvEntry) };
   }
 }

@@ -117,7 +117,7 @@ function stateError(code: KvStateRefusal, reason: string): Error {
 }
 
 /** Reconstructs an error from the `code` that was received over gRPC. Returns undefined for unknown codes. */
-export function kvErrorOf(code: string, message: string): FunkError | undefined {
+export function kvErrorFromCode(code: string, message: string): FunkError | undefined {
   const known = BY_CODE[code];
   return known === undefined ? undefined : new known(message);
 }

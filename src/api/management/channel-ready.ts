@@ -11,7 +11,7 @@ export class ConnectionFailedError extends Error {}
 export function connected(client: Client, deadline: Date): Promise<void> {
   const channel = client.getChannel();
   return new Promise((resolve, reject) => {
-    const look = (): void => {
+    const check = (): void => {
       const state = channel.getConnectivityState(true);
       if (state === connectivityState.READY) {
         resolve();
@@ -21,8 +21,8 @@ export function connected(client: Client, deadline: Date): Promise<void> {
         reject(new ConnectionFailedError(`channel is ${connectivityState[state]}`));
         return;
       }
-      channel.watchConnectivityState(state, deadline, (error) => (error ? reject(error) : look()));
+      channel.watchConnectivityState(state, deadline, (error) => (error ? reject(error) : check()));
     };
-    look();
+    check();
   });
 }

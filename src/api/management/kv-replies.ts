@@ -15,7 +15,7 @@ import { bufferOf } from './kv-requests.ts';
 // Server side
 
 /** Converts a result to a response message, leaving its ID unset. */
-export function answerOf(request: KvRequest, { revision, result }: KvDone): KvTold {
+export function toKvResponseMessage(request: KvRequest, { revision, result }: KvDone): KvTold {
   switch (result.kind) {
     case 'put':
       return { put: putMessage(revision, result) };
@@ -67,7 +67,7 @@ function pairMessage({ key, value, createRevision, modRevision, version }: KeyVa
  * Converts a response message to a result. Returns undefined for an error, or for a response that this version does not
  * recognize.
  */
-export function doneOf(answer: Omit<KvTold__Output, 'id'>): KvDone | undefined {
+export function fromKvResponseMessage(answer: Omit<KvTold__Output, 'id'>): KvDone | undefined {
   if (answer.put) return { kind: 'done', revision: answer.put.revision, result: putResult(answer.put) };
   if (answer.range) return { kind: 'done', revision: answer.range.revision, result: rangeResult(answer.range) };
   if (answer.delete) return { kind: 'done', revision: answer.delete.revision, result: deleteResult(answer.delete) };

@@ -27,12 +27,12 @@ const RELATIONS: readonly string[] = ['equal', 'notEqual', 'less', 'greater'] sa
  *
  * @throws {InvalidRequestError} if the message is empty or invalid.
  */
-export function requestOf(ask: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>): KvRequest {
+export function fromKvRequestMessage(ask: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>): KvRequest {
   if (ask.put)
     return mutating({ kind: 'put', key: ask.put.key, value: ask.put.value, prevKv: ask.put.prevKv }, ask.put);
   if (ask.range) {
     const consistency = ask.range.stale ? 'stale' : 'linearizable';
-    return { kind: 'read', query: queryOf(ask.range), consistency };
+    return { kind: 'read', query: parseQuery(ask.range), consistency };
   }
   if (ask.delete) {
     const { key, rangeEnd, prevKv } = ask.delete;
@@ -44,9 +44,9 @@ export function requestOf(ask: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>): KvRe
       throw new InvalidRequestError(`a transaction can have at most ${TXN_PARTS_MAX} comparisons and operations`);
     const mutation: KvMutation = {
       kind: 'txn',
-      compares: compares.map(compareOf),
-      success: success.map(operationOf),
-      failure: failure.map(operationOf),
+      compares: compares.map(parseCompare),
+      success: success.map(parseOperation),
+      failure: failure.map(parseOperation),
     };
     return mutating(mutation, ask.txn);
   }
@@ -56,28 +56,28 @@ export function requestOf(ask: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>): KvRe
 }
 
 function mutating(mutation: KvMutation, { mark }: { readonly mark: KvMark__Output | null }): KvRequest {
-  return { kind: 'mutate', mutation, session: mark === null ? undefined : markOf(mark) };
+  return { kind: 'mutate', mutation, session: mark === null ? undefined : parseSessionMark(mark) };
 }
 
-function markOf({ session, seq, ackedBelow }: KvMark__Output): SessionMark {
+function parseSessionMark({ session, seq, ackedBelow }: KvMark__Output): SessionMark {
   if (![session, seq, ackedBelow].every(isSafe)) throw new InvalidRequestError('a session number is too large');
   return { session, seq, ackedBelow };
 }
 
-function queryOf({ key, rangeEnd, limit, keysOnly, countOnly }: KvRangeRequest__Output): RangeQuery {
+function parseQuery({ key, rangeEnd, limit, keysOnly, countOnly }: KvRangeRequest__Output): RangeQuery {
   if (key.length === 0) throw new InvalidRequestError('a key is empty');
   if (!isSafe(limit)) throw new InvalidRequestError('a limit is too large');
   return { key, rangeEnd, limit, keysOnly, countOnly };
 }
 
-function operationOf({ put, delete: remove, range }: KvOperation__Output): KvOperation {
+function parseOperation({ put, delete: remove, range }: KvOperation__Output): KvOperation {
   if (put) return { kind: 'put', key: put.key, value: put.value, prevKv: put.prevKv };
   if (remove) return { kind: 'delete', key: remove.key, rangeEnd: remove.rangeEnd, prevKv: remove.prevKv };
-  if (range) return { kind: 'range', ...queryOf(range) };
+  if (range) return { kind: 'range', ...parseQuery(range) };
   throw new InvalidRequestError('a transaction operation is empty');
 }
 
-function compareOf({ key, target, relation, number, value }: KvCompare__Output): KvCompare {
+function parseCompare({ key, target, relation, number, value }: KvCompare__Output): KvCompare {
   if (!isRelation(relation)) throw new InvalidRequestError(`"${relation}" is not a comparison operator`);
   if (target === 'value') return { key, relation, target, operand: value };
   if (target !== 'version' && target !== 'createRevision' && target !== 'modRevision')
@@ -96,7 +96,7 @@ function isSafe(value: number): boolean {
 
 // Client side
 
-export function askOf(id: number, request: KvRequest): KvAsk {
+export function toKvRequestMessage(id: number, request: KvRequest): KvAsk {
   switch (request.kind) {
     case 'read':
       return { id, range: { ...rangeMessage(request.query), stale: request.consistency === 'stale' } };

@@ -23,8 +23,8 @@ export function shardMapDelta(map: ShardMap, before: ShardMap): ShardMapDelta | 
     map.standbys?.length === before.standbys?.length &&
     sharedShards(before, map).length === (map.nextShardCount === undefined ? 1 : 2);
   if (!isAlike) return undefined;
-  const places = new Map(map.owners.map((owner, at) => [`${owner.node} ${owner.boot} ${owner.workerId}`, at]));
-  const numbers = before.owners.map((owner) => places.get(`${owner.node} ${owner.boot} ${owner.workerId}`) ?? -1);
+  const indexByOwner = new Map(map.owners.map((owner, at) => [`${owner.node} ${owner.boot} ${owner.workerId}`, at]));
+  const numbers = before.owners.map((owner) => indexByOwner.get(`${owner.node} ${owner.boot} ${owner.workerId}`) ?? -1);
   const kept = new Set(numbers);
   const added = map.owners.flatMap((owner, at) =>
     kept.has(at) ? [] : [{ nodeId: owner.node, boot: owner.boot, workerId: owner.workerId }],
@@ -33,7 +33,7 @@ export function shardMapDelta(map: ShardMap, before: ShardMap): ShardMapDelta | 
     sinceVersion: before.version,
     version: map.version,
     committedAt: map.committedAt,
-    removedOwners: numbers.flatMap((place, at) => (place < 0 ? [at] : [])),
+    removedOwners: numbers.flatMap((ownerIndex, at) => (ownerIndex < 0 ? [at] : [])),
     addedOwners: added,
     changes: ownerChanges(map, before, numbers),
     standbyChanges: (map.standbys ?? []).map((column, rank) =>
@@ -67,9 +67,9 @@ function standbyChange(
   const owners: number[] = [];
   let next = 0;
   for (let slot = 0; slot < column.length; slot++) {
-    const place = column[slot] as number;
+    const ownerIndex = column[slot] as number;
     const was = before[slot] as number;
-    const value = place === NO_STANDBY ? 0 : place + 1;
+    const value = ownerIndex === NO_STANDBY ? 0 : ownerIndex + 1;
     if (value === (was === NO_STANDBY ? 0 : (numbers[was] ?? -1) + 1)) {
       // Both the sender and the receiver treat a removed standby as no standby.
       continue;
@@ -92,8 +92,8 @@ export function withDelta(map: ShardMap__Output, delta: ShardMapDelta__Output): 
   const removed = new Set(delta.removedOwners);
   const kept = map.owners.filter((_, at) => !removed.has(at));
   const owners = [...kept, ...delta.addedOwners].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
-  const places = new Map<ShardOwner__Output, number>(owners.map((owner, at) => [owner, at]));
-  const numbers = map.owners.map((owner) => places.get(owner) ?? -1);
+  const indexByOwner = new Map<ShardOwner__Output, number>(owners.map((owner, at) => [owner, at]));
+  const numbers = map.owners.map((owner) => indexByOwner.get(owner) ?? -1);
   const ownerOf = map.ownerOf.map((at) => numbers[at] ?? -1);
   const epochs = [...map.epochs];
   for (const change of delta.changes) {

@@ -7,7 +7,7 @@ import protobuf from 'protobufjs/light.js';
 import { DEFINITIONS } from '../../gen/definitions.ts';
 
 /** The generated types assume these options. See `test/tools/generate-types.mjs`. */
-const READING: protobuf.IConversionOptions = { longs: Number, enums: String, defaults: true, oneofs: true };
+const CONVERSION_OPTIONS: protobuf.IConversionOptions = { longs: Number, enums: String, defaults: true, oneofs: true };
 
 const root: protobuf.Root = protobuf.Root.fromJSON(DEFINITIONS as protobuf.INamespace);
 
@@ -15,17 +15,17 @@ const root: protobuf.Root = protobuf.Root.fromJSON(DEFINITIONS as protobuf.IName
 export function serviceDefinition<Definition extends ServiceDefinition>(name: string): Definition {
   const service = root.lookupService(name);
   const methods = service.methodsArray.map((method): [string, MethodDefinition<object, object>] => {
-    const [asked, answered] = [codecOf(service, method.requestType), codecOf(service, method.responseType)];
+    const [requestCodec, responseCodec] = [codecOf(service, method.requestType), codecOf(service, method.responseType)];
     return [
       method.name,
       {
         path: `/${name}/${method.name}`,
         requestStream: method.requestStream === true,
         responseStream: method.responseStream === true,
-        requestSerialize: asked.write,
-        requestDeserialize: asked.read,
-        responseSerialize: answered.write,
-        responseDeserialize: answered.read,
+        requestSerialize: requestCodec.write,
+        requestDeserialize: requestCodec.read,
+        responseSerialize: responseCodec.write,
+        responseDeserialize: responseCodec.read,
       },
     ];
   });
@@ -39,6 +39,6 @@ function codecOf(
   const type = service.lookupType(typeName);
   return {
     write: (message) => type.encode(type.fromObject(message)).finish() as Buffer,
-    read: (bytes) => type.toObject(type.decode(bytes), READING),
+    read: (bytes) => type.toObject(type.decode(bytes), CONVERSION_OPTIONS),
   };
 }

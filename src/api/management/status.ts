@@ -9,12 +9,12 @@ export const FUNK_CODE_KEY = 'funk-code';
 
 export type ManagepbCode = 'INVALID' | 'NO_LEADER' | 'GENERIC' | 'UNKNOWN_ID';
 
-interface Verdict {
+interface ErrorMapping {
   readonly status: status;
   readonly managepb: ManagepbCode;
 }
 
-const VERDICTS: Readonly<Record<string, Verdict>> = {
+const ERROR_MAPPINGS: Readonly<Record<string, ErrorMapping>> = {
   FUNK_NOT_LEADER: { status: status.FAILED_PRECONDITION, managepb: 'NO_LEADER' },
   FUNK_NOT_OPERATIONAL: { status: status.FAILED_PRECONDITION, managepb: 'NO_LEADER' },
   FUNK_LEADER_UNREACHABLE: { status: status.UNAVAILABLE, managepb: 'NO_LEADER' },
@@ -46,7 +46,7 @@ const VERDICTS: Readonly<Record<string, Verdict>> = {
 };
 
 /** The mapping for errors that are not in the table. */
-const UNFORESEEN: Verdict = { status: status.INTERNAL, managepb: 'GENERIC' };
+const UNEXPECTED: ErrorMapping = { status: status.INTERNAL, managepb: 'GENERIC' };
 
 /** The status of a call that failed because of a bug. */
 export const INTERNAL_ERROR: { readonly code: status; readonly details: string } = {
@@ -61,12 +61,12 @@ export const INTERNAL_ERROR: { readonly code: status; readonly details: string }
 const DETAILS_BYTES_MAX = 2_000;
 
 /** Returns whether the table lists this error. Any other error must be reported as an internal error. */
-export function isForeseen(error: unknown): boolean {
-  return error instanceof ForwardedRefusal || verdict(error) !== UNFORESEEN;
+export function isExpectedError(error: unknown): boolean {
+  return error instanceof ForwardedRefusal || findMapping(error) !== UNEXPECTED;
 }
 
 export function grpcStatus(error: unknown): status {
-  return error instanceof ForwardedRefusal ? error.status : verdict(error).status;
+  return error instanceof ForwardedRefusal ? error.status : findMapping(error).status;
 }
 
 /** Returns a gRPC status with the stable code in its metadata. The messages of unlisted errors are not sent. */
@@ -74,25 +74,27 @@ export function statusResponse(error: unknown): StatusObject {
   const metadata = new Metadata();
   const code = error instanceof ForwardedRefusal ? error.funkCode : error instanceof FunkError ? error.code : '';
   if (code !== '') metadata.set(FUNK_CODE_KEY, code);
-  return { code: grpcStatus(error), details: textOf(error), metadata };
+  return { code: grpcStatus(error), details: formatDetails(error), metadata };
 }
 
 /** Converts an error to clusterfunk's format. */
 export function managepbError(error: unknown): ManagepbError {
-  return { errorCode: managepbCode(error), message: textOf(error) };
+  return { errorCode: managepbCode(error), message: formatDetails(error) };
 }
 
 export function managepbCode(error: unknown): ManagepbCode {
   const held =
-    error instanceof ForwardedRefusal && Object.hasOwn(VERDICTS, error.funkCode) ? VERDICTS[error.funkCode] : undefined;
-  return (held ?? verdict(error)).managepb;
+    error instanceof ForwardedRefusal && Object.hasOwn(ERROR_MAPPINGS, error.funkCode)
+      ? ERROR_MAPPINGS[error.funkCode]
+      : undefined;
+  return (held ?? findMapping(error)).managepb;
 }
 
-function verdict(error: unknown): Verdict {
-  return error instanceof FunkError ? (VERDICTS[error.code] ?? UNFORESEEN) : UNFORESEEN;
+function findMapping(error: unknown): ErrorMapping {
+  return error instanceof FunkError ? (ERROR_MAPPINGS[error.code] ?? UNEXPECTED) : UNEXPECTED;
 }
 
-function textOf(error: unknown): string {
+function formatDetails(error: unknown): string {
   return error instanceof FunkError ? boundedDetails(error.message) : INTERNAL_ERROR.details;
 }
 

@@ -9,7 +9,7 @@ export interface CallableMethod<Request, Response> {
   readonly responseDeserialize: (bytes: Buffer) => Response;
 }
 
-export interface CallTerms {
+export interface UnaryCallOptions {
   readonly deadline: Date;
   readonly signal: AbortSignal | undefined;
   readonly metadata?: Metadata;
@@ -25,7 +25,7 @@ export function callUnary<Request, Response>(
   client: Client,
   { path, requestSerialize, responseDeserialize }: CallableMethod<Request, Response>,
   request: Request,
-  { deadline, signal, metadata = new Metadata(), errorOf }: CallTerms,
+  { deadline, signal, metadata = new Metadata(), errorOf }: UnaryCallOptions,
 ): Promise<Response> {
   return abortable(signal, (resolve, reject) => {
     const onAnswer = (error: ServiceError | null, response?: Response): void => {

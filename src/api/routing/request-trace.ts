@@ -87,7 +87,7 @@ export class RequestTrace {
   private constructor(api: Api, request: TracedRequest, read: HeaderReader) {
     this.#api = api;
     this.#request = request;
-    this.#origin = originOf(api, read);
+    this.#origin = findParentContext(api, read);
   }
 
   /**
@@ -102,7 +102,7 @@ export class RequestTrace {
   /** Calls `serve` in a context in which the application's spans belong to the request's trace. */
   static continued<T>(read: HeaderReader, serve: () => T): T {
     const api = registeredApi();
-    return api === undefined ? serve() : api.context.with(originOf(api, read), serve);
+    return api === undefined ? serve() : api.context.with(findParentContext(api, read), serve);
   }
 
   /** Works like `continued`, for a request that already has a trace. */
@@ -130,7 +130,7 @@ export class RequestTrace {
   /** Records the start of an attempt. */
   isSentTo({ host, port }: Endpoint, owner: TracedOwner): void {
     this.#attempts += 1;
-    this.#span ??= this.#begin();
+    this.#span ??= this.#startClientSpan();
     this.#span.setAttributes({ 'server.address': host, 'server.port': port, ...ownerAttributes(owner) });
     this.#endWait(owner, undefined);
   }
@@ -165,7 +165,7 @@ export class RequestTrace {
     return this.#span === undefined ? this.#origin : this.#api.trace.setSpan(this.#origin, this.#span);
   }
 
-  #begin(): Span {
+  #startClientSpan(): Span {
     const { name, attributes } = this.#request;
     return this.#start(name, this.#api.SpanKind.CLIENT, attributes);
   }
@@ -203,7 +203,7 @@ export class RequestTrace {
  * Returns the parent context. An instrumented server has already read the headers, in which case its span is the active
  * one.
  */
-function originOf(api: Api, read: HeaderReader): Context {
+function findParentContext(api: Api, read: HeaderReader): Context {
   const active = api.context.active();
   return api.trace.getSpanContext(active) === undefined ? api.propagation.extract(active, read, GETTER) : active;
 }

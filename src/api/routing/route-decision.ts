@@ -64,7 +64,7 @@ export type RouteDecision =
 export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDecision {
   const { map, self, hopsMax } = facts;
   if (map === undefined) return wait(undefined, 'no-owner', 'this node has no shard map yet');
-  const shard = shardIn(question, map.shardCount);
+  const shard = computeShard(question, map.shardCount);
   if (shard instanceof RouteError) return { kind: 'refuse', error: shard };
   // The lease takes precedence over the shard map. A node serves the shards that its lease covers, regardless of which
   // map the sender used.
@@ -91,8 +91,8 @@ export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDe
   }
   // A request can loop only if the map does not advance. If each router has a newer map, the request is following a
   // moving shard and will catch up with it.
-  const isNews = question.map !== undefined && map.version > question.map && Number.isFinite(question.hops);
-  if (question.hops >= hopsMax && !isNews) {
+  const hasNewerMap = question.map !== undefined && map.version > question.map && Number.isFinite(question.hops);
+  if (question.hops >= hopsMax && !hasNewerMap) {
     const error = new RouteError(
       'too-many-hops',
       `the request passed through ${question.hops} routers; the limit is ${hopsMax}`,
@@ -113,7 +113,7 @@ function wait(shard: ShardId | undefined, reason: WaitReason, message: string): 
   return { kind: 'wait', reason, message, shard };
 }
 
-function shardIn(question: RouteQuestion, shardCount: number): ShardId | RouteError {
+function computeShard(question: RouteQuestion, shardCount: number): ShardId | RouteError {
   let shard: number;
   try {
     shard = question.shardOf(shardCount);

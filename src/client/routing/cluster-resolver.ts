@@ -116,17 +116,17 @@ function slotOf(authority: string): Slot {
 class ClusterResolver implements experimental.Resolver {
   readonly #slot: Slot;
   readonly #tag: string;
-  readonly #tell: experimental.ResolverListener;
+  readonly #listener: experimental.ResolverListener;
   readonly #serviceConfig: Parameters<experimental.ResolverListener>[2];
   #unsubscribe: (() => void) | undefined;
-  #soon: NodeJS.Immediate | undefined;
+  #scheduled: NodeJS.Immediate | undefined;
   /** The most recently reported addresses, sorted, or undefined before the first report. */
-  #told: string | undefined;
+  #lastReported: string | undefined;
 
-  constructor(target: experimental.GrpcUri, tell: experimental.ResolverListener, options: ChannelOptions) {
+  constructor(target: experimental.GrpcUri, resolverListener: experimental.ResolverListener, options: ChannelOptions) {
     this.#slot = slotOf(target.authority ?? '');
     this.#tag = endpointTag(target.path);
-    this.#tell = tell;
+    this.#listener = resolverListener;
     const isChosen = options['grpc.service_config'] !== undefined;
     this.#serviceConfig = isChosen ? null : experimental.statusOrFromValue(ROUND_ROBIN);
   }
@@ -141,46 +141,46 @@ class ClusterResolver implements experimental.Resolver {
    */
   updateResolution(): void {
     if (this.#unsubscribe !== undefined) return;
-    this.#unsubscribe = this.#slot.subscribe(() => this.#lookSoon());
-    this.#lookSoon();
+    this.#unsubscribe = this.#slot.subscribe(() => this.#scheduleResolve());
+    this.#scheduleResolve();
   }
 
   /** A channel that becomes idle destroys its resolver, and later reactivates it by calling `updateResolution`. */
   destroy(): void {
     this.#unsubscribe?.();
     this.#unsubscribe = undefined;
-    clearImmediate(this.#soon);
-    this.#soon = undefined;
-    this.#told = undefined;
+    clearImmediate(this.#scheduled);
+    this.#scheduled = undefined;
+    this.#lastReported = undefined;
   }
 
-  #lookSoon(): void {
-    this.#soon ??= setImmediate(() => {
-      this.#soon = undefined;
-      this.#look();
+  #scheduleResolve(): void {
+    this.#scheduled ??= setImmediate(() => {
+      this.#scheduled = undefined;
+      this.#resolveNow();
     });
   }
 
-  #look(): void {
+  #resolveNow(): void {
     const picture = this.#slot.source?.picture();
     if (picture === undefined) return;
     const near = picture.members.filter(({ tags }) => tags.get(TAG_ZONE) === this.#slot.zone);
     const inZone = this.#slot.zone === undefined ? [] : distinctEndpoints(near, this.#tag);
     const endpoints = inZone.length > 0 ? inZone : distinctEndpoints(picture.members, this.#tag);
-    const told = endpoints.map(formatEndpoint).join(' ');
-    if (told === this.#told) return;
-    const before = this.#told;
-    this.#told = told;
+    const addressList = endpoints.map(formatEndpoint).join(' ');
+    if (addressList === this.#lastReported) return;
+    const before = this.#lastReported;
+    this.#lastReported = addressList;
     if (endpoints.length > 0 || (before ?? '') !== '') {
       const addresses = endpoints.map(({ host, port }) => ({ addresses: [{ host, port }] }));
-      this.#tell(experimental.statusOrFromValue(addresses), {}, this.#serviceConfig, '');
+      this.#listener(experimental.statusOrFromValue(addresses), {}, this.#serviceConfig, '');
     }
     // Also report an error. With only an empty list, calls would wait until their deadlines with no explanation.
-    if (endpoints.length === 0) this.#tell(nobody(this.#tag), {}, this.#serviceConfig, '');
+    if (endpoints.length === 0) this.#listener(noEndpointsError(this.#tag), {}, this.#serviceConfig, '');
   }
 }
 
-function nobody(tag: string): ReturnType<typeof experimental.statusOrFromError<experimental.Endpoint[]>> {
+function noEndpointsError(tag: string): ReturnType<typeof experimental.statusOrFromError<experimental.Endpoint[]>> {
   const details = `no live node of the cluster publishes ${tag}`;
   return experimental.statusOrFromError({ code: status.UNAVAILABLE, details, metadata: new Metadata() });
 }

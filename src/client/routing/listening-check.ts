@@ -16,15 +16,16 @@ const ADDRESSES_MAX = 10_000;
 export class ListeningCheck {
   /** The time of the last response from each address. */
   readonly #answeredAt: Map<string, number> = new Map();
-  readonly #asked: Map<string, Promise<boolean>> = new Map();
+  readonly #pendingChecks: Map<string, Promise<boolean>> = new Map();
 
   /** Resolves with whether a server is listening, and never rejects. Concurrent calls share one check. */
-  isThere(endpoint: Endpoint): Promise<boolean> {
+  isListening(endpoint: Endpoint): Promise<boolean> {
     const address = formatEndpoint(endpoint);
     if (performance.now() - (this.#answeredAt.get(address) ?? Number.NEGATIVE_INFINITY) < HELD_MS)
       return Promise.resolve(true);
-    const asked = this.#asked.get(address) ?? canConnect(endpoint).finally(() => this.#asked.delete(address));
-    this.#asked.set(address, asked);
+    const asked =
+      this.#pendingChecks.get(address) ?? canConnect(endpoint).finally(() => this.#pendingChecks.delete(address));
+    this.#pendingChecks.set(address, asked);
     return asked;
   }
 

@@ -8,7 +8,7 @@
  * A node in another zone is chosen only if every local node has more in-flight requests than this margin plus twice the
  * remote node's count.
  */
-const SPARED = 8;
+const CROSS_ZONE_MARGIN = 8;
 /**
  * How long a node that did not respond, or that rejected a request, is tried last. By then, gossip has detected a dead
  * node, or the node has withdrawn its endpoint.
@@ -21,22 +21,22 @@ export interface NearNode {
 }
 
 export class NearestNode {
-  readonly #underWay: Map<string, number> = new Map();
+  readonly #inFlightByNode: Map<string, number> = new Map();
   readonly #shunnedAt: Map<string, number> = new Map();
   #turn = 0;
 
   /** Records that a request was sent to the node. Call the returned function once when the request finishes. */
   begin(node: string): () => void {
-    this.#underWay.set(node, this.underWay(node) + 1);
+    this.#inFlightByNode.set(node, this.inFlight(node) + 1);
     return () => {
-      const left = this.underWay(node) - 1;
-      if (left > 0) this.#underWay.set(node, left);
-      else this.#underWay.delete(node);
+      const left = this.inFlight(node) - 1;
+      if (left > 0) this.#inFlightByNode.set(node, left);
+      else this.#inFlightByNode.delete(node);
     };
   }
 
-  underWay(node: string): number {
-    return this.#underWay.get(node) ?? 0;
+  inFlight(node: string): number {
+    return this.#inFlightByNode.get(node) ?? 0;
   }
 
   /** Deprioritizes the node for a while. `now` is a monotonic time in milliseconds. */
@@ -58,7 +58,7 @@ export class NearestNode {
 
   #costOf({ node, isNear }: NearNode, now: number): number {
     const shunned = now - (this.#shunnedAt.get(node) ?? Number.NEGATIVE_INFINITY) < SHUNNED_MS ? 1e9 : 0;
-    const underWay = this.underWay(node);
-    return shunned + (isNear ? underWay : 2 * underWay + SPARED + 1);
+    const underWay = this.inFlight(node);
+    return shunned + (isNear ? underWay : 2 * underWay + CROSS_ZONE_MARGIN + 1);
   }
 }

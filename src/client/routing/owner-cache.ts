@@ -49,7 +49,7 @@ export class OwnerCache {
   readonly #source: ClusterSource;
   readonly #tag: string;
   readonly #hints: Map<ShardId, Hint> = new Map();
-  #picture: ClusterState | undefined;
+  #clusterState: ClusterState | undefined;
   #endpoints: ReadonlyMap<string, Endpoint> = new Map();
   #nodes: readonly NearNode[] = [];
   #turn = 0;
@@ -78,8 +78,8 @@ export class OwnerCache {
   /** Returns the service's live endpoints, by node. */
   endpoints(): ReadonlyMap<string, Endpoint> {
     const picture = this.#source.picture();
-    if (picture !== this.#picture) {
-      this.#picture = picture;
+    if (picture !== this.#clusterState) {
+      this.#clusterState = picture;
       const members = picture?.members ?? [];
       this.#endpoints = liveEndpoints(members, this.#tag);
       this.#nodes = members
@@ -95,8 +95,8 @@ export class OwnerCache {
    */
   choose(shardOf: ShardOf | undefined): Target | NoTarget {
     const endpoints = this.endpoints();
-    const map = this.#picture?.shardMap;
-    if (shardOf === undefined) return this.#anyOf(endpoints, map);
+    const map = this.#clusterState?.shardMap;
+    if (shardOf === undefined) return this.#chooseAny(endpoints, map);
     if (map === undefined) return { why: 'no shard map is known yet', reason: 'no-owner' };
     const shard = synchronous(shardOf(map.shardCount)) as ShardId;
     const index = map.ownerOf[shard];
@@ -118,7 +118,7 @@ export class OwnerCache {
     const { shard, map: askedBy } = asked;
     if (shard === undefined || askedBy === undefined || answer.owner === undefined || answer.owner === asked.node)
       return false;
-    const held = this.#picture?.shardMap?.version ?? 0;
+    const held = this.#clusterState?.shardMap?.version ?? 0;
     if (answer.map !== undefined && answer.map < held) return false;
     if (this.#hints.size >= HINTS_MAX) this.#hints.clear();
     const endpoint = answer.endpoint === undefined ? undefined : parseEndpoint(answer.endpoint);
@@ -144,7 +144,7 @@ export class OwnerCache {
     if (this.#zone !== undefined) this.#nearest.shun(node, performance.now());
   }
 
-  #anyOf(endpoints: ReadonlyMap<string, Endpoint>, map: ShardMap | undefined): Target | NoTarget {
+  #chooseAny(endpoints: ReadonlyMap<string, Endpoint>, map: ShardMap | undefined): Target | NoTarget {
     this.#turn = (this.#turn + 1) % Math.max(1, this.#nodes.length);
     const node =
       this.#zone === undefined

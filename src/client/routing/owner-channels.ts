@@ -48,7 +48,7 @@ export class OwnerChannels {
 
   /** Returns the channel to `address` if it is already connected, and undefined otherwise. */
   ready(address: string): ChannelInterface | undefined {
-    const { channel } = this.#of(address);
+    const { channel } = this.#getOrCreate(address);
     return channel.getConnectivityState(true) === connectivityState.READY ? channel : undefined;
   }
 
@@ -57,7 +57,7 @@ export class OwnerChannels {
    * failure. Returns a function that cancels the callback.
    */
   connect(address: string, settled: (isReady: boolean) => void): () => void {
-    const held = this.#of(address);
+    const held = this.#getOrCreate(address);
     held.waiting.add(settled);
     this.#watch(address, held);
     return () => held.waiting.delete(settled);
@@ -82,13 +82,13 @@ export class OwnerChannels {
     this.#open.clear();
   }
 
-  #of(address: string): OwnerChannel {
+  #getOrCreate(address: string): OwnerChannel {
     const held = this.#open.get(address);
     if (held !== undefined) return held;
     const channel = new Channel(`dns:///${address}`, this.#credentials, this.#options);
-    const made: OwnerChannel = { channel, waiting: new Set(), isWatched: false };
-    this.#open.set(address, made);
-    return made;
+    const created: OwnerChannel = { channel, waiting: new Set(), isWatched: false };
+    this.#open.set(address, created);
+    return created;
   }
 
   /** All callers share one connectivity watch, because grpc-js cannot cancel a watch. */
@@ -97,12 +97,12 @@ export class OwnerChannels {
     held.isWatched = true;
     const { channel } = held;
     const limit = deadlineIn(CONNECT_MS_MAX);
-    const look = (): void => {
+    const checkState = (): void => {
       const state = this.#open.get(address) === held ? channel.getConnectivityState(true) : connectivityState.SHUTDOWN;
       if (state === connectivityState.READY) return settle(true);
       // The channel keeps retrying, but the caller chooses again and may pick another node.
       if (state === connectivityState.SHUTDOWN || state === connectivityState.TRANSIENT_FAILURE) return settle(false);
-      channel.watchConnectivityState(state, limit, (error) => (error === undefined ? look() : settle(false)));
+      channel.watchConnectivityState(state, limit, (error) => (error === undefined ? checkState() : settle(false)));
     };
     const settle = (isReady: boolean): void => {
       held.isWatched = false;
@@ -110,6 +110,6 @@ export class OwnerChannels {
       held.waiting.clear();
       for (const settled of waiting) settled(isReady);
     };
-    setImmediate(look);
+    setImmediate(checkState);
   }
 }

@@ -8,7 +8,7 @@ import { RequestQueue } from '../../api/routing/request-queue.ts';
 import type { RouteReason } from '../../api/routing/route-headers.ts';
 
 /** The default time that a request waits for a reachable owner. */
-export const PATIENCE_MS = 10_000;
+export const OWNER_WAIT_TIMEOUT_MS = 10_000;
 /** The default maximum number of waiting requests. */
 const QUEUED_MAX = 1_000;
 
@@ -16,9 +16,9 @@ const QUEUED_MAX = 1_000;
  * The number of redirects that are followed without a back-off. More redirects mean that the nodes disagree about the
  * owner, so the request waits.
  */
-export const REDIRECTS_AT_ONCE_MAX = 3;
-const PAUSE_MS_MIN = 20;
-const PAUSE_MS_MAX = 500;
+export const IMMEDIATE_REDIRECTS_MAX = 3;
+const BACKOFF_MS_MIN = 20;
+const BACKOFF_MS_MAX = 500;
 
 /**
  * The router rejections that a retry may avoid. This excludes `broken`, because the owner may have started processing,
@@ -40,8 +40,8 @@ export function isUnseen(reason: RouteReason | undefined): reason is RouteReason
 }
 
 /** Returns the back-off after `failures` failed attempts. A change in the cluster ends the back-off early. */
-export function pauseMs(failures: number, chance: number): number {
-  return backoffMs(failures, PAUSE_MS_MIN, PAUSE_MS_MAX) * (0.5 + chance / 2);
+export function retryBackoffMs(failures: number, chance: number): number {
+  return backoffMs(failures, BACKOFF_MS_MIN, BACKOFF_MS_MAX) * (0.5 + chance / 2);
 }
 
 export function queueFor(options: { readonly source: ClusterSource; readonly queuedMax?: number }): RequestQueue {

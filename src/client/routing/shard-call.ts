@@ -35,7 +35,7 @@ import { leftMsUntil } from '../../io/deadlines.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import type { NoTarget, OwnerCache, ShardOf, Target } from './owner-cache.ts';
 import type { OwnerChannels } from './owner-channels.ts';
-import { isUnseen, pauseMs, REDIRECTS_AT_ONCE_MAX } from './retry-rules.ts';
+import { isUnseen, retryBackoffMs, IMMEDIATE_REDIRECTS_MAX } from './retry-rules.ts';
 import type { RequestQueue } from '../../api/routing/request-queue.ts';
 
 export type Call = ReturnType<ChannelInterface['createCall']>;
@@ -101,10 +101,10 @@ export class ShardCall implements Call {
   #messages: Message[] | undefined = [];
   #heldBytes = 0;
   /** The number of `#messages` that were sent in the current attempt. */
-  #given = 0;
+  #sentCount = 0;
   /** Whether a message is being sent, in which case the next one must wait. */
-  #isGiving = false;
-  #isEndGiven = false;
+  #isSending = false;
+  #isEndSent = false;
   #isHalfClosed = false;
   #readsWanted = 0;
   #inner: Call | undefined;
@@ -150,15 +150,15 @@ export class ShardCall implements Call {
     this.#messages.push({ bytes, context });
     this.#heldBytes += bytes.length;
     if (this.#awaitsKey) this.#onKey();
-    else this.#give();
-    const isAllGiven = this.#inner !== undefined && this.#given === this.#messages?.length;
-    if (this.#heldBytes > HELD_BYTES_MAX && isAllGiven) this.#messages = undefined;
+    else this.#sendNext();
+    const isAllSent = this.#inner !== undefined && this.#sentCount === this.#messages?.length;
+    if (this.#heldBytes > HELD_BYTES_MAX && isAllSent) this.#messages = undefined;
   }
 
   halfClose(): void {
     this.#isHalfClosed = true;
     if (this.#awaitsKey) this.#onKey();
-    else this.#giveEnd();
+    else this.#sendEnd();
   }
 
   startRead(): void {
@@ -194,7 +194,7 @@ export class ShardCall implements Call {
     // A timer with a longer delay would fire immediately.
     if (leftMs > TIMER_MS_MAX) return;
     this.#why = 'its first message never arrived';
-    const timer = setTimeout(() => this.#refuseLate(), leftMs);
+    const timer = setTimeout(() => this.#failWithTimeout(), leftMs);
     this.#endWait = () => clearTimeout(timer);
   }
 
@@ -256,7 +256,7 @@ export class ShardCall implements Call {
   /** Waits until the cluster changes or the back-off elapses. */
   #wait(why: string, cause: WaitCause): void {
     this.#failures += 1;
-    this.#enqueue(pauseMs(this.#failures, this.#host.random.next()), why, cause);
+    this.#enqueue(retryBackoffMs(this.#failures, this.#host.random.next()), why, cause);
   }
 
   /** Queues the call. Returns false if the call was rejected instead. */
@@ -267,7 +267,7 @@ export class ShardCall implements Call {
     this.#waitsUntil ??= now + this.#host.patienceMs;
     const leftMs = Math.min(this.#waitsUntil - now, this.#leftMs());
     if (leftMs <= 0) {
-      this.#refuseLate();
+      this.#failWithTimeout();
       return false;
     }
     const again = (): void => {
@@ -285,7 +285,7 @@ export class ShardCall implements Call {
     return true;
   }
 
-  #refuseLate(): void {
+  #failWithTimeout(): void {
     const isDeadline = this.#leftMs() <= 0;
     const code = isDeadline ? Status.DEADLINE_EXCEEDED : Status.UNAVAILABLE;
     this.#end({ code, details: `never sent: ${this.#why}`, metadata: new Metadata() });
@@ -301,13 +301,13 @@ export class ShardCall implements Call {
     this.#endAttempt = this.#host.owners.begin(target);
     const inner = this.#request.start(channel);
     this.#inner = inner;
-    this.#given = 0;
-    this.#isGiving = false;
-    this.#isEndGiven = false;
+    this.#sentCount = 0;
+    this.#isSending = false;
+    this.#isEndSent = false;
     if (this.#credentials !== undefined) inner.setCredentials(this.#credentials);
     inner.start(this.#headersFor(target), this.#listenerFor(target, inner));
     for (let reads = 0; reads < this.#readsWanted; reads++) inner.startRead();
-    this.#give();
+    this.#sendNext();
   }
 
   #headersFor(target: Target): Metadata {
@@ -320,29 +320,29 @@ export class ShardCall implements Call {
   }
 
   /** Sends the next message of the current attempt. grpc-js requires messages to be sent one at a time. */
-  #give(): void {
-    const [inner, message] = [this.#inner, this.#messages?.[this.#given]];
-    if (inner === undefined || this.#isGiving) return;
-    if (message === undefined) return this.#giveEnd();
-    this.#given += 1;
-    this.#isGiving = true;
+  #sendNext(): void {
+    const [inner, message] = [this.#inner, this.#messages?.[this.#sentCount]];
+    if (inner === undefined || this.#isSending) return;
+    if (message === undefined) return this.#sendEnd();
+    this.#sentCount += 1;
+    this.#isSending = true;
     const { callback, ...context } = message.context;
     // The sender's callback is called only in the first attempt.
     message.context = context;
     const onTaken = (error?: Error | null): void => {
       callback?.(error);
       if (this.#inner !== inner) return;
-      this.#isGiving = false;
-      this.#give();
+      this.#isSending = false;
+      this.#sendNext();
     };
     inner.sendMessageWithContext({ ...context, callback: onTaken }, message.bytes);
-    this.#giveEnd();
+    this.#sendEnd();
   }
 
-  #giveEnd(): void {
-    const isAllGiven = this.#messages === undefined || this.#given === this.#messages.length;
-    if (!this.#isHalfClosed || !isAllGiven || this.#inner === undefined || this.#isEndGiven) return;
-    this.#isEndGiven = true;
+  #sendEnd(): void {
+    const isAllSent = this.#messages === undefined || this.#sentCount === this.#messages.length;
+    if (!this.#isHalfClosed || !isAllSent || this.#inner === undefined || this.#isEndSent) return;
+    this.#isEndSent = true;
     this.#inner.halfClose();
   }
 
@@ -356,7 +356,7 @@ export class ShardCall implements Call {
     };
     return {
       onReceiveMetadata: (metadata) => {
-        const answer = answerIn(metadata);
+        const answer = readRouteMetadata(metadata);
         this.#host.owners.learn(target, answer);
         this.#trace?.isAnsweredBy(answer);
         deliver(() => this.#listener?.onReceiveMetadata(metadata));
@@ -370,13 +370,13 @@ export class ShardCall implements Call {
       onReceiveStatus: (status) => {
         if (this.#isOver || this.#inner !== inner) return;
         this.#endAttempt();
-        const answer = answerIn(status.metadata);
-        const isNews = this.#host.owners.learn(target, answer);
-        const why = this.#whyAgain(status, answer);
+        const answer = readRouteMetadata(status.metadata);
+        const hasNewOwner = this.#host.owners.learn(target, answer);
+        const why = this.#retryReason(status, answer);
         if (why !== undefined && !hasDelivered && this.#messages !== undefined) {
           this.#trace?.isRefused(why, { owner: target.node });
           this.#host.owners.shun(target);
-          return this.#again(why, isNews);
+          return this.#retry(why, hasNewOwner);
         }
         for (const part of held) part();
         this.#end(status);
@@ -385,20 +385,21 @@ export class ShardCall implements Call {
   }
 
   /** Returns the reason to retry the call, or undefined if it must not be retried. */
-  #whyAgain({ code }: StatusObject, { reason }: RouteAnswer): RouteReason | undefined {
+  #retryReason({ code }: StatusObject, { reason }: RouteAnswer): RouteReason | undefined {
     if (isUnseen(reason)) return reason;
     // A server that is shutting down cancels its calls.
-    const isTorn = code === Status.CANCELLED && !this.#isCancelled;
-    const isLost = isTorn || (code === Status.UNAVAILABLE && (reason === undefined || reason === 'broken'));
+    const isCancelledByServer = code === Status.CANCELLED && !this.#isCancelled;
+    const isLost =
+      isCancelledByServer || (code === Status.UNAVAILABLE && (reason === undefined || reason === 'broken'));
     return isLost && this.#host.idempotent.has(this.#request.method) ? 'broken' : undefined;
   }
 
-  #again(why: RouteReason, isNews: boolean): void {
+  #retry(why: RouteReason, hasNewOwner: boolean): void {
     const { retries } = this.#host.counts;
     retries.set(why, (retries.get(why) ?? 0) + 1);
     this.#inner = undefined;
-    this.#redirects = isNews ? this.#redirects + 1 : 0;
-    if (isNews && this.#redirects <= REDIRECTS_AT_ONCE_MAX) return this.#choose();
+    this.#redirects = hasNewOwner ? this.#redirects + 1 : 0;
+    if (hasNewOwner && this.#redirects <= IMMEDIATE_REDIRECTS_MAX) return this.#choose();
     this.#redirects = 0;
     this.#wait(`the target node refused the request: ${why}`, why);
   }
@@ -416,7 +417,7 @@ export class ShardCall implements Call {
   }
 }
 
-function answerIn(metadata: Metadata): RouteAnswer {
+function readRouteMetadata(metadata: Metadata): RouteAnswer {
   return readRouteAnswer((name) => {
     const value = metadata.get(name)[0];
     return value === undefined ? undefined : String(value);

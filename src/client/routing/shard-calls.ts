@@ -20,7 +20,7 @@ import { leftMsUntil } from '../../io/deadlines.ts';
 import type { ClusterSource } from '../../model/cluster-source.ts';
 import { OwnerCache } from './owner-cache.ts';
 import { OwnerChannels } from './owner-channels.ts';
-import { PATIENCE_MS, queueFor } from './retry-rules.ts';
+import { OWNER_WAIT_TIMEOUT_MS, queueFor } from './retry-rules.ts';
 import { type Call, type CallFacts, ShardCall, type ShardCallHost } from './shard-call.ts';
 
 /**
@@ -95,7 +95,7 @@ export class ShardCalls implements Disposable {
       queue: queueFor(options),
       redirect: options.redirect ?? false,
       idempotent: new Set(options.idempotent),
-      patienceMs: options.waitTimeoutMs ?? options.patienceMs ?? PATIENCE_MS,
+      patienceMs: options.waitTimeoutMs ?? options.patienceMs ?? OWNER_WAIT_TIMEOUT_MS,
       random: options.random,
       counts: { calls: 0, refused: 0, retries: new Map() },
     };
@@ -207,11 +207,11 @@ class ShardChannel implements ChannelInterface {
       settled(error);
     };
     const timer = setTimeout(() => end(new Error('Deadline passed without connectivity state change')), untilMs);
-    const look = (): void => {
+    const checkState = (): void => {
       if (this.getConnectivityState() !== current) end();
     };
-    const unsubscribe = this.#source.subscribe(look);
-    const first = setImmediate(look);
+    const unsubscribe = this.#source.subscribe(checkState);
+    const first = setImmediate(checkState);
   }
 
   getChannelzRef(): ReturnType<ChannelInterface['getChannelzRef']> {

@@ -13,7 +13,7 @@ import {
 } from '../../api/routing/route-headers.ts';
 import { ListeningCheck } from './listening-check.ts';
 import { OwnerCache, type ShardOf, type Target } from './owner-cache.ts';
-import { isUnseen, PATIENCE_MS, pauseMs, queueFor, REDIRECTS_AT_ONCE_MAX } from './retry-rules.ts';
+import { isUnseen, OWNER_WAIT_TIMEOUT_MS, retryBackoffMs, queueFor, IMMEDIATE_REDIRECTS_MAX } from './retry-rules.ts';
 import type { RequestQueue } from '../../api/routing/request-queue.ts';
 
 /** No owner could be reached in time, or too many requests were waiting. No application has seen the request. */
@@ -129,7 +129,8 @@ export class ShardFetch {
   async #fetch(path: string, request: ShardRequest, trace: RequestTrace | undefined): Promise<Response> {
     const { shardOf, isIdempotent, signal } = request;
     const canRepeat = !isStream(request.body);
-    const giveUpAt = performance.now() + (this.#options.waitTimeoutMs ?? this.#options.patienceMs ?? PATIENCE_MS);
+    const giveUpAt =
+      performance.now() + (this.#options.waitTimeoutMs ?? this.#options.patienceMs ?? OWNER_WAIT_TIMEOUT_MS);
     let redirects = 0;
     for (let failures = 1; ; failures++) {
       signal?.throwIfAborted();
@@ -137,25 +138,25 @@ export class ShardFetch {
       const outcome: Response | Failure =
         'why' in target
           ? { ...target, isNews: false }
-          : await this.#ask(target, path, {
+          : await this.#attempt(target, path, {
               request,
               canRepeat,
-              isIdempotent: isIdempotent ?? isSafeMethod(request),
+              isIdempotent: isIdempotent ?? isIdempotentMethod(request),
               trace,
             });
       // Avoid `instanceof`, because a third-party `fetch` has its own Response class.
       if (!('why' in outcome)) return outcome;
       redirects = outcome.isNews ? redirects + 1 : 0;
-      if (outcome.isNews && redirects <= REDIRECTS_AT_ONCE_MAX) continue;
+      if (outcome.isNews && redirects <= IMMEDIATE_REDIRECTS_MAX) continue;
       redirects = 0;
       const leftMs = giveUpAt - performance.now();
       if (leftMs <= 0) throw new NoOwnerError(`no response: ${outcome.why}`);
       trace?.waits(outcome.reason);
-      await this.#wait(Math.min(leftMs, pauseMs(failures, this.#options.random.next())), outcome.why, signal);
+      await this.#wait(Math.min(leftMs, retryBackoffMs(failures, this.#options.random.next())), outcome.why, signal);
     }
   }
 
-  async #ask(
+  async #attempt(
     target: Target,
     path: string,
     how: {
@@ -169,8 +170,8 @@ export class ShardFetch {
     const { shardOf: _shardOf, isIdempotent: _isIdempotent, ...init } = how.request;
     const url = new URL(`${this.#options.protocol ?? 'http'}://${target.address}${requestTarget(path)}`);
     // Skip the check for a custom `fetch`, which has its own timeouts and may not use sockets.
-    if (this.#options.fetch === undefined && !(await this.#listening.isThere(target.endpoint))) {
-      return this.#nobodyAt(target);
+    if (this.#options.fetch === undefined && !(await this.#listening.isListening(target.endpoint))) {
+      return this.#markUnreachable(target);
     }
     init.signal?.throwIfAborted();
     trace?.isSentTo(target.endpoint, { shard: target.shard, owner: target.node });
@@ -182,16 +183,16 @@ export class ShardFetch {
       response = await (trace === undefined ? send() : trace.send(send));
     } catch (error) {
       init.signal?.throwIfAborted();
-      const isUnsent = NEVER_SENT.includes(codeOf(error));
+      const isUnsent = NEVER_SENT.includes(systemErrorCode(error));
       if (!how.canRepeat || !(isUnsent || how.isIdempotent)) throw error;
-      if (!isUnsent && (INVALID.includes(codeOf(error)) || isInvalid(url, init))) throw error;
+      if (!isUnsent && (INVALID.includes(systemErrorCode(error)) || isInvalid(url, init))) throw error;
       trace?.isRefused('unreachable', { owner: target.node });
-      return this.#nobodyAt(target);
+      return this.#markUnreachable(target);
     } finally {
       end();
     }
     this.#listening.onAnswer(target.address);
-    const answer = answerOf(response);
+    const answer = readRouteHeaders(response);
     const isNews = this.#owners.learn(target, answer);
     // Ignore the header on a successful response, where the application must have copied it from elsewhere.
     const reason = response.status >= 400 ? answer.reason : undefined;
@@ -207,7 +208,7 @@ export class ShardFetch {
     return { why: `the target node refused the request: ${reason}`, reason, isNews };
   }
 
-  #nobodyAt(target: Target): Failure {
+  #markUnreachable(target: Target): Failure {
     this.#owners.forget(target);
     this.#owners.shun(target);
     return { why: `${target.node} is not responding at ${target.address}`, reason: 'unreachable', isNews: false };
@@ -249,7 +250,7 @@ export class ShardFetch {
   }
 }
 
-function isSafeMethod({ method = 'GET' }: ShardRequest): boolean {
+function isIdempotentMethod({ method = 'GET' }: ShardRequest): boolean {
   return IDEMPOTENT.includes(method.toUpperCase());
 }
 
@@ -284,12 +285,12 @@ function isInvalid(url: URL, init: RequestInit): boolean {
  * Returns the code of the system error that `fetch` wrapped. It avoids `instanceof`, because under Jest these errors
  * come from another realm.
  */
-function codeOf(error: unknown): string {
+function systemErrorCode(error: unknown): string {
   type Thrown = { readonly cause?: Thrown; readonly errors?: readonly Thrown[]; readonly code?: unknown } | undefined;
   const cause = (error as Thrown)?.cause ?? (error as Thrown);
   return String((cause?.errors?.[0] ?? cause)?.code ?? '');
 }
 
-function answerOf(response: Response): RouteAnswer {
+function readRouteHeaders(response: Response): RouteAnswer {
   return readRouteAnswer((name) => response.headers.get(name) ?? undefined);
 }

@@ -44,8 +44,8 @@ export const COALESCING_OPTIONS: OptionTable<CoalescingValues> = {
   userQuiescentPeriod: period(1_000, 'deliver the batch early when no coalescing user event has arrived for this long'),
 };
 
-function period(usualMs: number, text: string): Option<number> {
-  return durationOption([0, 3_600_000], usualMs, {
+function period(defaultMs: number, text: string): Option<number> {
+  return durationOption([0, 3_600_000], defaultMs, {
     group: 'Monitoring',
     isAdvanced: true,
     text: `${text}; 0ms disables batching`,

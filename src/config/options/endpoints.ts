@@ -158,7 +158,7 @@ export function endpointConfig(
 }
 
 /** Returns the same settings for another interface. An endpoint with an explicitly configured address keeps it. */
-export function standingOn(config: NodeConfig, on: HostInterface): NodeConfig {
+export function withInterface(config: NodeConfig, on: HostInterface): NodeConfig {
   const { address: host } = on;
   const endpoints = Object.fromEntries(
     Object.entries(config.endpoints).map(([name, endpoint]) => {

@@ -82,7 +82,7 @@ function fileOption(text: string, fallback: string): Option<string | undefined> 
   return option(matching(/^.+$/).optional(), { group: 'Standalone etcd', ...meta });
 }
 
-export function etcdConfigOf(values: OptionValues): EtcdConfig | undefined {
+export function toEtcdConfig(values: OptionValues): EtcdConfig | undefined {
   if (values.etcdEndpoints.length === 0) return undefined;
   const prefix = values.etcdPrefix ?? `/funknode/${values.clusterName}`;
   return {

@@ -136,12 +136,13 @@ export function withFounders(values: OptionValues, given: NodeOptions): OptionVa
   const { initialCluster, nodeId } = values;
   if (initialCluster.size === 0) return values;
   const others = [...initialCluster].flatMap(([id, url]) => (id === nodeId ? [] : [url]));
-  const voters = given.voters === undefined ? Math.max(values.voters, votersOf(initialCluster.size)) : values.voters;
+  const voters =
+    given.voters === undefined ? Math.max(values.voters, votersForFounders(initialCluster.size)) : values.voters;
   return { ...values, join: [...new Set([...values.join, ...others])], voters };
 }
 
 /** Returns the largest odd number of founding nodes that can vote. */
-function votersOf(founders: number): number {
+function votersForFounders(founders: number): number {
   return Math.min(founders % 2 === 1 ? founders : founders - 1, VOTERS_MAX);
 }
 

@@ -87,15 +87,15 @@ export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
     isAdvanced: true,
     mayBeEmpty: true,
   }),
-  maxCallSendMsgSize: idleOption(
+  maxCallSendMsgSize: ignoredOption(
     countOption([0, Number.MAX_SAFE_INTEGER], 0, { group: 'Data', text: '' }),
     'nodes split large messages automatically',
   ),
-  statusUpdateMaxBatchSize: idleOption(
+  statusUpdateMaxBatchSize: ignoredOption(
     countOption([0, Number.MAX_SAFE_INTEGER], 0, { group: 'Data', text: '' }),
     'member status is spread by gossip, not written to the store',
   ),
-  disableAccess: idleOption(
+  disableAccess: ignoredOption(
     switchOption(false, { group: 'Monitoring', text: '', aliases: [{ name: 'disable-access-log' }] }),
     'there is no access log',
   ),
@@ -118,7 +118,7 @@ function fileOption(
   return option(pathOrNone(), { group, valueName, isAdvanced: true, mayBeEmpty: true, ...described });
 }
 
-function idleOption<Value>({ schema, meta }: Option<Value>, idle: string): Option<Value> {
+function ignoredOption<Value>({ schema, meta }: Option<Value>, idle: string): Option<Value> {
   return option(schema, {
     ...meta,
     text: `accepted for compatibility and ignored, because ${idle}`,

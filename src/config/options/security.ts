@@ -3,11 +3,11 @@
  * for user-supplied gossip keys.
  */
 import { isLoopback } from '../../model/endpoint.ts';
-import { addressOfHost } from '../../wire/memberlist/address.ts';
+import { parseIpAddress } from '../../wire/memberlist/address.ts';
 import { LABEL_BYTES_MAX } from '../../wire/memberlist/guard.ts';
 import { type IpNetwork, isHostIn } from '../../wire/memberlist/network.ts';
 import { readGossipKeys } from '../gossip-keys.ts';
-import { NOWHERE } from '../host-interface.ts';
+import { PENDING_INTERFACE } from '../host-interface.ts';
 import type { NodeConfig } from '../node-config.ts';
 import type { OptionKey, OptionValues } from '../option-table.ts';
 import { choice, gossipKey, matching, networks } from '../option-values.ts';
@@ -180,9 +180,9 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   }),
 };
 
-/** `usual` is the name that cert-manager gives the file. */
-function fileOption(text: string, usual: string): Option<string | undefined> {
-  const described = `${text} (${usual} in cert-manager). Reloaded when it changes`;
+/** `certManagerName` is the name that cert-manager gives the file. */
+function fileOption(text: string, certManagerName: string): Option<string | undefined> {
+  const described = `${text} (${certManagerName} in cert-manager). Reloaded when it changes`;
   const meta = { text: described, expected: 'a file', valueName: 'file', fallback: 'none' };
   return option(matching(/^.+$/).optional(), { group: 'Security', ...meta });
 }
@@ -245,8 +245,8 @@ export function gossipProblems(config: NodeConfig, placeOf: (key: OptionKey) => 
   const { advertise, follows } = config.endpoints.serf;
   const { host } = advertise;
   // If the interface has no address yet, the node waits for one that is allowed.
-  const isOpen = follows?.advertise === true && config.interface === NOWHERE;
-  const isForeign = addressOfHost(host) !== undefined && !isHostIn(host, config.networksAllowed);
+  const isOpen = follows?.advertise === true && config.interface === PENDING_INTERFACE;
+  const isForeign = parseIpAddress(host) !== undefined && !isHostIn(host, config.networksAllowed);
   if (config.networksAllowed.length > 0 && !isOpen && isForeign)
     problems.push(
       `${placeOf('cidrsAllowed')}: ${host}, the gossip address of this node, is not in any of these networks`,

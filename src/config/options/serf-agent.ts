@@ -99,7 +99,7 @@ export const SERF_AGENT_OPTIONS: OptionTable<SerfAgentValues> = {
   }),
 };
 
-export function serfRpcOf({ serfRpcAddr: at, serfRpcAuth: authKey }: OptionValues): SerfRpcConfig | undefined {
+export function toSerfRpcConfig({ serfRpcAddr: at, serfRpcAuth: authKey }: OptionValues): SerfRpcConfig | undefined {
   if (at === undefined) return undefined;
   return { bind: { host: at.host === '' ? '127.0.0.1' : at.host, port: at.port }, authKey };
 }

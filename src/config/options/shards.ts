@@ -101,7 +101,7 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   }),
 };
 
-export function shardingOf(config: NodeConfig): ShardingConfig {
+export function toShardingConfig(config: NodeConfig): ShardingConfig {
   const { shards: shardCount, wantsShards, leaseMs, clockDrift, ackTimeoutMs } = config;
   return shardingConfig({ shardCount, wantsShards, leaseMs, clockDrift, ackTimeoutMs });
 }

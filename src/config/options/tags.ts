@@ -52,7 +52,7 @@ const ENDPOINT_TAGS: Readonly<Record<EndpointName, string>> = {
 const OWN_TAGS = [TAG_SERVICE_NAME, TAG_CLUSTER_ID, TAG_ROLE, TAG_DATA_ID, ...Object.values(ENDPOINT_TAGS)];
 
 /** Placeholder settings. They are sufficient because only `tagsBytesMax` is read. */
-const NOWHERE = { name: 'a', advertise: { host: '127.0.0.1', port: 1 } };
+const PLACEHOLDER_SWIM = { name: 'a', advertise: { host: '127.0.0.1', port: 1 } };
 
 /** Reports invalid tags. The size check assumes the longest possible port numbers. */
 export function tagProblems(
@@ -72,7 +72,7 @@ export function tagProblems(
   }
   const reserved = [...config.tags.keys()].filter((key) => OWN_TAGS.includes(key) || key.startsWith('fn.'));
   const problems = reserved.map((key) => `${placeOf('tag')}: "${key}" is reserved: the node sets it itself`);
-  const limit = serfConfig({ ...config.tuning.serf, swim: NOWHERE }).tagsBytesMax;
+  const limit = serfConfig({ ...config.tuning.serf, swim: PLACEHOLDER_SWIM }).tagsBytesMax;
   const given = [...config.tags].filter(([key]) => !reserved.includes(key));
   const problem = checkTags(new Map([...own, ...given]), limit);
   if (problem === undefined) return problems;

@@ -26,11 +26,11 @@ import type { NodeStats } from '../../model/node-stats.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import type { ServingEdition } from '../../model/shard-map.ts';
 import type { WatchId } from '../kv/messages.ts';
-import type { RaftReadings } from '../raft/messages.ts';
+import type { RaftStatusView } from '../raft/messages.ts';
 import type { ClusterConfig } from './config.ts';
 import { ClusterContext } from './context.ts';
 import { warn } from './effects.ts';
-import { inputOf, type NodeStateInput } from './health/node-state.ts';
+import { buildNodeStateInput, type NodeStateInput } from './health/node-state.ts';
 import { isUnwritten } from './identity/cluster-creation.ts';
 import type { ClusterEffect, ClusterInput, StorageInput } from './messages.ts';
 import { makeStats, makeView, shardMapStatus } from './view.ts';
@@ -39,13 +39,13 @@ export { mintClusterId } from './identity/cluster-creation.ts';
 export { copyOfLog, forcedState, logOfCopy, recoveredState } from './replica/recovered-state.ts';
 export type { ForcedState, RecoveredState } from './replica/recovered-state.ts';
 export { FLOOR_TIME_MAX_MS, FLOOR_TIME_MIN_MS, firstTimeAbove } from './replica/token-floor.ts';
-export { creationIn } from './replica/replicated-state.ts';
+export { findCreationRecord as creationIn } from './replica/replicated-state.ts';
 
 /**
  * While turns contain only routine inputs, the components are updated only at this interval. A change that results
  * purely from the passage of time can therefore appear this much later.
  */
-const UPDATE_PARTS_MS = 250;
+const UPDATE_COMPONENTS_MS = 250;
 
 export class Cluster {
   readonly #context: ClusterContext;
@@ -55,9 +55,9 @@ export class Cluster {
    */
   readonly #isLogMissing: boolean;
   #isStarted = false;
-  /** The next deadline of the components that `#updateParts` drives, as of its last run. */
-  #partsDueAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  /** Until this time, routine turns skip `#updateParts`. */
+  /** The next deadline of the components that `#updateComponents` drives, as of its last run. */
+  #componentsDueAt: MonotonicMs = Number.POSITIVE_INFINITY;
+  /** Until this time, routine turns skip `#updateComponents`. */
   #steadyUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
 
   constructor(config: ClusterConfig, recovered: RecoveredLog, clusterId: ClusterId | undefined, random: Random) {
@@ -97,7 +97,7 @@ export class Cluster {
     if (!this.#isSteady(now) || now >= shardingDriver.nextDeadline()) shardingDriver.tick(now, effects);
     if (this.#isSteady(now)) shardingDriver.refresh(now, effects);
     // The refresh may have gained or lost the lease.
-    if (!this.#isSteady(now)) this.#updateParts(now, effects);
+    if (!this.#isSteady(now)) this.#updateComponents(now, effects);
   }
 
   #isSteady(now: MonotonicMs): boolean {
@@ -115,11 +115,11 @@ export class Cluster {
       shardingDriver.nextDeadline(),
       livenessWatch.liveness.nextDeadline(),
       gossip.nextDeadline(),
-      this.#partsDueAt,
+      this.#componentsDueAt,
     );
   }
 
-  #partsDeadline(): MonotonicMs {
+  #componentsDeadline(): MonotonicMs {
     const { ownMember, gossip, gracefulLeave, clusterIdentity, clusterJoin } = this.#context;
     const { replica, autopilot, permits, pauses } = ownMember;
     let next = Math.min(
@@ -202,7 +202,7 @@ export class Cluster {
   }
 
   /** The Raft status, or undefined if this node is not in the Raft group. */
-  get raftStatus(): RaftReadings | undefined {
+  get raftStatus(): RaftStatusView | undefined {
     return this.#context.ownMember.replica.raft;
   }
 
@@ -406,7 +406,7 @@ export class Cluster {
   }
 
   /** Lets each component react to changes in the others. */
-  #updateParts(now: MonotonicMs, effects: ClusterEffect[]): void {
+  #updateComponents(now: MonotonicMs, effects: ClusterEffect[]): void {
     const { gossip, startCheck, clusterJoin, gracefulLeave, livenessWatch, nodeState, shardHolds } = this.#context;
     const { hasChanged } = this.#context;
     this.#context.hasChanged = false;
@@ -435,10 +435,12 @@ export class Cluster {
     const input = this.#stateInput(now);
     if (nodeState.evaluate(input, known.term, effects)) livenessWatch.refreshSoon();
     shardHolds.evaluate(input, effects);
-    this.#partsDueAt = this.#partsDeadline();
+    this.#componentsDueAt = this.#componentsDeadline();
     // After a change, run one more pass, because some components are updated before the one whose change affects them.
     const isSteady = !hasChanged && nodeState.state === 'Operational' && !this.#isFollowing;
-    this.#steadyUntil = isSteady ? Math.min(this.#partsDueAt, now + UPDATE_PARTS_MS) : Number.NEGATIVE_INFINITY;
+    this.#steadyUntil = isSteady
+      ? Math.min(this.#componentsDueAt, now + UPDATE_COMPONENTS_MS)
+      : Number.NEGATIVE_INFINITY;
   }
 
   /**
@@ -465,7 +467,7 @@ export class Cluster {
 
   #stateInput(now: MonotonicMs): NodeStateInput {
     const isStarted = this.#isStarted && this.#context.startCheck.isOver;
-    return inputOf(this.#context, { isStarted, holdsLease: now < this.mayServeUntil }, now);
+    return buildNodeStateInput(this.#context, { isStarted, holdsLease: now < this.mayServeUntil }, now);
   }
 }
 

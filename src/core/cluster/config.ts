@@ -10,7 +10,7 @@ import type { SerfConfig } from '../serf/config.ts';
 import type { ShardingConfig } from '../sharding/config.ts';
 import type { CreationMode } from './identity/cluster-creation.ts';
 import type { SnapshotPolicy } from './replica/snapshot-schedule.ts';
-import type { Seekers } from './identity/start-check.ts';
+import type { DiscoveryMethods } from './identity/start-check.ts';
 
 /** Returns this node's values for the timing settings that all nodes of a cluster must share. */
 export function ownTiming({ sharding, raft }: ClusterConfig): Timing {
@@ -19,7 +19,7 @@ export function ownTiming({ sharding, raft }: ClusterConfig): Timing {
 }
 
 /** A standalone etcd that stores the log. */
-export interface EtcdPlace {
+export interface StandaloneEtcdConfig {
   /** The prefix of all of the cluster's keys. */
   readonly prefix: string;
   /** The TTL of the leader's lease, in whole seconds. */
@@ -44,7 +44,7 @@ export interface ClusterConfig {
   readonly kind: NodeKind;
   readonly creation: CreationMode;
   /** The discovery mechanisms that will run. Default: none. */
-  readonly seekers?: Seekers;
+  readonly seekers?: DiscoveryMethods;
   /** Whether nodes become voters automatically, and spares take over the votes of nodes that stop. */
   readonly isAutoJoin: boolean;
   /** The target number of voters: 1, 3, 5 or 7. */
@@ -96,7 +96,7 @@ export interface ClusterConfig {
   /** How long a key-value request waits for a leader. Default: 4 s, which is longer than two elections. */
   readonly requestPatienceMs?: number;
   /** Set if a standalone etcd stores the log, in which case no node votes. */
-  readonly etcd?: EtcdPlace | undefined;
+  readonly etcd?: StandaloneEtcdConfig | undefined;
   readonly sharding: ShardingConfig;
   readonly liveness: LivenessConfig;
 }

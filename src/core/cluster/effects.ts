@@ -28,6 +28,6 @@ export function refusal(code: ClusterRefusal, reason: string, leader?: NodeId): 
 const LEADER_CHANGED = 'the leader changed: the request may or may not have taken effect';
 
 /** Converts the outcome of a proposal that was not committed to a refusal. */
-export function failureOf(outcome: RaftOutcome): ClusterOutcome {
+export function toFailedOutcome(outcome: RaftOutcome): ClusterOutcome {
   return outcome.kind === 'refused' ? refusal('REFUSED', outcome.reason) : refusal('OUTCOME_UNKNOWN', LEADER_CHANGED);
 }

@@ -61,14 +61,14 @@ export class OwnMember {
     this.pauses = new Pauses(context);
     this.kv = new KvService(context);
     this.watches = new KvWatches(context);
-    this.#shardingDriver = this.#makeShardingDriver(boot, now);
+    this.#shardingDriver = this.#createShardingDriver(boot, now);
   }
 
   get shardingDriver(): ShardingDriver {
     return this.#shardingDriver;
   }
 
-  #makeShardingDriver(boot: Boot, now: MonotonicMs): ShardingDriver {
+  #createShardingDriver(boot: Boot, now: MonotonicMs): ShardingDriver {
     const { config, random } = this.#context;
     const wallOffsetMs = this.#context.wallMs(0);
     const identity = { node: config.nodeId, boot, dirLocked: config.isDirectoryLocked, wallOffsetMs };
@@ -82,7 +82,7 @@ export class OwnMember {
   renewOwnership(boot: Boot, now: MonotonicMs, effects: ClusterEffect[]): void {
     const before = this.#shardingDriver;
     before.step({ kind: 'stopping' }, now, effects);
-    this.#shardingDriver = this.#makeShardingDriver(boot, now);
+    this.#shardingDriver = this.#createShardingDriver(boot, now);
     this.#shardingDriver.continueFrom(before, now, effects);
   }
 

@@ -17,8 +17,8 @@ import {
 import { encodeCommand } from '../../wire/command/command.ts';
 import { encodeShardCommand } from '../../wire/sharding/map-entry.ts';
 import type { ClusterContext } from './context.ts';
-import { failureOf, refusal, reply } from './effects.ts';
-import { hasYieldedTo } from './identity/conflict-advice.ts';
+import { toFailedOutcome, refusal, reply } from './effects.ts';
+import { yieldedMessage } from './identity/conflict-advice.ts';
 import type { ClusterEffect, ClusterOutcome, ClusterRequest } from './messages.ts';
 import type { StateCopy } from './replica/snapshots.ts';
 
@@ -144,7 +144,7 @@ export class Requests {
     }
     if (!this.#transfers.delete(requestId)) return;
     const isDone = outcome.kind === 'transferred';
-    reply(requestId, isDone ? { kind: 'done', count: 1 } : failureOf(outcome), effects);
+    reply(requestId, isDone ? { kind: 'done', count: 1 } : toFailedOutcome(outcome), effects);
   }
 
   #onLeaderRequest(
@@ -158,7 +158,7 @@ export class Requests {
       reply(requestId, outcome, out);
     };
     if (replica.yieldsTo !== undefined && CHANGES.has(request.kind)) {
-      done(refusal('REFUSED', hasYieldedTo(replica.yieldsTo)), now, effects);
+      done(refusal('REFUSED', yieldedMessage(replica.yieldsTo)), now, effects);
     } else if (!replica.isLeader) {
       const { leader } = replica.knownLeader(self, now);
       done(refusal('NOT_LEADER', 'this node is not the leader', leader), now, effects);
@@ -231,7 +231,7 @@ export class Requests {
       return;
     }
     this.#configures.delete(requestId);
-    reply(requestId, failureOf(outcome), effects);
+    reply(requestId, toFailedOutcome(outcome), effects);
   }
 
   #copy(requestId: RequestId, now: MonotonicMs, effects: ClusterEffect[]): void {

@@ -8,7 +8,7 @@ import type { NodeStats } from '../../model/node-stats.ts';
 import type { MemberView, NodeView, Waiting } from '../../model/node-view.ts';
 import type { ClusterContext } from './context.ts';
 import type { NodeStateInput } from './health/node-state.ts';
-import { waitingOf } from './health/waiting.ts';
+import { deriveWaiting } from './health/waiting.ts';
 import type { OwnMember } from './own-member.ts';
 
 export function makeView(context: ClusterContext, input: NodeStateInput, now: MonotonicMs): NodeView {
@@ -30,7 +30,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
     role: nodeState.role,
     term: known.term,
     leader: known.leader,
-    members: serf.members().map((member) => viewOf(member, configuration, context, now)),
+    members: serf.members().map((member) => toMemberView(member, configuration, context, now)),
     configuration,
     minVoters: ownMember.size.agreedVotersMin,
     shrunkFrom: ownMember.size.shrunkFrom,
@@ -46,7 +46,7 @@ export function makeView(context: ClusterContext, input: NodeStateInput, now: Mo
       .active(now)
       .map((pause) => ({ ...pause, endsAt: pause.endsAt - context.wallMs(0) })),
     features: features.states(),
-    waiting: withCause(waitingOf(input), peers.addressLost),
+    waiting: withCause(deriveWaiting(input), peers.addressLost),
     room: context.diskSpace.state,
     ailment: context.leaderHealth.problem,
     isRemoved: replica.state.hasRemoved(self),
@@ -104,7 +104,7 @@ export function shardMapStatus(
   return { success, currentIndex: pending ?? shardingDriver.sharding.activeMap()?.version ?? 0 };
 }
 
-function viewOf(
+function toMemberView(
   member: Member,
   configuration: Configuration,
   { serf, peers, gossip }: ClusterContext,

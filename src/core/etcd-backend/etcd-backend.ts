@@ -21,9 +21,9 @@ import { isMemberId, NO_INDEX, NO_TERM, nodeIdOf } from '../../model/ids.ts';
 import type { ClusterId, LogIndex, MemberId, RequestId, Term } from '../../model/ids.ts';
 import { type Configuration, EMPTY_CONFIGURATION, type Entry, type LogId, type SnapshotMeta } from '../../model/log.ts';
 import type { RaftStats } from '../../model/node-stats.ts';
-import type { RaftInput, RaftOutcome, RaftReadings, RaftRole } from '../raft/messages.ts';
+import type { RaftInput, RaftOutcome, RaftStatusView, RaftRole } from '../raft/messages.ts';
 import type { EtcdLogConfig } from './config.ts';
-import { decoded, indexIn, KeyLayout } from './key-layout.ts';
+import { tryDecode, indexIn, KeyLayout } from './key-layout.ts';
 import { LogTail } from './log-tail.ts';
 import { ETCD_COMMAND_BYTES_MAX, LogWriter } from './log-writer.ts';
 import type { EtcdAnswer, EtcdInput, EtcdKeyValue, EtcdLogEffect } from './messages.ts';
@@ -59,7 +59,7 @@ interface Leadership {
   isReady: boolean;
 }
 
-export class EtcdLog implements RaftReadings {
+export class EtcdLog implements RaftStatusView {
   readonly #config: EtcdLogConfig;
   readonly #self: MemberId;
   readonly #layout: KeyLayout;
@@ -80,7 +80,7 @@ export class EtcdLog implements RaftReadings {
   #abandoned: Term = NO_TERM;
   #commitIndex: LogIndex = NO_INDEX;
   #transfers: Transfer[] = [];
-  #isHeard = false;
+  #isReachable = false;
   #isStopped = false;
   /** The leader is considered unknown after this long without a response from etcd. */
   readonly #silentMs: number;
@@ -106,7 +106,7 @@ export class EtcdLog implements RaftReadings {
       onImage: (lastLog, bytes, effects) => this.#onImage(lastLog, bytes, effects),
       onEntries: (entries, now, effects) => this.#onEntries(entries, now, effects),
       onLeader: (leader, now, effects) => this.#onLeader(leader, now, effects),
-      onBroken: (reason, effects) => this.#break(reason, effects),
+      onBroken: (reason, effects) => this.#stopWithError(reason, effects),
     });
   }
 
@@ -165,7 +165,7 @@ export class EtcdLog implements RaftReadings {
 
   /** Whether etcd has responded recently. */
   get isReachable(): boolean {
-    return this.#isHeard;
+    return this.#isReachable;
   }
 
   /** The most recent error from a request to etcd. */
@@ -247,8 +247,9 @@ export class EtcdLog implements RaftReadings {
     if (input.kind === 'etcdAnswer') this.#requests.onAnswer(input.id, input.answer, now, effects);
     else if (input.kind === 'etcdEvents') this.#tail.onEvents(input, now, effects);
     else this.#tail.onWatchEnded(input, now);
-    const { wentBack } = this.#requests;
-    if (wentBack !== undefined) this.#break(`${wentBack}: it was restored from older data or replaced`, effects);
+    const { rollbackReason: wentBack } = this.#requests;
+    if (wentBack !== undefined)
+      this.#stopWithError(`${wentBack}: it was restored from older data or replaced`, effects);
     this.tick(now, effects);
   }
 
@@ -262,7 +263,7 @@ export class EtcdLog implements RaftReadings {
       this.#stepDown('this node is no longer allowed to be the leader', now, effects);
     this.#election.tick(now, effects);
     this.#leadership?.writer.tick(now, effects);
-    this.#isHeard = now - this.#requests.heardAt <= this.#silentMs;
+    this.#isReachable = now - this.#requests.heardAt <= this.#silentMs;
     this.#settleLeader(effects);
     this.#leaderAddress.tick(this.#leader === this.#self ? undefined : this.#leader, now, effects);
     this.#settleTransfers(now, effects);
@@ -270,7 +271,7 @@ export class EtcdLog implements RaftReadings {
 
   nextDeadline(): MonotonicMs {
     if (this.#isStopped) return Number.POSITIVE_INFINITY;
-    const silence = this.#isHeard ? this.#requests.heardAt + this.#silentMs + 1 : Number.POSITIVE_INFINITY;
+    const silence = this.#isReachable ? this.#requests.heardAt + this.#silentMs + 1 : Number.POSITIVE_INFINITY;
     return Math.min(
       this.#tail.nextDeadline(),
       this.#ownAddress?.nextDeadline() ?? Number.POSITIVE_INFINITY,
@@ -303,7 +304,7 @@ export class EtcdLog implements RaftReadings {
   #onCluster(clusterId: ClusterId, effects: EtcdLogEffect[]): void {
     if (this.#clusterId === clusterId) return;
     if (this.#clusterId !== undefined) {
-      this.#break(`cluster ${clusterId} has replaced cluster ${this.#clusterId}`, effects);
+      this.#stopWithError(`cluster ${clusterId} has replaced cluster ${this.#clusterId}`, effects);
       return;
     }
     this.#clusterId = clusterId;
@@ -311,7 +312,7 @@ export class EtcdLog implements RaftReadings {
   }
 
   #onImage(lastLog: LogId, bytes: Uint8Array, effects: EtcdLogEffect[]): void {
-    if (this.#clusterId === undefined) return this.#break('there is a state image but no cluster id', effects);
+    if (this.#clusterId === undefined) return this.#stopWithError('there is a state image but no cluster id', effects);
     this.#commitIndex = lastLog.index;
     const configuration = EMPTY_CONFIGURATION;
     const meta = { clusterId: this.#clusterId, lastLog, configuration, configurationIndex: NO_INDEX };
@@ -328,7 +329,7 @@ export class EtcdLog implements RaftReadings {
         this.#stepDown('another node is writing the log', now, effects);
         return;
       }
-      const requestId = leadership.writer.onAgreed(entry);
+      const requestId = leadership.writer.onCommitted(entry);
       if (entry.index >= leadership.noopIndex) leadership.isReady = true;
       if (requestId !== undefined)
         this.#reply(requestId, { kind: 'committed', term: entry.term, indexes: [entry.index] }, effects);
@@ -336,9 +337,9 @@ export class EtcdLog implements RaftReadings {
   }
 
   #onLeader(leader: EtcdKeyValue | undefined, now: MonotonicMs, effects: EtcdLogEffect[]): void {
-    const name = leader === undefined ? undefined : nameIn(leader);
+    const name = leader === undefined ? undefined : parseLeaderKey(leader);
     if (leader !== undefined && name === undefined) {
-      this.#break('the leadership key was not written by a node', effects);
+      this.#stopWithError('the leadership key was not written by a node', effects);
       return;
     }
     const term = (leader?.createRevision ?? this.#term) as Term;
@@ -384,7 +385,7 @@ export class EtcdLog implements RaftReadings {
   }
 
   #settleLeader(effects: EtcdLogEffect[]): void {
-    const isLed = this.#isHeard && this.#term !== this.#abandoned;
+    const isLed = this.#isReachable && this.#term !== this.#abandoned;
     const leader = this.#leadership === undefined ? (isLed ? this.#namedLeader : undefined) : this.#self;
     // After a restart, the key may still name this node even though it is not the leader. The leader is then unknown.
     const known = leader === this.#self && this.#leadership === undefined ? undefined : leader;
@@ -476,7 +477,7 @@ export class EtcdLog implements RaftReadings {
     this.#isStopped = true;
   }
 
-  #break(reason: string, effects: EtcdLogEffect[]): void {
+  #stopWithError(reason: string, effects: EtcdLogEffect[]): void {
     const { where, prefix } = this.#config;
     effects.push({ kind: 'stop', reason: `etcd at ${where}, prefix ${prefix}: ${reason}. ${ADVICE}` });
     this.#isStopped = true;
@@ -501,7 +502,7 @@ export class EtcdLog implements RaftReadings {
  * Returns the member named in the leadership key. Returns undefined if the key has no lease or no valid name, which
  * means that it was not written by a node.
  */
-function nameIn({ value, lease }: EtcdKeyValue): MemberId | undefined {
-  const name = decoded(() => fromUtf8(value));
+function parseLeaderKey({ value, lease }: EtcdKeyValue): MemberId | undefined {
+  const name = tryDecode(() => fromUtf8(value));
   return name !== undefined && lease !== 0 && isMemberId(name) ? name : undefined;
 }

@@ -7,7 +7,7 @@ export type OnAnswer = (answer: EtcdAnswer, now: MonotonicMs, effects: EtcdLogEf
 /** The kinds of requests that etcd can reject independently of each other, because of permissions or limits. */
 type Refusable = 'txn' | 'lease' | 'range' | 'watch';
 
-interface Open {
+interface PendingRequest {
   readonly onAnswer: OnAnswer;
   /** The latest revision that was known when the request was sent. The response must not be older. */
   readonly atLeast: number;
@@ -15,12 +15,12 @@ interface Open {
 }
 
 export class EtcdRequests {
-  readonly #open: Map<number, Open> = new Map();
+  readonly #open: Map<number, PendingRequest> = new Map();
   #last = 0;
   #heardAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #revision = 0;
   #store: number | undefined;
-  #wentBack: string | undefined;
+  #rollbackReason: string | undefined;
   readonly #refusals: Map<Refusable, string> = new Map();
   #failure = 'no response yet';
 
@@ -40,13 +40,13 @@ export class EtcdRequests {
   }
 
   /** Set once etcd has lost data or has been replaced by another cluster. Its responses are ignored from then on. */
-  get wentBack(): string | undefined {
-    return this.#wentBack;
+  get rollbackReason(): string | undefined {
+    return this.#rollbackReason;
   }
 
   send(request: EtcdRequest, onAnswer: OnAnswer, effects: EtcdLogEffect[]): void {
     this.#last += 1;
-    this.#open.set(this.#last, { onAnswer, atLeast: this.#revision, refusable: refusableOf(request) });
+    this.#open.set(this.#last, { onAnswer, atLeast: this.#revision, refusable: classifyRequest(request) });
     effects.push({ kind: 'requestEtcd', id: this.#last, request });
   }
 
@@ -60,12 +60,12 @@ export class EtcdRequests {
     if (answer.kind === 'range' || answer.kind === 'txn') {
       const { revision, store } = answer;
       this.#store ??= store;
-      if (store !== this.#store) this.#wentBack ??= 'the response came from a different etcd cluster than before';
+      if (store !== this.#store) this.#rollbackReason ??= 'the response came from a different etcd cluster than before';
       if (open !== undefined && revision < open.atLeast)
-        this.#wentBack ??= `etcd went back from revision ${open.atLeast} to ${revision}`;
+        this.#rollbackReason ??= `etcd went back from revision ${open.atLeast} to ${revision}`;
       this.#note(revision);
     }
-    if (this.#wentBack === undefined) open?.onAnswer(answer, now, effects);
+    if (this.#rollbackReason === undefined) open?.onAnswer(answer, now, effects);
   }
 
   /** Records the state of the watch. `refusal` is the reason why it was rejected, or undefined if it works. */
@@ -89,7 +89,7 @@ export class EtcdRequests {
 }
 
 /** A read at an old revision may fail because of compaction, which does not count as a rejection. */
-function refusableOf(request: EtcdRequest): Refusable | undefined {
+function classifyRequest(request: EtcdRequest): Refusable | undefined {
   if (request.kind === 'txn') return 'txn';
   if (request.kind === 'range') return request.revision === undefined ? 'range' : undefined;
   return request.kind === 'grant' ? 'lease' : undefined;

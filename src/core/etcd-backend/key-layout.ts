@@ -60,8 +60,8 @@ export class KeyLayout {
     this.#images = `${prefix}/head/image/`;
     this.#log = `${prefix}/log/`;
     this.#pieces = `${prefix}/pieces/`;
-    this.head = below(`${prefix}/head/`);
-    this.agreed = { from: this.head.from, to: below(this.#log).to };
+    this.head = prefixRange(`${prefix}/head/`);
+    this.agreed = { from: this.head.from, to: prefixRange(this.#log).to };
   }
 
   /** Returns the key that holds a node's gossip address. */
@@ -100,7 +100,7 @@ export class KeyLayout {
   }
 
   piecesOf(index: number): KeyRange {
-    return below(`${this.#pieces}${digits(index)}/`);
+    return prefixRange(`${this.#pieces}${digits(index)}/`);
   }
 
   /** Returns the ranges of the images older than the one at `index`, and of their pieces. */
@@ -117,7 +117,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
 
 /** @throws {DecodeError} */
 export function decodeEntry(value: Uint8Array): Entry {
-  const reader = readerOf(value);
+  const reader = openReader(value);
   const entry = readEntry(reader);
   reader.end();
   return entry;
@@ -129,7 +129,7 @@ export function encodeImageHeader({ lastLog, pieces, crc }: ImageHeader): Uint8A
 
 /** @throws {DecodeError} */
 export function decodeImageHeader(value: Uint8Array): ImageHeader {
-  const reader = readerOf(value);
+  const reader = openReader(value);
   const lastLog = { index: reader.varint() as LogIndex, term: reader.varint() as Term };
   const header = { lastLog, pieces: reader.varint(), crc: reader.u32() };
   reader.end();
@@ -144,7 +144,7 @@ export function encodeIndex(index: LogIndex): Uint8Array {
 
 /** @throws {DecodeError} */
 export function decodeIndex(value: Uint8Array): LogIndex {
-  const reader = readerOf(value);
+  const reader = openReader(value);
   const index = reader.varint() as LogIndex;
   reader.end();
   return index;
@@ -152,11 +152,11 @@ export function decodeIndex(value: Uint8Array): LogIndex {
 
 /** Decodes an index. Returns undefined if the value was not written by a node. */
 export function indexIn(value: Uint8Array): LogIndex | undefined {
-  return decoded(() => decodeIndex(value));
+  return tryDecode(() => decodeIndex(value));
 }
 
 /** Calls `decode`, and returns undefined if it throws a `DecodeError`. */
-export function decoded<T>(decode: () => T): T | undefined {
+export function tryDecode<T>(decode: () => T): T | undefined {
   try {
     return decode();
   } catch (error) {
@@ -171,7 +171,7 @@ function indexBelow(folder: string, key: string): LogIndex | undefined {
   return Number.isSafeInteger(index) && index > 0 ? (index as LogIndex) : undefined;
 }
 
-function readerOf(value: Uint8Array): ByteReader {
+function openReader(value: Uint8Array): ByteReader {
   const reader = new ByteReader(value);
   const format = reader.u8();
   if (format !== FORMAT) throw new DecodeError(`format ${format} is unknown`);
@@ -179,7 +179,7 @@ function readerOf(value: Uint8Array): ByteReader {
 }
 
 /** Returns the range of all keys that start with `folder`. In ASCII, `0` follows `/`. */
-function below(folder: string): KeyRange {
+function prefixRange(folder: string): KeyRange {
   return { from: folder, to: `${folder.slice(0, -1)}0` };
 }
 

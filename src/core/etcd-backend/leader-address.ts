@@ -6,7 +6,7 @@ import { fromUtf8 } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type MemberId, nodeIdOf } from '../../model/ids.ts';
 import type { EtcdRequests } from './etcd-requests.ts';
-import { decoded, type KeyLayout } from './key-layout.ts';
+import { tryDecode, type KeyLayout } from './key-layout.ts';
 import type { EtcdAnswer, EtcdLogEffect } from './messages.ts';
 
 /** The lookup is retried because a new leader may not have written its address yet. */
@@ -40,7 +40,7 @@ export class LeaderAddress {
     const onAnswer = (answer: EtcdAnswer, at: MonotonicMs): void => {
       if (this.#sought !== leader) return;
       const value = answer.kind === 'range' ? answer.kvs[0]?.value : undefined;
-      const address = value && decoded(() => fromUtf8(value));
+      const address = value && tryDecode(() => fromUtf8(value));
       if (address === undefined) this.#retryAt = at + RETRY_MS;
       else this.#onFound(address, at);
     };

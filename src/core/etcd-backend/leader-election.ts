@@ -13,7 +13,7 @@ import type { EtcdRequests } from './etcd-requests.ts';
 const SPREAD_MS = 150;
 const RETRY_MS = 500;
 /** How long a node waits after stepping down, so that another node becomes the leader. */
-const REST_MS = 1_000;
+const RESIGN_BACKOFF_MS = 1_000;
 /**
  * The number of keep-alives per TTL. They fail while etcd elects its own leader, and sending many ensures that one
  * succeeds soon afterward.
@@ -40,7 +40,7 @@ export class LeaderElection {
   #until: MonotonicMs = Number.NEGATIVE_INFINITY;
   #isEmpty = false;
   #campaignAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  #restsUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
+  #backoffUntil: MonotonicMs = Number.NEGATIVE_INFINITY;
   #keepAliveAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** The sum of all forward jumps of the wall clock. */
   #jumpedMs = 0;
@@ -74,11 +74,11 @@ export class LeaderElection {
   onKeyChanged(leader: EtcdKeyValue | undefined, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     const isEmpty = leader === undefined;
     // Another node won, so this node's lease is not needed.
-    if (leader !== undefined && !this.isOurs(leader)) this.#giveBack(effects);
+    if (leader !== undefined && !this.isOurs(leader)) this.#revokeLease(effects);
     if (this.#isEmpty === isEmpty) return;
     this.#isEmpty = isEmpty;
     this.#campaignAt = Number.POSITIVE_INFINITY;
-    if (isEmpty) this.#tryAt(Math.max(now, this.#restsUntil));
+    if (isEmpty) this.#tryAt(Math.max(now, this.#backoffUntil));
   }
 
   tick(now: MonotonicMs, effects: EtcdLogEffect[]): void {
@@ -99,11 +99,11 @@ export class LeaderElection {
    * campaign first.
    */
   resign(now: MonotonicMs, effects: EtcdLogEffect[]): void {
-    this.#restsUntil = now + REST_MS;
-    this.#giveBack(effects);
+    this.#backoffUntil = now + RESIGN_BACKOFF_MS;
+    this.#revokeLease(effects);
   }
 
-  #giveBack(effects: EtcdLogEffect[]): void {
+  #revokeLease(effects: EtcdLogEffect[]): void {
     if (this.#lease === 0) return;
     const lease = this.#lease;
     this.#lease = 0;
@@ -123,7 +123,7 @@ export class LeaderElection {
   #campaign(now: MonotonicMs, effects: EtcdLogEffect[]): void {
     // There is no timeout, because a new campaign would revoke the lease of one that may be about to succeed.
     this.#campaignAt = Number.POSITIVE_INFINITY;
-    this.#giveBack(effects);
+    this.#revokeLease(effects);
     if (!this.#config.mayLead()) {
       this.#tryAt(now + RETRY_MS);
       return;
@@ -177,7 +177,7 @@ export class LeaderElection {
   }
 
   #fail(now: MonotonicMs, effects: EtcdLogEffect[]): void {
-    this.#giveBack(effects);
+    this.#revokeLease(effects);
     if (this.#isEmpty) this.#tryAt(now + RETRY_MS);
   }
 }

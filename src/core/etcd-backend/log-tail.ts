@@ -22,8 +22,8 @@ import type { EtcdRequests } from './etcd-requests.ts';
 
 const RETRY_MS = 500;
 /** The number of keys per page. It is halved after a page fails. */
-const KEYS_AT_ONCE = 64;
-const PIECES_AT_ONCE = 2;
+const KEYS_PER_PAGE = 64;
+const PIECES_PER_PAGE = 2;
 /** The interval between polls of `head`, which detect a silently broken watch and an unreachable etcd. */
 const POLL_MS = 1_000;
 
@@ -44,7 +44,7 @@ interface Polled {
   readonly revision: number;
 }
 
-interface Reading {
+interface ReadResult {
   readonly revision: number;
   readonly kvs: readonly EtcdKeyValue[];
 }
@@ -64,7 +64,7 @@ export class LogTail {
   #revision = 0;
   #watch = 0;
   #isWatching = false;
-  #keysAtOnce = KEYS_AT_ONCE;
+  #keysPerPage = KEYS_PER_PAGE;
   /**
    * Whether a full read is needed. This is the case at startup, and after etcd has compacted revisions above
    * `#revision`.
@@ -148,7 +148,7 @@ export class LogTail {
     const last = before.at(-1)?.key;
     const { from, to } = this.#layout.agreed;
     const range = { from: last === undefined ? from : `${last}\0`, to };
-    const limit = this.#keysAtOnce;
+    const limit = this.#keysPerPage;
     const request = {
       kind: 'range',
       range,
@@ -158,11 +158,11 @@ export class LogTail {
     } as const;
     const onAnswer = (answer: EtcdAnswer, now: MonotonicMs, out: EtcdLogEffect[]): void => {
       if (answer.kind !== 'range') {
-        this.#keysAtOnce = Math.max(1, this.#keysAtOnce >> 1);
+        this.#keysPerPage = Math.max(1, this.#keysPerPage >> 1);
         this.#resume(true, now);
         return;
       }
-      this.#keysAtOnce = Math.min(KEYS_AT_ONCE, this.#keysAtOnce * 2);
+      this.#keysPerPage = Math.min(KEYS_PER_PAGE, this.#keysPerPage * 2);
       const kvs = [...before, ...answer.kvs];
       const as = revision ?? answer.revision;
       if (answer.more) this.#read(as, kvs, out);
@@ -171,7 +171,7 @@ export class LogTail {
     this.#requests.send(request, onAnswer, effects);
   }
 
-  #onRead(reading: Reading, now: MonotonicMs, effects: EtcdLogEffect[]): void {
+  #onRead(reading: ReadResult, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     const valueOf = (key: string): Uint8Array | undefined => reading.kvs.find((kv) => kv.key === key)?.value;
     const cluster = valueOf(this.#layout.cluster);
     if (cluster !== undefined) this.#adopt(cluster, effects);
@@ -185,13 +185,13 @@ export class LogTail {
     const image = reading.kvs.findLast(({ key }) => this.#layout.imageIndexOf(key) !== undefined);
     const header = image === undefined ? undefined : this.#decoded(() => decodeImageHeader(image.value), effects);
     if (header !== undefined && header.lastLog.index > this.#lastIndex) this.#readImage(header, [], reading, effects);
-    else this.#goOn(reading, now, effects);
+    else this.#finishRead(reading, now, effects);
   }
 
-  #readImage(header: ImageHeader, pieces: readonly Uint8Array[], reading: Reading, effects: EtcdLogEffect[]): void {
+  #readImage(header: ImageHeader, pieces: readonly Uint8Array[], reading: ReadResult, effects: EtcdLogEffect[]): void {
     const { index } = header.lastLog;
     const range = { from: this.#layout.piece(index, pieces.length), to: this.#layout.piecesOf(index).to };
-    const request = { kind: 'range', range, limit: PIECES_AT_ONCE, isPage: true, revision: reading.revision } as const;
+    const request = { kind: 'range', range, limit: PIECES_PER_PAGE, isPage: true, revision: reading.revision } as const;
     const onAnswer = (answer: EtcdAnswer, now: MonotonicMs, out: EtcdLogEffect[]): void => {
       if (answer.kind !== 'range') {
         this.#resume(true, now);
@@ -204,12 +204,12 @@ export class LogTail {
       this.#lastIndex = index;
       this.#lastTerm = header.lastLog.term;
       this.#host.onImage(header.lastLog, bytes, out);
-      this.#goOn(reading, now, out);
+      this.#finishRead(reading, now, out);
     };
     this.#requests.send(request, onAnswer, effects);
   }
 
-  #goOn({ revision, kvs }: Reading, now: MonotonicMs, effects: EtcdLogEffect[]): void {
+  #finishRead({ revision, kvs }: ReadResult, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     const entries: Entry[] = [];
     for (const kv of kvs) this.#onPut(kv, entries, effects);
     this.#report(entries, now, effects);
@@ -290,11 +290,11 @@ export class LogTail {
         return;
       }
       // A watch is silent while nothing changes, so only a comparison with the polls shows whether it works.
-      const lacks = this.#lacks(this.#polled);
-      if (lacks || this.#hasMissed) {
+      const isBehind = this.#lacks(this.#polled);
+      if (isBehind || this.#hasMissed) {
         out.push({ kind: 'unwatchEtcd', watch });
         this.#resume(false, now);
-        if (!lacks) this.#resumeAt = now;
+        if (!isBehind) this.#resumeAt = now;
         return;
       }
       this.#requests.onWatch(undefined);

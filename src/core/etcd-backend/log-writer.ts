@@ -38,7 +38,7 @@ interface Pending {
   readonly requestId: RequestId | undefined;
 }
 
-interface ImageUnderWay {
+interface PendingImage {
   readonly meta: SnapshotMeta;
   readonly header: ImageHeader;
   readonly pieces: readonly Uint8Array[];
@@ -68,7 +68,7 @@ export class LogWriter {
   #end: LogIndex;
   #isWaiting = false;
   #sendAt: MonotonicMs = Number.POSITIVE_INFINITY;
-  #image: ImageUnderWay | undefined;
+  #image: PendingImage | undefined;
   #imageAt: MonotonicMs = Number.POSITIVE_INFINITY;
   /** The ID of a new cluster, which is written together with the first entry. */
   #creates: ClusterId | undefined;
@@ -124,7 +124,7 @@ export class LogWriter {
   }
 
   /** Returns the request that this entry completes, if there is one. */
-  onAgreed({ index }: Entry): RequestId | undefined {
+  onCommitted({ index }: Entry): RequestId | undefined {
     const first = this.#pending[0];
     if (first === undefined || first.entry.index !== index) return undefined;
     this.#pending.shift();

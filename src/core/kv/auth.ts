@@ -43,7 +43,7 @@ const BYTES_MAX: number = 1024 * 1024;
 /** The name of the superuser and of its role. The role can be granted to any user, even if it has not been created. */
 const ROOT = 'root';
 /** The changes that never increase the size of the store. */
-const FREEING: readonly AuthChange['kind'][] = [
+const NON_GROWING_CHANGES: readonly AuthChange['kind'][] = [
   'deleteUser',
   'deleteRole',
   'revokeRole',
@@ -99,7 +99,7 @@ export class Auth {
    * Applies a change. Returns undefined on success, or an error message if the change was rejected and had no effect.
    */
   apply(change: AuthChange): string | undefined {
-    if (!FREEING.includes(change.kind) && this.#bytes + sizeOf(change) > BYTES_MAX)
+    if (!NON_GROWING_CHANGES.includes(change.kind) && this.#bytes + sizeOf(change) > BYTES_MAX)
       return `users and roles may have ${BYTES_MAX} bytes together`;
     const refusal = this.#change(change);
     if (refusal !== undefined) return refusal;
@@ -191,7 +191,7 @@ export class Auth {
         return this.#changeRole(change.role, (permissions) => withPermission(permissions, change.permission));
       case 'revokePermission':
         return this.#changeRole(change.role, (permissions) => {
-          const left = permissions.filter((permission) => !isOfRange(permission, change.range));
+          const left = permissions.filter((permission) => !hasSameRange(permission, change.range));
           return left.length === permissions.length ? AUTH_ERRORS.permissionNotGranted : left;
         });
       case 'enable':
@@ -234,7 +234,7 @@ export class Auth {
     const { kind, node } = change;
     const others = this.#shutOut.filter((one) => one.node !== node);
     const all = kind === 'letInNode' ? others : [...others, { node, before: this.#revision + 1, by: change.by }];
-    this.#shutOut = all.sort((a, b) => byText(a.node, b.node));
+    this.#shutOut = all.sort((a, b) => compareStrings(a.node, b.node));
   }
 
   #enable(): string | undefined {
@@ -251,7 +251,7 @@ export class Auth {
   }
 
   #tokensById(): AccessToken[] {
-    return [...this.#tokens.values()].sort((a, b) => byText(a.id, b.id));
+    return [...this.#tokens.values()].sort((a, b) => compareStrings(a.id, b.id));
   }
 
   #addUser({ user: name, passwordHash }: Extract<AuthChange, { kind: 'addUser' }>): string | undefined {
@@ -272,7 +272,10 @@ export class Auth {
   #grantRole({ user: name, role }: Extract<AuthChange, { kind: 'grantRole' }>): string | undefined {
     if (!this.#users.has(name)) return AUTH_ERRORS.userNotFound;
     if (role !== ROOT && !this.#roles.has(role)) return AUTH_ERRORS.roleNotFound;
-    return this.#changeUser(name, (user) => ({ ...user, roles: [...new Set([...user.roles, role])].sort(byText) }));
+    return this.#changeUser(name, (user) => ({
+      ...user,
+      roles: [...new Set([...user.roles, role])].sort(compareStrings),
+    }));
   }
 
   #addRole(name: string): string | undefined {
@@ -345,19 +348,19 @@ function withPermission(permissions: readonly KeyPermission[], permission: KeyPe
   // Copy the bytes, so that the log entry that contains them does not have to stay in memory.
   const { allows, key, rangeEnd } = permission;
   const copy = { allows, key: new Uint8Array(key), rangeEnd: new Uint8Array(rangeEnd) };
-  const others = permissions.filter((other) => !isOfRange(other, permission));
+  const others = permissions.filter((other) => !hasSameRange(other, permission));
   return [...others, copy].sort((a, b) => compareBytes(a.key, b.key) || compareBytes(a.rangeEnd, b.rangeEnd));
 }
 
-function isOfRange(permission: KeyRange, { key, rangeEnd }: KeyRange): boolean {
+function hasSameRange(permission: KeyRange, { key, rangeEnd }: KeyRange): boolean {
   return equalBytes(permission.key, key) && equalBytes(permission.rangeEnd, rangeEnd);
 }
 
 function byName<T extends { readonly name: string }>(named: ReadonlyMap<string, T>): T[] {
-  return [...named.values()].sort((a, b) => byText(a.name, b.name));
+  return [...named.values()].sort((a, b) => compareStrings(a.name, b.name));
 }
 
 /** Compares strings identically on every machine, regardless of its locale. */
-function byText(a: string, b: string): number {
+function compareStrings(a: string, b: string): number {
   return Number(a > b) - Number(a < b);
 }

@@ -9,12 +9,12 @@ import { assert } from '../../base/assert.ts';
 export type CellAddress = number;
 export const NO_CELL: CellAddress = 0;
 
-const PLACE_BITS = 17;
-const PLACE_MASK: number = 2 ** PLACE_BITS - 1;
-const PAGES_MAX: number = 2 ** (32 - PLACE_BITS);
+const OFFSET_BITS = 17;
+const OFFSET_MASK: number = 2 ** OFFSET_BITS - 1;
+const PAGES_MAX: number = 2 ** (32 - OFFSET_BITS);
 /** The first page of each size class is small. Each additional page is as large as all earlier ones combined. */
 const PAGE_BYTES_MIN = 4 * 1024;
-const PAGE_BYTES_MAX: number = 8 * 2 ** PLACE_BITS;
+const PAGE_BYTES_MAX: number = 8 * 2 ** OFFSET_BITS;
 /** Larger cells get a dedicated page. */
 const SHARED_BYTES_MAX: number = PAGE_BYTES_MAX / 4;
 
@@ -64,10 +64,10 @@ export class Cells {
     if (page.freed === NO_CELL) {
       const place = (page.fresh * cellBytes) / 8;
       page.fresh += 1;
-      return page.number * (PLACE_MASK + 1) + place;
+      return page.number * (OFFSET_MASK + 1) + place;
     }
     const address = page.freed;
-    page.freed = page.words[placeOf(address) * 2] as number;
+    page.freed = page.words[offsetInPage(address) * 2] as number;
     return address;
   }
 
@@ -76,13 +76,13 @@ export class Cells {
     const sizeClass = this.#classOf(page.cellBytes);
     if (page.used === page.capacity) sizeClass.withRoom.push(page);
     page.used -= 1;
-    page.words[placeOf(address) * 2] = page.freed;
+    page.words[offsetInPage(address) * 2] = page.freed;
     page.freed = address;
     if (page.used === 0 && !isWorthKeeping(page, sizeClass)) this.#dropPage(sizeClass, page);
   }
 
   pageOf(address: CellAddress): Page {
-    const page = this.#pages[address >>> PLACE_BITS];
+    const page = this.#pages[address >>> OFFSET_BITS];
     assert(page !== undefined, 'the cell must be in use');
     return page;
   }
@@ -138,8 +138,8 @@ function isWorthKeeping({ bytes, capacity }: CellPage, sizeClass: SizeClass): bo
 }
 
 /** Returns the cell's offset within its page, in units of 8 bytes. */
-export function placeOf(address: CellAddress): number {
-  return address & PLACE_MASK;
+export function offsetInPage(address: CellAddress): number {
+  return address & OFFSET_MASK;
 }
 
 /** Returns the cell size for `bytes`, which is rounded up by at most an eighth and to a multiple of 8. */

@@ -63,7 +63,7 @@ export function* writeKvImage(
 ): Steps<void> {
   const { revision, compacted, eventsFrom } = keys;
   // Serialize the sessions now, because they change with every request and have no history.
-  const sessionBytes = imageOfSessions(sessions);
+  const sessionBytes = encodeSessions(sessions);
   const from = retention === undefined ? revision + 1 : Math.max(compacted, eventsFrom);
   const release = keys.keepFrom(from);
   try {
@@ -109,7 +109,7 @@ function writeEvents(
   return next <= last ? next : undefined;
 }
 
-function imageOfSessions(sessions: Sessions): Uint8Array {
+function encodeSessions(sessions: Sessions): Uint8Array {
   const out = new ByteWriter().u32(sessions.trace).varint(sessions.size);
   for (const { id, ackedBelow, lastActiveMs, replies } of sessions.all()) {
     out.varint(id).varint(ackedBelow).varint(lastActiveMs).varint(replies.size);
@@ -152,7 +152,7 @@ function readSessions(reader: ByteReader): Pick<KvImage, 'sessions' | 'trace'> {
 }
 
 /** Tracks how much has been read in the current step. */
-class Pace {
+class StepCounter {
   readonly #stepMax: number;
   #left: number;
 
@@ -176,7 +176,7 @@ function* readKeys(
   { revision, count, stepMax }: { readonly revision: Revision; readonly count: number; readonly stepMax: number },
 ): Steps<History> {
   const keys = new Keyspace(revision, revision, revision + 1);
-  const pace = new Pace(stepMax);
+  const pace = new StepCounter(stepMax);
   for (let i = 0; i < count; i++) {
     const kv = readKeyValue(reader);
     keys.load(kv);
@@ -210,7 +210,7 @@ function* readHistory(reader: ByteReader, revision: Revision, stepMax: number): 
     if (kind !== LEASE) throw new DecodeError(`lease form ${kind} is unknown`);
     keys.leases.grant({ id: readLease(reader), ttlSeconds: reader.varint(), remainingMs: reader.varint() });
   }
-  const pace = new Pace(stepMax);
+  const pace = new StepCounter(stepMax);
   for (let kind = reader.u8(); kind !== END; kind = reader.u8()) {
     const kv = readKey(reader, kind);
     keys.load(kv);

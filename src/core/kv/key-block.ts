@@ -44,7 +44,7 @@ export class KeyBlock {
   newestAt(at: number, key: Uint8Array): CellAddress {
     if (at >= this.size) return NO_CELL;
     const newest = this.addresses[at] as CellAddress;
-    return this.#records.isOfKey(newest, key) ? newest : NO_CELL;
+    return this.#records.hasKey(newest, key) ? newest : NO_CELL;
   }
 
   /** Returns the number of keys in [`first`, `stop`) that are not deleted. */
@@ -60,7 +60,7 @@ export class KeyBlock {
     addresses[at] = address;
     this.size += 1;
     const key = this.#records.keyView(address);
-    const shared = this.size === 1 ? key.length : equalBytes(this.#prefix, key);
+    const shared = this.size === 1 ? key.length : commonPrefixLength(this.#prefix, key);
     if (this.size === 1 || shared < this.#prefix.length) this.#setPrefix(key.slice(0, shared));
     else this.#heads[at] = headOf(key, shared, key.length);
   }
@@ -76,16 +76,16 @@ export class KeyBlock {
     block.addresses.set(this.addresses.subarray(from, this.size), block.size);
     block.size += this.size - from;
     this.size = from;
-    for (const changed of [this, block]) changed.#describe();
+    for (const changed of [this, block]) changed.#recompute();
   }
 
-  #describe(): void {
+  #recompute(): void {
     const records = this.#records;
     this.live = this.#countLive(0, this.size);
     if (this.size === 0) return;
     const first = records.keyView(this.addresses[0] as CellAddress);
     const last = records.keyView(this.addresses[this.size - 1] as CellAddress);
-    this.#setPrefix(first.slice(0, equalBytes(first, last)));
+    this.#setPrefix(first.slice(0, commonPrefixLength(first, last)));
   }
 
   #countLive(first: number, stop: number): number {
@@ -152,7 +152,7 @@ function headOf(key: Uint8Array, from: number, end: number): number {
 }
 
 /** Returns the length of the common prefix. */
-function equalBytes(a: Uint8Array, b: Uint8Array): number {
+function commonPrefixLength(a: Uint8Array, b: Uint8Array): number {
   const shorter = Math.min(a.length, b.length);
   let i = 0;
   while (i < shorter && a[i] === b[i]) i += 1;

@@ -64,7 +64,7 @@ export class KeyIndex {
 
   /** The key must not be in the index yet. */
   insert(position: KeyPosition, address: CellAddress): void {
-    const { block, at } = this.#withRoom(position, address);
+    const { block, at } = this.#splitIfFull(position, address);
     block.insert(at, address);
     this.#count(block, Number(!this.#records.isDeletion(address)));
   }
@@ -77,8 +77,8 @@ export class KeyIndex {
     const before = this.#blocks[number - 1];
     this.#liveBefore = undefined;
     if (block.size === 0 && this.#blocks.length > 1) this.#blocks.splice(number, 1);
-    else if (next !== undefined && isSmall(block, next)) this.#merge(number);
-    else if (before !== undefined && isSmall(before, block)) this.#merge(number - 1);
+    else if (next !== undefined && shouldMerge(block, next)) this.#merge(number);
+    else if (before !== undefined && shouldMerge(before, block)) this.#merge(number - 1);
   }
 
   /**
@@ -150,7 +150,7 @@ export class KeyIndex {
     this.#live += change;
   }
 
-  #withRoom({ block: number, at }: KeyPosition, address: CellAddress): { block: KeyBlock; at: number } {
+  #splitIfFull({ block: number, at }: KeyPosition, address: CellAddress): { block: KeyBlock; at: number } {
     const block = this.#blocks[number] as KeyBlock;
     if (block.size < BLOCK_MAX) return { block, at };
     // Keys that are inserted in ascending order fill their blocks completely.
@@ -189,7 +189,7 @@ export class KeyIndex {
 }
 
 /** Returns true if two blocks are small enough to merge and still leave plenty of free space. */
-function isSmall(block: KeyBlock, next: KeyBlock): boolean {
+function shouldMerge(block: KeyBlock, next: KeyBlock): boolean {
   return block.size + next.size <= BLOCK_MAX / 4;
 }
 

@@ -17,7 +17,7 @@ import { type CellAddress, NO_CELL } from './cells.ts';
 import { EventLog } from './event-log.ts';
 import { KeyIndex, type KeyPosition } from './key-index.ts';
 import { Leases } from './leases.ts';
-import { isLimitedFirst, listed, needsFullScan } from './listing.ts';
+import { isLimitedFirst, filterAndSort, needsFullScan } from './listing.ts';
 import type { KvResult } from './messages.ts';
 import { type NewRecord, Records } from './records.ts';
 import type { ResultBudget } from './result-budget.ts';
@@ -32,7 +32,7 @@ export const KEY_OVERHEAD_BYTES = 64;
  * The number of records freed per step, which takes a few milliseconds. Each step also frees twice as many records as
  * were written since the previous step.
  */
-const FREED_AT_ONCE = 2_048;
+const FREED_PER_STEP = 2_048;
 
 /** The range end that means "unbounded", as in etcd. */
 const NO_END = new Uint8Array(1);
@@ -223,7 +223,7 @@ export class Keyspace {
   /** Frees some of the compacted records. */
   free(): void {
     const end = Math.min(this.#compacted, ...[...this.#keptFrom].map(({ revision }) => revision));
-    const countMax = FREED_AT_ONCE + 2 * this.#recordsSinceFreed;
+    const countMax = FREED_PER_STEP + 2 * this.#recordsSinceFreed;
     this.#recordsSinceFreed = 0;
     for (let i = 0; i < countMax && this.#events.size > 0; i++) {
       const address = this.#events.at(0);
@@ -260,7 +260,7 @@ export class Keyspace {
 
   /** Returns the number of keys in a range. */
   count({ key, rangeEnd }: KeyRange): number {
-    return rangeEnd.length === 0 ? Number(this.has(key)) : this.#index.count(key, endOf(rangeEnd));
+    return rangeEnd.length === 0 ? Number(this.has(key)) : this.#index.count(key, toUpperBound(rangeEnd));
   }
 
   /** Returns whether `holds` is true for every key in a range, or undefined if the range is empty. Copies nothing. */
@@ -271,7 +271,7 @@ export class Keyspace {
       return result !== false;
     };
     if (rangeEnd.length === 0) visit(this.#index.newest(key));
-    else this.#index.visit(key, endOf(rangeEnd), visit);
+    else this.#index.visit(key, toUpperBound(rangeEnd), visit);
     return result;
   }
 
@@ -352,9 +352,9 @@ export class Keyspace {
     const isListed = !(countOnly && isCountedByIndex);
     const visible = isListed ? this.#visible(query, revision, Math.min(wanted, budget.scansLeft + 1)) : [];
     if (!budget.scan(visible.length)) return NO_SELECTION;
-    const count = isCountedByIndex ? this.#index.count(key, endOf(rangeEnd)) : visible.length;
+    const count = isCountedByIndex ? this.#index.count(key, toUpperBound(rangeEnd)) : visible.length;
     if (countOnly) return { found: [], more: false, count };
-    const all = listed(visible.slice(0, first), query, this.#records);
+    const all = filterAndSort(visible.slice(0, first), query, this.#records);
     const more = limit > 0 && all.length > limit;
     const found = more ? all.slice(0, limit) : all;
     return this.#fits(found, budget, query) ? { found, more, count } : NO_SELECTION;
@@ -388,9 +388,9 @@ export class Keyspace {
       const address = this.#at(this.#index.newest(key), revision);
       return address === NO_CELL ? [] : [address];
     }
-    if (revision === undefined) return this.#index.list(key, endOf(rangeEnd), countMax);
+    if (revision === undefined) return this.#index.list(key, toUpperBound(rangeEnd), countMax);
     const found: CellAddress[] = [];
-    this.#index.visit(key, endOf(rangeEnd), (newest) => {
+    this.#index.visit(key, toUpperBound(rangeEnd), (newest) => {
       const address = this.#at(newest, revision);
       if (address !== NO_CELL) found.push(address);
       return found.length < countMax;
@@ -486,6 +486,6 @@ export class StoredEvent {
   }
 }
 
-function endOf(rangeEnd: Uint8Array): Uint8Array | undefined {
+function toUpperBound(rangeEnd: Uint8Array): Uint8Array | undefined {
   return rangeEnd.length === 1 && rangeEnd[0] === 0 ? undefined : rangeEnd;
 }

@@ -42,7 +42,7 @@ import {
   invalid,
   mutate,
   mutateStore,
-  problemOfRevision,
+  validateRevision,
   readStore,
   type Refused,
 } from './transaction.ts';
@@ -73,7 +73,7 @@ export function* readKv(bytes: Uint8Array): Steps<RestoredKv> {
 const BYTES_MAX_WITHOUT_HISTORY: number = 64 * 1024 * 1024;
 
 /** The result of a request that returns no data. */
-const NOTHING: KvResult = { kind: 'session', session: 0 };
+const EMPTY_RESULT: KvResult = { kind: 'session', session: 0 };
 
 /**
  * Once the results of writes in one turn add up to this multiple of the limit, further writes return only small
@@ -140,7 +140,7 @@ export class Kv {
   ): KvReply[] {
     this.#timeMs = Math.max(this.#timeMs, timeMs);
     this.#keys.free();
-    const replies = items.map((item, at) => this.#applyOne(item, sessionIdOf(index, at), term, wanted));
+    const replies = items.map((item, at) => this.#applyOne(item, deriveSessionId(index, at), term, wanted));
     this.watchers.publish();
     this.#limitHistory();
     return replies;
@@ -213,7 +213,7 @@ export class Kv {
    * revision. Returns an error message if the revision is not available.
    */
   hash(revision: Revision): number | string {
-    return problemOfRevision(this.#keys, revision) ?? this.#keys.sumAt(revision);
+    return validateRevision(this.#keys, revision) ?? this.#keys.sumAt(revision);
   }
 
   /** Returns a checksum of the state in constant time. It is equal on replicas that have applied the same entries. */
@@ -304,7 +304,7 @@ export class Kv {
         // Ignore the command if the leader that proposed it has lost its term, because its time may be wrong (raft.md
         // 6.5).
         if (item.term === term) this.#sessions.expire(this.#timeMs, item.idleMs);
-        return this.#done(NOTHING);
+        return this.#done(EMPTY_RESULT);
       default:
         return this.#answer(this.#applyToStore(item, term));
     }
@@ -317,30 +317,30 @@ export class Kv {
         if (item.revision <= keys.compacted) return invalid(STORE_ERRORS.compacted);
         if (item.revision > keys.revision) return invalid(STORE_ERRORS.futureRevision);
         keys.compact(item.revision);
-        return NOTHING;
+        return EMPTY_RESULT;
       case 'keepHistory':
         // A snapshot omits the limits while history is off, so none may be kept then.
         this.#retention =
           item.limits.revisions > 0 ? new Retention(item.limits, this.#retention.marks) : new Retention();
-        return NOTHING;
+        return EMPTY_RESULT;
       case 'grantLease':
         // The server assigns an ID if the client does not specify one.
         if (item.id === NO_LEASE) return invalid(STORE_ERRORS.leaseNotFound);
         if (item.ttlSeconds > LEASE_SECONDS_MAX) return invalid(STORE_ERRORS.leaseTooLong);
         if (keys.leases.has(item.id)) return invalid(STORE_ERRORS.leaseExists);
         keys.leases.grant({ id: item.id, ttlSeconds: item.ttlSeconds, remainingMs: item.ttlSeconds * 1_000 });
-        return NOTHING;
+        return EMPTY_RESULT;
       case 'revokeLease':
         // As with sessions, the clock of a leader that has lost its term may be wrong.
-        if (item.term !== undefined && item.term !== term) return NOTHING;
-        return keys.revoke(item.id) ? NOTHING : invalid(STORE_ERRORS.leaseNotFound);
+        if (item.term !== undefined && item.term !== term) return EMPTY_RESULT;
+        return keys.revoke(item.id) ? EMPTY_RESULT : invalid(STORE_ERRORS.leaseNotFound);
       case 'checkpointLeases':
-        if (item.term !== term) return NOTHING;
+        if (item.term !== term) return EMPTY_RESULT;
         for (const { id, remainingMs } of item.leases) keys.leases.setRemaining(id, remainingMs);
-        return NOTHING;
+        return EMPTY_RESULT;
       case 'auth': {
         const refusal = this.#auth.apply(item.change);
-        return refusal === undefined ? NOTHING : invalid(refusal);
+        return refusal === undefined ? EMPTY_RESULT : invalid(refusal);
       }
       default:
         return unreachable(item);
@@ -406,7 +406,7 @@ export class Kv {
  * Derives a session ID from the entry's index and the position within it. The ID must be a safe integer, so it wraps
  * around after 2^43 entries.
  */
-function sessionIdOf(index: LogIndex, at: number): number {
+function deriveSessionId(index: LogIndex, at: number): number {
   assert(at < KV_BATCH_ITEMS_MAX, 'a batch must not exceed its size limit');
   return (index % (2 ** 53 / KV_BATCH_ITEMS_MAX)) * KV_BATCH_ITEMS_MAX + at;
 }

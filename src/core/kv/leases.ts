@@ -50,7 +50,7 @@ export class Leases {
    * detached during iteration.
    */
   *eachKeyOf(id: LeaseId): Generator<Uint8Array> {
-    for (const text of [...(this.#leases.get(id)?.keys ?? [])].sort()) yield bytesOfText(text);
+    for (const text of [...(this.#leases.get(id)?.keys ?? [])].sort()) yield fromBinaryText(text);
   }
 
   keyCountOf(id: LeaseId): number {
@@ -61,23 +61,23 @@ export class Leases {
   grant({ id, ttlSeconds, remainingMs }: Lease): void {
     const lease = { id, ttlSeconds, remainingMs, keys: new Set<string>() };
     this.#leases.set(id, lease);
-    this.#add(hashOf(lease));
+    this.#add(hashLease(lease));
   }
 
   /** The lease's keys must already have been deleted. */
   remove(id: LeaseId): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
-    this.#add(-hashOf(lease));
+    this.#add(-hashLease(lease));
     this.#leases.delete(id);
   }
 
   setRemaining(id: LeaseId, remainingMs: number): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
-    this.#add(-hashOf(lease));
+    this.#add(-hashLease(lease));
     lease.remainingMs = remainingMs;
-    this.#add(hashOf(lease));
+    this.#add(hashLease(lease));
   }
 
   attach(id: LeaseId, key: Uint8Array): void {
@@ -93,12 +93,12 @@ export class Leases {
   }
 }
 
-function hashOf({ id, ttlSeconds, remainingMs }: Lease): number {
+function hashLease({ id, ttlSeconds, remainingMs }: Lease): number {
   return crc32c(utf8(`${id} ${ttlSeconds} ${remainingMs}`));
 }
 
 /** The inverse of {@link binaryText}. */
-function bytesOfText(text: string): Uint8Array {
+function fromBinaryText(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length);
   for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
   return bytes;

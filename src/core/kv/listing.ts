@@ -21,7 +21,7 @@ export function needsFullScan(query: StoreQuery): boolean {
   return hasFilter(query) || (query.limit > 0 && query.order !== undefined);
 }
 
-export function listed(found: readonly CellAddress[], query: StoreQuery, records: Records): CellAddress[] {
+export function filterAndSort(found: readonly CellAddress[], query: StoreQuery, records: Records): CellAddress[] {
   const { minModRevision = 0, maxModRevision = 0, minCreateRevision = 0, maxCreateRevision = 0 } = query;
   const { target = 'key', order } = query;
   const kept = hasFilter(query)
@@ -34,7 +34,7 @@ export function listed(found: readonly CellAddress[], query: StoreQuery, records
     : [...found];
   if (target !== 'key') {
     const direction = order === 'descend' ? -1 : 1;
-    kept.sort((a, b) => direction * compared(a, b, target, records));
+    kept.sort((a, b) => direction * compareByTarget(a, b, target, records));
   } else if (order === 'descend') kept.reverse();
   return kept;
 }
@@ -44,7 +44,7 @@ function hasFilter(query: StoreQuery): boolean {
   return minModRevision !== 0 || maxModRevision !== 0 || minCreateRevision !== 0 || maxCreateRevision !== 0;
 }
 
-function compared(
+function compareByTarget(
   a: CellAddress,
   b: CellAddress,
   target: Exclude<StoreQuery['target'], 'key' | undefined>,

@@ -10,7 +10,7 @@ import { EMPTY_BYTES, utf8 } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { type KeyValue, type LeaseId, NO_LEASE, type Revision } from '../../model/kv.ts';
 import { leaseOfWords, leaseWords } from '../../wire/kv/lease.ts';
-import { type CellAddress, Cells, type Page, placeOf } from './cells.ts';
+import { type CellAddress, Cells, type Page, offsetInPage } from './cells.ts';
 
 const HEADER_BYTES = 48;
 const PREVIOUS = 6;
@@ -37,7 +37,7 @@ export interface NewRecord {
 }
 
 /** A buffer for the copies that are returned to callers. */
-interface Copies {
+interface CopyBuffer {
   readonly bytes: Uint8Array;
   readonly words: Uint32Array;
   used: number;
@@ -45,7 +45,7 @@ interface Copies {
 
 export class Records {
   readonly #cells: Cells = new Cells();
-  #copies: Copies = newCopies(0);
+  #copies: CopyBuffer = newCopyBuffer(0);
   /** The length of the common prefix that the last {@link compareKey} found. */
   equal = 0;
 
@@ -59,7 +59,7 @@ export class Records {
     const { key, value, lease } = record;
     const address = this.#cells.allocate(HEADER_BYTES + key.length + value.length);
     const { bytes, words, numbers } = this.#cells.pageOf(address);
-    const place = placeOf(address);
+    const place = offsetInPage(address);
     numbers[place] = record.modRevision;
     numbers[place + 1] = record.createRevision;
     numbers[place + 2] = record.version;
@@ -67,7 +67,7 @@ export class Records {
     words[word + PREVIOUS] = previous;
     words[word + KEY_LENGTH] = key.length;
     words[word + VALUE_LENGTH] = value.length;
-    words[word + HASH] = hashOf(record);
+    words[word + HASH] = hashRecord(record);
     const [high, low] = lease === NO_LEASE ? NO_LEASE_WORDS : leaseWords(lease);
     words[word + LEASE] = high;
     words[word + LEASE + 1] = low;
@@ -82,16 +82,16 @@ export class Records {
   }
 
   modRevision(address: CellAddress): Revision {
-    return this.#cells.pageOf(address).numbers[placeOf(address)] as number;
+    return this.#cells.pageOf(address).numbers[offsetInPage(address)] as number;
   }
 
   /** Returns 0 for a deletion. */
   createRevision(address: CellAddress): Revision {
-    return this.#cells.pageOf(address).numbers[placeOf(address) + 1] as number;
+    return this.#cells.pageOf(address).numbers[offsetInPage(address) + 1] as number;
   }
 
   version(address: CellAddress): number {
-    return this.#cells.pageOf(address).numbers[placeOf(address) + 2] as number;
+    return this.#cells.pageOf(address).numbers[offsetInPage(address) + 2] as number;
   }
 
   isDeletion(address: CellAddress): boolean {
@@ -103,7 +103,7 @@ export class Records {
   }
 
   setPrevious(address: CellAddress, previous: CellAddress): void {
-    this.#cells.pageOf(address).words[placeOf(address) * 2 + PREVIOUS] = previous;
+    this.#cells.pageOf(address).words[offsetInPage(address) * 2 + PREVIOUS] = previous;
   }
 
   /** Returns true if the key has a newer record. */
@@ -113,7 +113,7 @@ export class Records {
 
   setSuperseded(address: CellAddress, isSuperseded: boolean): void {
     const { words } = this.#cells.pageOf(address);
-    const at = placeOf(address) * 2 + KEY_LENGTH;
+    const at = offsetInPage(address) * 2 + KEY_LENGTH;
     words[at] = ((words[at] as number) & LENGTH_MASK) + (isSuperseded ? SUPERSEDED : 0);
   }
 
@@ -123,7 +123,7 @@ export class Records {
 
   lease(address: CellAddress): LeaseId {
     const { words } = this.#cells.pageOf(address);
-    const at = placeOf(address) * 2 + LEASE;
+    const at = offsetInPage(address) * 2 + LEASE;
     return words[at] === 0 && words[at + 1] === 0
       ? NO_LEASE
       : leaseOfWords(words[at] as number, words[at + 1] as number);
@@ -145,7 +145,7 @@ export class Records {
    */
   compareKey(address: CellAddress, key: Uint8Array, equal = 0): number {
     const { bytes, words } = this.#cells.pageOf(address);
-    const place = placeOf(address);
+    const place = offsetInPage(address);
     const length = (words[place * 2 + KEY_LENGTH] as number) & LENGTH_MASK;
     const start = place * 8 + HEADER_BYTES;
     const shorter = Math.min(length, key.length);
@@ -155,9 +155,9 @@ export class Records {
     return i < shorter ? (bytes[start + i] as number) - (key[i] as number) : length - key.length;
   }
 
-  isOfKey(address: CellAddress, key: Uint8Array): boolean {
+  hasKey(address: CellAddress, key: Uint8Array): boolean {
     const { bytes, words } = this.#cells.pageOf(address);
-    const place = placeOf(address);
+    const place = offsetInPage(address);
     if (((words[place * 2 + KEY_LENGTH] as number) & LENGTH_MASK) !== key.length) return false;
     const start = place * 8 + HEADER_BYTES;
     for (let i = key.length - 1; i >= 0; i--) if (bytes[start + i] !== key[i]) return false;
@@ -166,13 +166,13 @@ export class Records {
 
   /** Returns a view of the key, which is valid until the record is freed. */
   keyView(address: CellAddress): Uint8Array {
-    const start = placeOf(address) * 8 + HEADER_BYTES;
+    const start = offsetInPage(address) * 8 + HEADER_BYTES;
     return this.#cells.pageOf(address).bytes.subarray(start, start + this.#keyLength(address));
   }
 
   /** Returns a view of the value, which is valid until the record is freed. */
   valueView(address: CellAddress): Uint8Array {
-    const start = placeOf(address) * 8 + HEADER_BYTES + this.#keyLength(address);
+    const start = offsetInPage(address) * 8 + HEADER_BYTES + this.#keyLength(address);
     return this.#cells.pageOf(address).bytes.subarray(start, start + this.#word(address, VALUE_LENGTH));
   }
 
@@ -202,7 +202,7 @@ export class Records {
     for (let i = from; i < to; i++) {
       const address = addresses[i] as CellAddress;
       const page = this.#cells.pageOf(address);
-      const word = placeOf(address) * 2;
+      const word = offsetInPage(address) * 2;
       const keyLength = (page.words[word + KEY_LENGTH] as number) & LENGTH_MASK;
       const length = isKeyOnly ? keyLength : keyLength + (page.words[word + VALUE_LENGTH] as number);
       const at = copies.used;
@@ -210,7 +210,7 @@ export class Records {
       copyWords(page, word * 4 + HEADER_BYTES, copies, at, length);
       const key = copies.bytes.subarray(at, at + keyLength);
       const value = length === keyLength ? EMPTY_BYTES : copies.bytes.subarray(at + keyLength, at + length);
-      kvs.push(described(page, word, key, value));
+      kvs.push(toKeyValue(page, word, key, value));
     }
   }
 
@@ -218,16 +218,16 @@ export class Records {
    * Returns a buffer for copies. Small requests share a pool across calls, as Node.js buffers do, because a separate
    * allocation would take longer than everything else.
    */
-  #memoryFor(size: number): Copies {
-    if (size > SHARED_COPIES_BYTES / 4) return newCopies(size);
-    if (this.#copies.used + size > this.#copies.bytes.length) this.#copies = newCopies(SHARED_COPIES_BYTES);
+  #memoryFor(size: number): CopyBuffer {
+    if (size > SHARED_COPIES_BYTES / 4) return newCopyBuffer(size);
+    if (this.#copies.used + size > this.#copies.bytes.length) this.#copies = newCopyBuffer(SHARED_COPIES_BYTES);
     return this.#copies;
   }
 
   /** Like `read`, but without copying. The bytes are valid until the record is freed. */
   view(address: CellAddress): KeyValue {
     const page = this.#cells.pageOf(address);
-    return described(page, placeOf(address) * 2, this.keyView(address), this.valueView(address));
+    return toKeyValue(page, offsetInPage(address) * 2, this.keyView(address), this.valueView(address));
   }
 
   #keyLength(address: CellAddress): number {
@@ -235,18 +235,18 @@ export class Records {
   }
 
   #word(address: CellAddress, at: number): number {
-    return this.#cells.pageOf(address).words[placeOf(address) * 2 + at] as number;
+    return this.#cells.pageOf(address).words[offsetInPage(address) * 2 + at] as number;
   }
 }
 
 /** This hash is part of the replicated state, so all versions must compute it identically. */
-function hashOf({ key, value, createRevision, modRevision, version, lease }: NewRecord): number {
+function hashRecord({ key, value, createRevision, modRevision, version, lease }: NewRecord): number {
   const seed = Math.imul(modRevision >>> 0, 0x9e3779b1) ^ Math.imul(createRevision >>> 0, 0x85ebca6b) ^ version;
   const hash = crc32c(value, crc32c(key, seed >>> 0));
   return lease === NO_LEASE ? hash : crc32c(utf8(lease), hash);
 }
 
-function described({ words, numbers }: Page, word: number, key: Uint8Array, value: Uint8Array): KeyValue {
+function toKeyValue({ words, numbers }: Page, word: number, key: Uint8Array, value: Uint8Array): KeyValue {
   const place = word / 2;
   const kv = {
     key,
@@ -268,13 +268,13 @@ function inWords(bytes: number): number {
   return (bytes + 3) >>> 2;
 }
 
-function newCopies(size: number): Copies {
+function newCopyBuffer(size: number): CopyBuffer {
   const bytes = new Uint8Array(size);
   return { bytes, words: new Uint32Array(bytes.buffer), used: 0 };
 }
 
 /** Copies whole words. `from` and `to` must be multiples of 4, and up to 3 bytes beyond `length` are copied. */
-function copyWords({ bytes, words }: Page, from: number, copies: Copies, to: number, length: number): void {
+function copyWords({ bytes, words }: Page, from: number, copies: CopyBuffer, to: number, length: number): void {
   if (length >= LONG_COPY_BYTES) {
     copies.bytes.set(bytes.subarray(from, from + length), to);
     return;

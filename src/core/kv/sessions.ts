@@ -13,7 +13,7 @@ const REPLY_BYTES_MAX = 4_096;
 const ALL_REPLIES_BYTES_MAX = 16 * 1024 * 1024;
 const REPLY_OVERHEAD_BYTES = 64;
 /** When the session limit is reached, sessions that have been idle for this long are closed. */
-const SPARE_AFTER_MS = 60_000;
+const EVICTABLE_AFTER_MS = 60_000;
 
 type Refused = Extract<KvReply, { kind: 'refused' }>;
 
@@ -55,7 +55,7 @@ export class Sessions {
   }
 
   open(id: number, timeMs: number): Refused | undefined {
-    if (this.#sessions.size >= SESSIONS_MAX) this.expire(timeMs, SPARE_AFTER_MS);
+    if (this.#sessions.size >= SESSIONS_MAX) this.expire(timeMs, EVICTABLE_AFTER_MS);
     if (this.#sessions.size >= SESSIONS_MAX)
       return { kind: 'refused', code: 'SESSIONS_FULL', reason: `there are already ${SESSIONS_MAX} sessions` };
     this.#sessions.set(id, { id, ackedBelow: 0, lastActiveMs: timeMs, replies: new Map() });

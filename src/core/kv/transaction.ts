@@ -21,7 +21,7 @@ import {
   type StoreOperation,
 } from '../../model/kv.ts';
 import { KV_KEY_BYTES_MAX } from '../../wire/kv/limits.ts';
-import { problemOfRequest } from '../../wire/kv/store-checks.ts';
+import { validateStoreRequest } from '../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
 import { KEY_OVERHEAD_BYTES, type Keyspace } from './keyspace.ts';
 import type { ResultBudget } from './result-budget.ts';
@@ -45,9 +45,14 @@ export function mutate(
   bytesMax: number,
   budget: ResultBudget,
 ): KvResult | Refused {
-  const problem = problemOf(mutation);
+  const problem = validateMutation(mutation);
   if (problem !== undefined) return invalid(problem);
-  return write(keys, stepOf(keys, mutation), { bytesMax, noSpace: `the store may hold ${bytesMax} bytes` }, budget);
+  return write(
+    keys,
+    resolveStep(keys, mutation),
+    { bytesMax, noSpace: `the store may hold ${bytesMax} bytes` },
+    budget,
+  );
 }
 
 /** Applies a mutation from an etcd client. If it is rejected, nothing changes. */
@@ -57,14 +62,14 @@ export function mutateStore(
   bytesMax: number,
   budget: ResultBudget,
 ): KvResult | Refused {
-  const problem = problemOfRequest(operation);
+  const problem = validateStoreRequest(operation);
   if (problem !== undefined) return invalid(problem);
-  const step = stepOf(keys, operation);
+  const step = resolveStep(keys, operation);
   // etcd checks the lease first for a single put, but the keys first in a transaction.
   const missing =
-    (step.kind === 'put' ? problemOfLease(keys, step) : undefined) ??
-    problemOfPuts(keys, step) ??
-    problemOfReads(keys, step);
+    (step.kind === 'put' ? validateLease(keys, step) : undefined) ??
+    validatePuts(keys, step) ??
+    validateReads(keys, step);
   return missing === undefined
     ? write(keys, step, { bytesMax, noSpace: STORE_ERRORS.noSpace }, budget)
     : invalid(missing);
@@ -72,10 +77,10 @@ export function mutateStore(
 
 /** Performs a read-only operation. Unlike in a write, its comparisons count against the budget. */
 export function readStore(keys: Keyspace, operation: StoreOperation, budget: ResultBudget): KvResult | Refused {
-  const problem = problemOfRequest(operation);
+  const problem = validateStoreRequest(operation);
   if (problem !== undefined) return invalid(problem);
-  const step = stepOf(keys, operation, budget);
-  const missing = problemOfReads(keys, step);
+  const step = resolveStep(keys, operation, budget);
+  const missing = validateReads(keys, step);
   return missing === undefined ? perform(keys, step, keys.revision, budget) : invalid(missing);
 }
 
@@ -84,8 +89,8 @@ export function readStore(keys: Keyspace, operation: StoreOperation, budget: Res
  * write.
  */
 export function estimate(keys: Keyspace, operation: StoreOperation, budget: ResultBudget): void {
-  const step = stepOf(keys, operation, budget);
-  if (problemOfReads(keys, step) === undefined) measure(keys, step, budget);
+  const step = resolveStep(keys, operation, budget);
+  if (validateReads(keys, step) === undefined) measure(keys, step, budget);
 }
 
 function measure(keys: Keyspace, step: Step, budget: ResultBudget): void {
@@ -99,7 +104,7 @@ function measure(keys: Keyspace, step: Step, budget: ResultBudget): void {
 }
 
 /** Returns the reason why a read at the revision is rejected, or undefined if it can be served. */
-export function problemOfRevision({ revision: now, compacted }: Keyspace, revision = 0): string | undefined {
+export function validateRevision({ revision: now, compacted }: Keyspace, revision = 0): string | undefined {
   if (revision === 0) return undefined;
   if (revision > now) return STORE_ERRORS.futureRevision;
   return revision < compacted ? STORE_ERRORS.compacted : undefined;
@@ -113,16 +118,16 @@ export function invalid(reason: string): Refused {
  * Evaluates an operation's comparisons. Comparisons that exceed the budget, if there is one, are skipped, and the
  * request is then rejected.
  */
-function stepOf(keys: Keyspace, operation: StoreOperation, budget?: ResultBudget): Step {
+function resolveStep(keys: Keyspace, operation: StoreOperation, budget?: ResultBudget): Step {
   if (operation.kind !== 'txn') return operation;
   const succeeded = operation.compares.every((compare) => holds(keys, compare, budget));
   const branch = succeeded ? operation.success : operation.failure;
-  return { kind: 'branch', succeeded, steps: branch.map((part) => stepOf(keys, part, budget)) };
+  return { kind: 'branch', succeeded, steps: branch.map((part) => resolveStep(keys, part, budget)) };
 }
 
 /** Returns the amount by which the operation would change `keys.bytes`, ignoring deletions. */
 export function growthBy(keys: Keyspace, operation: StoreOperation): number {
-  return growthOf(keys, stepOf(keys, operation));
+  return growthOf(keys, resolveStep(keys, operation));
 }
 
 function write(
@@ -177,24 +182,24 @@ function isUpdate({ ignoreValue, ignoreLease }: Put): boolean {
 }
 
 /** Validates all puts before anything changes, in the same order as etcd. */
-function problemOfPuts(keys: Keyspace, step: Step): string | undefined {
-  if (step.kind === 'branch') return firstOf(step.steps, (part) => problemOfPuts(keys, part));
+function validatePuts(keys: Keyspace, step: Step): string | undefined {
+  if (step.kind === 'branch') return firstProblem(step.steps, (part) => validatePuts(keys, part));
   if (step.kind !== 'put') return undefined;
-  return isUpdate(step) && !keys.has(step.key) ? STORE_ERRORS.keyNotFound : problemOfLease(keys, step);
+  return isUpdate(step) && !keys.has(step.key) ? STORE_ERRORS.keyNotFound : validateLease(keys, step);
 }
 
-function problemOfLease({ leases }: Keyspace, { lease = NO_LEASE }: Put): string | undefined {
+function validateLease({ leases }: Keyspace, { lease = NO_LEASE }: Put): string | undefined {
   return lease === NO_LEASE || leases.has(lease) ? undefined : STORE_ERRORS.leaseNotFound;
 }
 
-function problemOfReads(keys: Keyspace, step: Step): string | undefined {
-  if (step.kind === 'branch') return firstOf(step.steps, (part) => problemOfReads(keys, part));
-  return step.kind === 'range' ? problemOfRevision(keys, step.revision) : undefined;
+function validateReads(keys: Keyspace, step: Step): string | undefined {
+  if (step.kind === 'branch') return firstProblem(step.steps, (part) => validateReads(keys, part));
+  return step.kind === 'range' ? validateRevision(keys, step.revision) : undefined;
 }
 
-function firstOf(steps: readonly Step[], problemOfStep: (step: Step) => string | undefined): string | undefined {
+function firstProblem(steps: readonly Step[], validateStep: (step: Step) => string | undefined): string | undefined {
   for (const step of steps) {
-    const problem = problemOfStep(step);
+    const problem = validateStep(step);
     if (problem !== undefined) return problem;
   }
   return undefined;
@@ -211,13 +216,13 @@ function holds(keys: Keyspace, compare: StoreCompare, budget: ResultBudget | und
 /** For a key that does not exist, the lease, the revisions and the version are 0. */
 function holdsFor(kv: KeyValue | undefined, compare: StoreCompare): boolean {
   const { target, operand, relation } = compare;
-  if (target === 'value') return relates(compareBytes(kv?.value ?? EMPTY_BYTES, operand), relation);
-  if (target !== 'lease') return relates((kv?.[target] ?? 0) - operand, relation);
+  if (target === 'value') return satisfiesRelation(compareBytes(kv?.value ?? EMPTY_BYTES, operand), relation);
+  if (target !== 'lease') return satisfiesRelation((kv?.[target] ?? 0) - operand, relation);
   const [lease, wanted] = [BigInt(kv?.lease ?? NO_LEASE), BigInt(operand)];
-  return relates(Number(lease > wanted) - Number(lease < wanted), relation);
+  return satisfiesRelation(Number(lease > wanted) - Number(lease < wanted), relation);
 }
 
-function relates(difference: number, relation: KvRelation): boolean {
+function satisfiesRelation(difference: number, relation: KvRelation): boolean {
   switch (relation) {
     case 'equal':
       return difference === 0;
@@ -233,13 +238,13 @@ function relates(difference: number, relation: KvRelation): boolean {
 }
 
 /** Returns the reason why a mutation from `node.kv` is invalid regardless of the state, or undefined if it is valid. */
-function problemOf(mutation: KvMutation): string | undefined {
-  if (mutation.kind !== 'txn') return problemOfOperation(mutation);
+function validateMutation(mutation: KvMutation): string | undefined {
+  if (mutation.kind !== 'txn') return validateOperation(mutation);
   const { compares, success, failure } = mutation;
   if (compares.some(({ key }) => key.length === 0)) return 'a key is empty';
   for (const branch of [success, failure]) {
     for (const operation of branch) {
-      const problem = problemOfOperation(operation);
+      const problem = validateOperation(operation);
       if (problem !== undefined) return problem;
     }
     if (writesTwice(branch)) return 'a transaction writes one key twice';
@@ -247,7 +252,7 @@ function problemOf(mutation: KvMutation): string | undefined {
   return undefined;
 }
 
-function problemOfOperation({ key }: KvOperation): string | undefined {
+function validateOperation({ key }: KvOperation): string | undefined {
   if (key.length === 0) return 'a key is empty';
   return key.length > KV_KEY_BYTES_MAX ? `a key may have ${KV_KEY_BYTES_MAX} bytes` : undefined;
 }

@@ -25,7 +25,7 @@ export interface WatchGroup {
 export class WatchGroups {
   readonly #all: Map<string, WatchGroup> = new Map();
   /** The single-key groups, indexed by key. */
-  readonly #ofKey: Map<string, WatchGroup[]> = new Map();
+  readonly #byKey: Map<string, WatchGroup[]> = new Map();
   /** The range groups, sorted by range start. */
   readonly #ranges: WatchGroup[] = [];
   /** For each range, the greatest end in its subtree. An empty array means that it must be rebuilt. */
@@ -57,15 +57,15 @@ export class WatchGroups {
       this.#ends = [];
       return;
     }
-    const others = (this.#ofKey.get(group.from) ?? []).filter((other) => other !== group);
-    if (others.length === 0) this.#ofKey.delete(group.from);
-    else this.#ofKey.set(group.from, others);
+    const others = (this.#byKey.get(group.from) ?? []).filter((other) => other !== group);
+    if (others.length === 0) this.#byKey.delete(group.from);
+    else this.#byKey.set(group.from, others);
   }
 
   /** Visits the groups whose range contains the key. */
   visit(key: Uint8Array, visit: (group: WatchGroup) => void): void {
     const text = binaryText(key);
-    for (const group of this.#ofKey.get(text) ?? []) visit(group);
+    for (const group of this.#byKey.get(text) ?? []) visit(group);
     if (this.#ranges.length === 0) return;
     if (this.#ends.length === 0) this.#findEnds(0, this.#ranges.length);
     this.#visitRanges(text, 0, this.#ranges.length, visit);
@@ -74,7 +74,7 @@ export class WatchGroups {
   #add(group: WatchGroup): void {
     this.#all.set(group.name, group);
     if (group.isKey) {
-      this.#ofKey.set(group.from, [...(this.#ofKey.get(group.from) ?? []), group]);
+      this.#byKey.set(group.from, [...(this.#byKey.get(group.from) ?? []), group]);
       return;
     }
     let low = 0;

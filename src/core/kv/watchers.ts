@@ -25,11 +25,11 @@ interface Watch {
  * The costs within a catch-up step, in units of one examined event: the cost of delivering an event to one watch, and
  * the number of copied bytes that count as one unit.
  */
-const COST_OF_GIVING = 0.25;
-const BYTES_COPIED_FOR_ONE = 2_048;
+const DELIVERY_COST = 0.25;
+const COPIED_BYTES_PER_UNIT = 2_048;
 
 /** A reference to an event takes far less memory than the event. */
-const REFERENCES_FOR_ONE = 32;
+const REFERENCES_PER_EVENT = 32;
 /** A watch that receives at most this many events at once is never canceled for having too many. */
 const FEW_EVENTS = 1_024;
 
@@ -87,7 +87,7 @@ export class Watchers {
     const next = request.startRevision === 0 ? this.#published + 1 : request.startRevision;
     const watch: Watch = { id, group: this.#groups.join(request), state: 'paused', next };
     this.#watches.set(id, watch);
-    this.#goOn(watch);
+    this.#activate(watch);
   }
 
   close(id: WatchId): void {
@@ -112,7 +112,7 @@ export class Watchers {
 
   resume(id: WatchId): void {
     const watch = this.#watches.get(id);
-    if (watch?.state === 'paused') this.#goOn(watch);
+    if (watch?.state === 'paused') this.#activate(watch);
   }
 
   /** Returns the revision up to which the watch has received all events, or undefined if the watch does not exist. */
@@ -135,15 +135,15 @@ export class Watchers {
     const from = this.#published + 1;
     this.#published = revision;
     if (revision < from) return;
-    const begun = [...this.#waiting].filter(({ next }) => next <= revision);
-    if (this.#liveCount + begun.length === 0) return;
-    const begunGroups = new Set(begun.map(({ group }) => group));
-    const isWanted = (group: WatchGroup): boolean => group.live.size > 0 || begunGroups.has(group);
+    const started = [...this.#waiting].filter(({ next }) => next <= revision);
+    if (this.#liveCount + started.length === 0) return;
+    const startedGroups = new Set(started.map(({ group }) => group));
+    const isWanted = (group: WatchGroup): boolean => group.live.size > 0 || startedGroups.has(group);
     const { collected, overflowed } = this.#collect(from, Number.POSITIVE_INFINITY, isWanted);
     for (const [{ live }, events] of collected)
       if (live.size > 0) this.#output.push({ watches: [...live], outcome: { kind: 'events', revision, events } });
-    this.#giveRest(begun, collected, revision);
-    for (const watch of begun) this.#moveTo(watch, revision + 1);
+    this.#deliverRemaining(started, collected, revision);
+    for (const watch of started) this.#moveTo(watch, revision + 1);
     for (const [group, missed] of overflowed) this.#endAsCompacted([...group.live], missed + 1);
   }
 
@@ -167,11 +167,11 @@ export class Watchers {
     const due = [...this.#behind].filter((watch) => watch.next >= from);
     const takers = new Map<WatchGroup, number>();
     for (const { group } of due) takers.set(group, (takers.get(group) ?? 0) + 1);
-    const costOf = (group: WatchGroup): number => (takers.get(group) ?? 0) * COST_OF_GIVING;
+    const costOf = (group: WatchGroup): number => (takers.get(group) ?? 0) * DELIVERY_COST;
     const { collected, overflowed, next } = this.#collect(from, countMax, (group) => takers.has(group), costOf);
     this.#cursor = next;
     const given = due.filter((watch) => watch.next < next);
-    this.#giveRest(given, collected, next - 1);
+    this.#deliverRemaining(given, collected, next - 1);
     for (const watch of given) this.#moveTo(watch, next);
     for (const [group, missed] of overflowed)
       this.#endAsCompacted(
@@ -217,7 +217,7 @@ export class Watchers {
     const budget = { left: countMax };
     let built = 0;
     const next = this.#keys().visitEvents(from, budget, (event) => {
-      const copies = new Copies(event);
+      const copies = new EventCopies(event);
       this.#groups.visit(event.key, (group) => {
         if (!isWanted(group) || group.without.includes(event.kind)) return;
         const events = collected.get(group);
@@ -227,19 +227,19 @@ export class Watchers {
           return;
         }
         const copy = copies.for(group);
-        built += 1 / REFERENCES_FOR_ONE;
+        built += 1 / REFERENCES_PER_EVENT;
         if (events === undefined) collected.set(group, [copy]);
         else events.push(copy);
         budget.left -= costOf(group);
       });
       built += copies.count;
-      budget.left -= copies.bytes / BYTES_COPIED_FOR_ONE;
+      budget.left -= copies.bytes / COPIED_BYTES_PER_UNIT;
     });
     return { collected, overflowed, next };
   }
 
   /** Delivers to each watch the events that it needs out of those collected for its group. */
-  #giveRest(
+  #deliverRemaining(
     watches: readonly Watch[],
     collected: ReadonlyMap<WatchGroup, readonly KvEvent[]>,
     revision: Revision,
@@ -277,10 +277,10 @@ export class Watchers {
   #moveTo(watch: Watch, next: Revision): void {
     this.#halt(watch);
     watch.next = next;
-    this.#goOn(watch);
+    this.#activate(watch);
   }
 
-  #goOn(watch: Watch): void {
+  #activate(watch: Watch): void {
     const soonest = this.#published + 1;
     if (watch.next === soonest) {
       watch.state = 'live';
@@ -297,7 +297,7 @@ export class Watchers {
 }
 
 /** Copies one event in the forms that the groups need, and shares the copies among them. */
-class Copies {
+class EventCopies {
   readonly #event: StoredEvent;
   #plain: KvEvent | undefined;
   #withPrev: KvEvent | undefined;

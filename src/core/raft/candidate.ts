@@ -18,27 +18,27 @@ const RETRY_FROM = 0.4;
 
 /** Starts a pre-vote when the election timer fires. No term changes until a quorum has granted it. */
 export function startPreVote(state: RaftState): void {
-  drawRetry(state);
+  randomizeRetryTimeout(state);
   state.counters.electionsStarted += 1;
   // A pre-candidate must have no leader, or pre-vote and stickiness could block each other (P-12).
   const votes = new Map<MemberId, boolean>([[state.self, true]]);
   state.setRole({ kind: 'preCandidate', votes });
   const nextTerm = (state.term + 1) as Term;
-  for (const voter of othersOf(state)) {
+  for (const voter of otherVoters(state)) {
     state.send(voter, { kind: 'preVoteReq', term: state.term, nextTerm, lastLog: state.log.lastLog });
   }
-  settle(state);
+  tallyVotes(state);
 }
 
 /** Starts a campaign. `transferSeq` is 0 except during a leadership transfer, which skips the pre-vote. */
 export function startCampaign(state: RaftState, transferSeq: number): void {
-  drawRetry(state);
+  randomizeRetryTimeout(state);
   if (transferSeq > 0) state.counters.electionsStarted += 1;
   state.adoptTerm((state.term + 1) as Term, state.self);
   state.setRole({ kind: 'candidate', votes: new Map() });
   // Hold the requests until the term and the log are durable. Otherwise, the node could win votes based on entries that
   // a crash removes (P-4).
-  for (const voter of othersOf(state)) {
+  for (const voter of otherVoters(state)) {
     state.sendDurably(voter, { kind: 'voteReq', term: state.term, lastLog: state.log.lastLog, transferSeq });
   }
   state.outbox.hold({ kind: 'selfVote', term: state.term });
@@ -51,17 +51,17 @@ export function onPreVoteResp(
 ): void {
   if (state.role.kind !== 'preCandidate' || message.nextTerm !== state.term + 1) return state.drop();
   state.role.votes.set(from, message.granted);
-  settle(state);
+  tallyVotes(state);
 }
 
 /** The caller has checked that the terms match, so a response to an earlier campaign never counts (P-5). */
 export function onVote(state: RaftState, from: MemberId, granted: boolean): void {
   if (state.role.kind !== 'candidate') return state.drop();
   state.role.votes.set(from, granted);
-  settle(state);
+  tallyVotes(state);
 }
 
-function settle(state: RaftState): void {
+function tallyVotes(state: RaftState): void {
   const { role } = state;
   if (role.kind !== 'preCandidate' && role.kind !== 'candidate') return;
   switch (voteOutcome(state.configuration, role.votes)) {
@@ -76,12 +76,12 @@ function settle(state: RaftState): void {
   }
 }
 
-function drawRetry(state: RaftState): void {
+function randomizeRetryTimeout(state: RaftState): void {
   const { electionMs } = state.config;
   state.timeoutMs = randomBetween(state.random, RETRY_FROM * electionMs, electionMs);
   state.restartTimer();
 }
 
-function othersOf(state: RaftState): MemberId[] {
+function otherVoters(state: RaftState): MemberId[] {
   return votersOf(state.configuration).filter((voter) => voter !== state.self);
 }

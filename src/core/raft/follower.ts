@@ -11,20 +11,20 @@ type Heartbeat = Extract<RaftMessage, { kind: 'heartbeat' }>;
 /** A write that has taken this long is reported to the leader, well before the leader would step down (raft.md 4.7). */
 const SLOW_WRITE_MS = 1_000;
 
-export interface Following {
+export interface FollowerTransition {
   readonly term: Term;
   readonly leader: MemberId | undefined;
   /** The reason why a leader steps down, which is reported in its event and to its clients. */
   readonly reason: string;
 }
 
-export function becomeFollower(state: RaftState, following: Following): void {
+export function becomeFollower(state: RaftState, following: FollowerTransition): void {
   const was = state.role;
   if (following.term > state.term) state.adoptTerm(following.term, null);
   if (was.kind !== 'follower' || was.leader !== following.leader)
     state.setRole({ kind: 'follower', leader: following.leader });
   if (was.kind !== 'follower') {
-    state.timeoutMs = state.drawTimeout();
+    state.timeoutMs = state.randomElectionTimeout();
     state.restartTimer();
   }
   if (was.kind === 'leader') was.onSteppedDown(following.reason);
@@ -39,7 +39,7 @@ export function followLeader(state: RaftState, from: MemberId): boolean {
   // There cannot be two leaders in one term, so ignore the claim.
   if (role.kind === 'leader') return false;
   if (role.kind !== 'follower' || role.leader === undefined) {
-    state.timeoutMs = state.drawTimeout();
+    state.timeoutMs = state.randomElectionTimeout();
     becomeFollower(state, { term: state.term, leader: from, reason: '' });
   } else if (role.leader !== from) {
     return false;
@@ -94,7 +94,7 @@ export function onHeartbeat(state: RaftState, from: MemberId, message: Heartbeat
   if (!followLeader(state, from)) return state.drop();
   noteLeaderMessage(state, from, message);
   if (state.install === undefined) {
-    if (message.commit > state.log.lastIndex) return loseData(state, message.commit);
+    if (message.commit > state.log.lastIndex) return stopOnDataLoss(state, message.commit);
     if (message.commit > state.commitIndex) state.commitTo(message.commit);
   }
   state.send(from, {
@@ -115,7 +115,7 @@ function isWaitingForDisk({ diskSpace, install, outbox, clock }: RaftState): boo
  * Returns the leader that was serving under its leader lease in `term`, if there was one. This checks the first two
  * conditions of ownership.md O-15.
  */
-export function leaseRestedOn(state: RaftState, term: Term): MemberId | undefined {
+export function previousLeaseHolder(state: RaftState, term: Term): MemberId | undefined {
   const heard = state.heardCommit;
   if (heard === undefined || heard.term !== term) return undefined;
   const first = state.log.firstOfTerm(term);
@@ -157,7 +157,7 @@ function truncateFrom(state: RaftState, index: LogIndex): void {
  * Stops the node because its disk has lost data. The leader caps a heartbeat's commit index at what this node has
  * acknowledged as durable, so that index can never be beyond an intact log (P-21, R-2).
  */
-function loseData(state: RaftState, commit: LogIndex): void {
+function stopOnDataLoss(state: RaftState, commit: LogIndex): void {
   const reason = `the leader recorded entry ${commit} as durable on this node, but the log ends at ${state.log.lastIndex}`;
   state.notify({ kind: 'dataLost', reason });
   state.isStopped = true;

@@ -14,13 +14,13 @@ import type { Configuration, EntryKind } from '../../model/log.ts';
 import { encodeConfiguration } from '../../wire/raft/entry.ts';
 import { CommitStall } from './commit-stall.ts';
 import { leaderLeaseMs } from './config.ts';
-import { becomeFollower, leaseRestedOn } from './follower.ts';
-import { leftJoint, planChange } from './membership-change.ts';
+import { becomeFollower, previousLeaseHolder } from './follower.ts';
+import { configurationAfterJoint, planChange } from './membership-change.ts';
 import type { MembershipChange, RaftMessage, RaftRefusal } from './messages.ts';
 import { Progress } from './progress.ts';
 import { hasQuorum, isJoint, isMember, isVoter, membersOf, quorumValue } from './quorum.ts';
 import { ReadBarriers } from './read-index.ts';
-import { gathersUntil, onAppendOk, onAppendRejected, onContact, lacksCommit, replicateTo } from './replication.ts';
+import { batchDeadline, onAppendOk, onAppendRejected, onContact, lacksCommit, replicateTo } from './replication.ts';
 import { Rounds } from './rounds.ts';
 import type { RaftState } from './state.ts';
 import { Transfer } from './transfer.ts';
@@ -36,7 +36,7 @@ const REMOVAL_TIMEOUTS = 4;
  */
 export const COMMIT_NOTICE_MS = 3;
 
-const FULL = "the leader's disk is full: free disk space, or transfer leadership to another node";
+const DISK_FULL_REASON = "the leader's disk is full: free disk space, or transfer leadership to another node";
 /** The number of recent heartbeat rounds that are always kept, which is more than fit in a leader lease. */
 const ROUNDS_KEPT = 16;
 
@@ -50,7 +50,7 @@ interface Proposal {
 
 /** Called in the step in which the deciding vote is counted. */
 export function becomeLeader(state: RaftState): void {
-  const restedOnLease = leaseRestedOn(state, state.log.lastLog.term);
+  const restedOnLease = previousLeaseHolder(state, state.log.lastLog.term);
   const leadership = new Leadership(state);
   state.setRole(leadership);
   state.counters.electionsWon += 1;
@@ -83,7 +83,7 @@ export class Leadership {
   #commitNoticeAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
   /** The time at which entries that are being batched for a peer are sent, or Infinity if there are none. */
-  #gatheredUntil: MonotonicMs = Number.POSITIVE_INFINITY;
+  #batchedUntil: MonotonicMs = Number.POSITIVE_INFINITY;
 
   constructor(state: RaftState) {
     this.#state = state;
@@ -104,7 +104,7 @@ export class Leadership {
   }
 
   get nextDeadline(): MonotonicMs {
-    return Math.min(this.#nextHeartbeatAt, this.#commitNoticeAt, this.#gatheredUntil);
+    return Math.min(this.#nextHeartbeatAt, this.#commitNoticeAt, this.#batchedUntil);
   }
 
   get peers(): readonly Progress[] {
@@ -162,7 +162,7 @@ export class Leadership {
   changeMembers(requestId: RequestId, change: MembershipChange): void {
     const state = this.#state;
     const { latest } = state.log;
-    if (state.diskSpace === 'full') return state.refuse(requestId, 'STORAGE_FULL', FULL);
+    if (state.diskSpace === 'full') return state.refuse(requestId, 'STORAGE_FULL', DISK_FULL_REASON);
     if (this.transfer.isUnderWay)
       return state.refuse(requestId, 'TRANSFER_IN_PROGRESS', 'leadership is being transferred');
     // This check and the next implement raft.md 9.2 rule 2. Without this one, two leaders could commit with majorities
@@ -204,7 +204,7 @@ export class Leadership {
     const { configuration, index } = log.latest;
     const isCommitted = index <= commitIndex && this.noopIndex <= commitIndex;
     if (!isJoint(configuration) || !isCommitted || this.transfer.isUnderWay) return;
-    const left = this.#configure(leftJoint(configuration));
+    const left = this.#configure(configurationAfterJoint(configuration));
     // The change request gets its response when the final configuration is committed.
     if (this.#change?.index === index) this.#change = { ...this.#change, index: left };
     this.advanceCommit();
@@ -311,10 +311,10 @@ export class Leadership {
     // Do not delay entries during a read or a transfer, because a reading peer and the next leader both wait for them.
     const mayGather = !isRead && !isNoticeDue && !this.transfer.isUnderWay;
     let isNoticeOwed = false;
-    this.#gatheredUntil = Number.POSITIVE_INFINITY;
+    this.#batchedUntil = Number.POSITIVE_INFINITY;
     for (const peer of this.#peers) {
-      const until = mayGather ? gathersUntil(state, peer) : now;
-      if (until > now) this.#gatheredUntil = Math.min(this.#gatheredUntil, until);
+      const until = mayGather ? batchDeadline(state, peer) : now;
+      if (until > now) this.#batchedUntil = Math.min(this.#batchedUntil, until);
       else {
         replicateTo(state, this, peer, isNoticeDue);
         isNoticeOwed ||= lacksCommit(state, peer);
@@ -416,7 +416,7 @@ export class Leadership {
 
   #proposalRefusal(items: readonly Uint8Array[]): { readonly code: RaftRefusal; readonly reason: string } | undefined {
     const { config, log, commitIndex, appliedIndex } = this.#state;
-    if (this.#state.diskSpace === 'full') return { code: 'STORAGE_FULL', reason: FULL };
+    if (this.#state.diskSpace === 'full') return { code: 'STORAGE_FULL', reason: DISK_FULL_REASON };
     if (this.transfer.isUnderWay) return { code: 'TRANSFER_IN_PROGRESS', reason: 'leadership is being transferred' };
     if (items.some((item) => item.length > config.commandBytesMax)) {
       return { code: 'TOO_LARGE', reason: `a command must not exceed ${config.commandBytesMax} bytes` };

@@ -40,18 +40,18 @@ export function planChange(from: Configuration, change: MembershipChange, contex
           `there are already ${from.learners.length} learners: promote or remove one first`,
         );
       }
-      return to(from, { learners: [...from.learners, member] });
+      return changeTo(from, { learners: [...from.learners, member] });
     case 'promote':
       if (isVoter) return { kind: 'none' };
       if (!isLearner) return refuse('INVALID_CHANGE', `${member} is not a learner`);
       if (!context.isCaughtUp(member)) return refuse('NOT_READY', `${member} has not caught up`);
-      return to(from, { voters: [...from.voters, member], learners: without(from.learners, member) });
+      return changeTo(from, { voters: [...from.voters, member], learners: without(from.learners, member) });
     case 'demote':
       if (isLearner) return { kind: 'none' };
       if (!isVoter) return refuse('INVALID_CHANGE', `${member} is not a voter`);
       return withoutVoter(from, member, context, [...from.learners, member]);
     case 'remove':
-      if (isLearner) return to(from, { learners: without(from.learners, member) });
+      if (isLearner) return changeTo(from, { learners: without(from.learners, member) });
       if (!isVoter) return { kind: 'none' };
       return withoutVoter(from, member, context, from.learners);
     default:
@@ -66,8 +66,8 @@ function planExchange(
   context: ChangeContext,
 ): ChangePlan {
   const added = promote.filter((member) => !from.voters.includes(member));
-  const stranger = remove.find((member) => !from.voters.includes(member));
-  if (stranger !== undefined) return refuse('INVALID_CHANGE', `${stranger} is not a voter`);
+  const nonVoter = remove.find((member) => !from.voters.includes(member));
+  if (nonVoter !== undefined) return refuse('INVALID_CHANGE', `${nonVoter} is not a voter`);
   for (const member of added) {
     if (!from.learners.includes(member)) return refuse('INVALID_CHANGE', `${member} is not a learner`);
     if (!context.isCaughtUp(member)) return refuse('NOT_READY', `${member} has not caught up`);
@@ -82,12 +82,12 @@ function planExchange(
   if (added.length + remove.length === 0) return { kind: 'none' };
   const voters = [...from.voters.filter((voter) => !remove.includes(voter)), ...added];
   const learners = from.learners.filter((learner) => !added.includes(learner));
-  if (added.length + remove.length === 1) return to(from, { voters, learners });
-  return to({ ...from, votersOutgoing: from.voters, autoLeave: true }, { voters, learners });
+  if (added.length + remove.length === 1) return changeTo(from, { voters, learners });
+  return changeTo({ ...from, votersOutgoing: from.voters, autoLeave: true }, { voters, learners });
 }
 
 /** Returns the configuration that follows a joint one (raft.md 9.2 rule 4). */
-export function leftJoint(joint: Configuration): Configuration {
+export function configurationAfterJoint(joint: Configuration): Configuration {
   const { voters, learners, learnersNext } = joint;
   const all = [...new Set([...learners, ...learnersNext])].sort();
   return { voters, votersOutgoing: [], learners: all, learnersNext: [], autoLeave: false };
@@ -102,10 +102,10 @@ function withoutVoter(
 ): ChangePlan {
   if (from.voters.length === 1) return refuse('INVALID_CHANGE', `${member} is the only voter`);
   if (member === context.leader) return refuse('INVALID_CHANGE', `${member} is the leader; transfer leadership first`);
-  return to(from, { voters: without(from.voters, member), learners });
+  return changeTo(from, { voters: without(from.voters, member), learners });
 }
 
-function to(from: Configuration, lists: Partial<Pick<Configuration, 'voters' | 'learners'>>): ChangePlan {
+function changeTo(from: Configuration, lists: Partial<Pick<Configuration, 'voters' | 'learners'>>): ChangePlan {
   const { voters, learners } = { ...from, ...lists };
   return { kind: 'change', configuration: { ...from, voters: [...voters].sort(), learners: [...learners].sort() } };
 }

@@ -149,7 +149,7 @@ export type RaftEvent =
   | { readonly kind: 'dataLost'; readonly reason: string };
 
 /** The state that `cluster/` reads synchronously during a turn. */
-export interface RaftReadings {
+export interface RaftStatusView {
   readonly term: Term;
   readonly role: RaftRole;
   readonly leader: MemberId | undefined;

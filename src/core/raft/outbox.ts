@@ -39,12 +39,12 @@ export class Outbox {
   #hardStateChanged = false;
   #truncateFrom: LogIndex | undefined;
   /** The last index that was passed to storage. */
-  #handed: LogIndex;
+  #submitted: LogIndex;
   #durable: LogIndex;
 
   constructor(log: Log) {
     this.#log = log;
-    this.#handed = log.lastIndex;
+    this.#submitted = log.lastIndex;
     this.#durable = log.lastIndex;
   }
 
@@ -68,7 +68,7 @@ export class Outbox {
   }
 
   get hasUnwritten(): boolean {
-    return this.#hardStateChanged || this.#truncateFrom !== undefined || this.#handed < this.#log.lastIndex;
+    return this.#hardStateChanged || this.#truncateFrom !== undefined || this.#submitted < this.#log.lastIndex;
   }
 
   markHardState(): void {
@@ -78,8 +78,8 @@ export class Outbox {
   /** Records that the entry at `from` and all later entries are about to be truncated. */
   markTruncated(from: LogIndex): void {
     const before = (from - 1) as LogIndex;
-    if (this.#handed >= from) {
-      this.#handed = before;
+    if (this.#submitted >= from) {
+      this.#submitted = before;
       if (this.#truncateFrom === undefined || from < this.#truncateFrom) this.#truncateFrom = from;
     }
     this.#durable = Math.min(this.#durable, before) as LogIndex;
@@ -107,7 +107,7 @@ export class Outbox {
     };
     if (this.#hardStateChanged) batch.hardState = input.hardState;
     if (this.#truncateFrom !== undefined) batch.truncateFrom = this.#truncateFrom;
-    if (this.#handed < lastIndex) batch.entries = this.#log.slice(this.#handed + 1, lastIndex);
+    if (this.#submitted < lastIndex) batch.entries = this.#log.slice(this.#submitted + 1, lastIndex);
     this.#inFlight.push({
       batchSeq: this.#nextSeq,
       underTerm: input.hardState.term,
@@ -119,7 +119,7 @@ export class Outbox {
     this.#held = [];
     this.#hardStateChanged = false;
     this.#truncateFrom = undefined;
-    this.#handed = lastIndex;
+    this.#submitted = lastIndex;
     return batch;
   }
 
@@ -140,14 +140,14 @@ export class Outbox {
   /** Records that a snapshot has durably replaced the log. */
   resetTo(index: LogIndex): void {
     assert(this.#truncateFrom === undefined, 'a snapshot install must wait for pending writes');
-    this.#handed = index;
+    this.#submitted = index;
     this.#durable = index;
     for (const batch of this.#inFlight) batch.lastIndex = Math.min(batch.lastIndex, index) as LogIndex;
   }
 
   check(): void {
-    assert(this.#durable <= this.#handed, 'only entries that were submitted to storage can be durable');
-    assert(this.#handed <= this.#log.lastIndex, 'entries submitted to storage must be within the log');
+    assert(this.#durable <= this.#submitted, 'only entries that were submitted to storage can be durable');
+    assert(this.#submitted <= this.#log.lastIndex, 'entries submitted to storage must be within the log');
     // This also holds after a truncation, which always comes with a newer term that must be written.
     assert(this.#held.length === 0 || this.hasUnwritten, 'effects may wait for a write only while one is pending');
     const seqs = this.#inFlight.map((batch) => batch.batchSeq);

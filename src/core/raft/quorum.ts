@@ -68,13 +68,13 @@ function majorityValue(voters: readonly MemberId[], reached: (member: MemberId) 
   let best = Number.NEGATIVE_INFINITY;
   for (const voter of voters) {
     const value = reached(voter);
-    if (value > best && countFrom(voters, reached, value) >= majority) best = value;
+    if (value > best && countAtLeast(voters, reached, value) >= majority) best = value;
   }
   return best;
 }
 
 /** Returns the number of voters that have reached at least `value`. */
-function countFrom(voters: readonly MemberId[], reached: (member: MemberId) => number, value: number): number {
+function countAtLeast(voters: readonly MemberId[], reached: (member: MemberId) => number, value: number): number {
   let count = 0;
   for (const voter of voters) if (reached(voter) >= value) count += 1;
   return count;

@@ -29,15 +29,15 @@ import type { RaftStats } from '../../model/node-stats.ts';
 import { onPreVoteResp, onVote, startCampaign, startPreVote } from './candidate.ts';
 import type { RaftConfig } from './config.ts';
 import { becomeFollower, onAppend, onHeartbeat } from './follower.ts';
-import type { RaftEffect, RaftInput, RaftMessage, RaftReadings, RaftRole } from './messages.ts';
+import type { RaftEffect, RaftInput, RaftMessage, RaftStatusView, RaftRole } from './messages.ts';
 import type { Held } from './outbox.ts';
 import { ForwardedReads } from './read-index.ts';
-import { digestOf, statsOf } from './readings.ts';
+import { computeRaftDigest, computeRaftStats } from './readings.ts';
 import { beginInstall, onCompacted, onSnapshotInstalled, onSnapshotReceived } from './snapshot.ts';
 import { RaftState } from './state.ts';
 import { settleHandover } from './transfer.ts';
-import type { Caution } from './voting.ts';
-import { cautionAfter, isUncancelled, mayAdoptVoteTerm, onPreVoteReq, onVoteReq } from './voting.ts';
+import type { TornWriteGuard } from './voting.ts';
+import { createTornWriteGuard, isUncancelled, mayAdoptVoteTerm, onPreVoteReq, onVoteReq } from './voting.ts';
 
 /** The tolerance for rounding errors at a deadline. No sleep is this short. */
 const TIMER_GRAIN_MS = 0.01;
@@ -46,10 +46,10 @@ const TIMEOUT_FACTOR_MAX = 8;
 
 type Request = Extract<RaftInput, { requestId: RequestId }>;
 
-export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
+export class Raft implements Machine<RaftInput, RaftEffect>, RaftStatusView {
   readonly #state: RaftState;
   readonly #forwarded: ForwardedReads;
-  readonly #caution: Caution | undefined;
+  readonly #caution: TornWriteGuard | undefined;
   /** Whether any inputs have arrived since the last tick. */
   #isFlushDue = true;
 
@@ -60,7 +60,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
   constructor(config: RaftConfig, self: MemberId, recovered: RecoveredLog, random: Random, now: MonotonicMs) {
     this.#state = new RaftState(config, self, recovered, random, now);
     this.#forwarded = new ForwardedReads(this.#state);
-    this.#caution = cautionAfter(recovered.tornTail, config.electionMs);
+    this.#caution = createTornWriteGuard(recovered.tornTail, config.electionMs);
     // A sole voter campaigns immediately, because there is no other leader that it could disrupt.
     if (this.#state.isOnlyVoter) this.#state.timeoutMs = 0;
   }
@@ -145,7 +145,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
   }
 
   get stats(): RaftStats {
-    return statsOf(this.#state);
+    return computeRaftStats(this.#state);
   }
 
   step(input: RaftInput, now: MonotonicMs, effects: RaftEffect[]): void {
@@ -204,7 +204,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
 
   /** Returns a hash of the state, which is equal after two runs with the same inputs (I-32). */
   digest(): number {
-    return digestOf(this.#state);
+    return computeRaftDigest(this.#state);
   }
 
   #enter(now: MonotonicMs, effects: RaftEffect[]): void {
@@ -223,7 +223,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     const { role } = state;
     state.counters.requestsTaken += 1;
     if (state.isStopped) return state.refuse(input.requestId, 'STOPPED', 'this node has stopped');
-    if (role.kind !== 'leader') return this.#onRequestWithoutLeading(input);
+    if (role.kind !== 'leader') return this.#onRequestAsNonLeader(input);
     switch (input.kind) {
       case 'propose':
         return role.propose(input.requestId, input.items);
@@ -238,7 +238,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     }
   }
 
-  #onRequestWithoutLeading(input: Request): void {
+  #onRequestAsNonLeader(input: Request): void {
     const { leader } = this.#state;
     if (input.kind === 'readIndex' && leader !== undefined) return this.#forwarded.forward(input.requestId, leader);
     if (input.kind === 'propose') this.#state.counters.proposalsRefused += 1;
@@ -272,7 +272,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
       case 'compacted':
         return onCompacted(state, input.meta, input.firstIndex);
       case 'snapshotReceived':
-        return this.#watchingLeader(() => onSnapshotReceived(state, input));
+        return this.#withLeaderChangeCheck(() => onSnapshotReceived(state, input));
       case 'snapshotInstalled':
         return onSnapshotInstalled(state, input.meta);
       case 'installRefused':
@@ -301,8 +301,8 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     const state = this.#state;
     state.counters.messagesReceived += 1;
     if (from === state.self) return state.drop();
-    this.#watchingLeader(() => {
-      if (this.#settleTerm(from, message)) this.#dispatch(from, message);
+    this.#withLeaderChangeCheck(() => {
+      if (this.#applyTermRules(from, message)) this.#dispatch(from, message);
     });
   }
 
@@ -310,7 +310,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
    * Runs `act`, and rejects the forwarded reads if it changed the leader, because the former leader will not respond to
    * them.
    */
-  #watchingLeader(act: () => void): void {
+  #withLeaderChangeCheck(act: () => void): void {
     const { leader, term } = this.#state;
     act();
     const state = this.#state;
@@ -320,7 +320,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
   }
 
   /** Applies the term rules (raft.md 4.2). Returns true if the message should be processed further. */
-  #settleTerm(from: MemberId, message: RaftMessage): boolean {
+  #applyTermRules(from: MemberId, message: RaftMessage): boolean {
     const state = this.#state;
     // A pre-vote carries the term of a future election, so only a rejection can reveal a newer term.
     if (message.kind === 'preVoteReq') return true;
@@ -471,7 +471,7 @@ export class Raft implements Machine<RaftInput, RaftEffect>, RaftReadings {
     if (state.role.kind === 'leader') return state.role.tick();
     if (state.timerLeftMs > TIMER_GRAIN_MS || !state.mayCampaign) return;
     if (this.#isCautious() && !state.isOnlyVoter) return;
-    this.#watchingLeader(() => startPreVote(state));
+    this.#withLeaderChangeCheck(() => startPreVote(state));
   }
 
   /**

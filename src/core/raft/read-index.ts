@@ -10,21 +10,21 @@ import type { RaftMessage } from './messages.ts';
 import type { RaftState } from './state.ts';
 
 /** The origin of a read, which is either a local caller or a follower. */
-type Asker =
+type ReadOrigin =
   | { readonly kind: 'local'; readonly requestId: RequestId }
   | { readonly kind: 'remote'; readonly from: MemberId; readonly id: number };
 
 interface Barrier {
   readonly round: number;
   readonly index: LogIndex;
-  readonly askers: readonly Asker[];
+  readonly askers: readonly ReadOrigin[];
 }
 
 /** The leader's side. Reads that arrive in the same turn share a round. */
 export class ReadBarriers {
   readonly #state: RaftState;
-  #waiting: Asker[] = [];
-  #begun: Barrier[] = [];
+  #waiting: ReadOrigin[] = [];
+  #started: Barrier[] = [];
   #count = 0;
 
   constructor(state: RaftState) {
@@ -37,53 +37,53 @@ export class ReadBarriers {
   }
 
   get localCount(): number {
-    return [...this.#waiting, ...this.#begun.flatMap((barrier) => barrier.askers)].filter(
-      (asker) => asker.kind === 'local',
+    return [...this.#waiting, ...this.#started.flatMap((barrier) => barrier.askers)].filter(
+      (origin) => origin.kind === 'local',
     ).length;
   }
 
   get wantsRound(): boolean {
-    return this.#waiting.length > 0 && this.#begun.length < this.#state.config.readRoundsMax;
+    return this.#waiting.length > 0 && this.#started.length < this.#state.config.readRoundsMax;
   }
 
   /** Returns false if too many reads are pending. */
-  add(asker: Asker): boolean {
+  add(origin: ReadOrigin): boolean {
     if (this.#count >= this.#state.config.waitingRequestsMax) return false;
     this.#count += 1;
-    this.#waiting.push(asker);
+    this.#waiting.push(origin);
     return true;
   }
 
   /** Assigns all waiting reads to the round that is starting now. */
   begin(round: number): void {
-    this.#begun.push({ round, index: this.#state.commitIndex, askers: this.#waiting });
+    this.#started.push({ round, index: this.#state.commitIndex, askers: this.#waiting });
     this.#waiting = [];
   }
 
   /** Responds to the reads of this round and earlier rounds, once a quorum has acknowledged it. */
   confirm(round: number): void {
-    for (let barrier = this.#begun[0]; barrier !== undefined && barrier.round <= round; barrier = this.#begun[0]) {
-      this.#begun.shift();
-      for (const asker of barrier.askers) this.#answer(asker, barrier.index);
+    for (let barrier = this.#started[0]; barrier !== undefined && barrier.round <= round; barrier = this.#started[0]) {
+      this.#started.shift();
+      for (const origin of barrier.askers) this.#answer(origin, barrier.index);
     }
   }
 
   abandon(): void {
-    const askers = [...this.#begun.flatMap((barrier) => barrier.askers), ...this.#waiting];
-    this.#begun = [];
+    const askers = [...this.#started.flatMap((barrier) => barrier.askers), ...this.#waiting];
+    this.#started = [];
     this.#waiting = [];
-    for (const asker of askers) this.#answer(asker, undefined);
+    for (const origin of askers) this.#answer(origin, undefined);
   }
 
-  #answer(asker: Asker, index: LogIndex | undefined): void {
+  #answer(origin: ReadOrigin, index: LogIndex | undefined): void {
     this.#count -= 1;
-    if (asker.kind === 'remote') {
-      const answer = { id: asker.id, index: index ?? NO_INDEX, ok: index !== undefined };
-      this.#state.send(asker.from, { kind: 'readIndexResp', term: this.#state.term, ...answer });
+    if (origin.kind === 'remote') {
+      const answer = { id: origin.id, index: index ?? NO_INDEX, ok: index !== undefined };
+      this.#state.send(origin.from, { kind: 'readIndexResp', term: this.#state.term, ...answer });
     } else if (index === undefined) {
-      this.#state.refuse(asker.requestId, 'NOT_LEADER', 'leadership was lost before the read was confirmed');
+      this.#state.refuse(origin.requestId, 'NOT_LEADER', 'leadership was lost before the read was confirmed');
     } else {
-      this.#state.reply(asker.requestId, { kind: 'readReady', index });
+      this.#state.reply(origin.requestId, { kind: 'readReady', index });
     }
   }
 }

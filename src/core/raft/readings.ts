@@ -5,7 +5,7 @@ import { nodeIdOf } from '../../model/ids.ts';
 import type { RaftStats } from '../../model/node-stats.ts';
 import type { RaftState } from './state.ts';
 
-export function statsOf(state: RaftState): RaftStats {
+export function computeRaftStats(state: RaftState): RaftStats {
   const { counters, log, configuration, role, term, commitIndex, appliedIndex, outbox } = state;
   const peers = role.kind === 'leader' ? role.peers : [];
   return {
@@ -31,7 +31,7 @@ export function statsOf(state: RaftState): RaftStats {
   };
 }
 
-export function digestOf(state: RaftState): number {
+export function computeRaftDigest(state: RaftState): number {
   const { term, vote, role, leader, commitIndex, emittedIndex, appliedIndex, log, outbox, clock, timeoutMs } = state;
   const peers =
     role.kind === 'leader'

@@ -13,25 +13,30 @@ import type { RaftState } from './state.ts';
  * The minimum interval between appends to a voter that the majority does not need. If a faster voter fails, one commit
  * is delayed by this much.
  */
-export const GATHER_MS = 10;
+export const BATCH_INTERVAL_MS = 10;
 
 /**
  * Returns the time until which entries for this peer are batched. A time that is not in the future means that they are
  * sent immediately. When entries arrive in quick succession, the fastest voters commit them, and the others receive
  * several entries with one message and one sync (raft.md 5.4).
  */
-export function gathersUntil(state: RaftState, peer: Progress): MonotonicMs {
+export function batchDeadline(state: RaftState, peer: Progress): MonotonicMs {
   const { log, commitIndex } = state;
   const isSpare = peer.isOutrun && peer.state.kind === 'replicate' && log.latest.index <= commitIndex;
   if (!isSpare || peer.next > log.lastIndex || !isVoter(state.configuration, peer.id)) return Number.NEGATIVE_INFINITY;
-  return peer.sentAt + GATHER_MS;
+  return peer.sentAt + BATCH_INTERVAL_MS;
 }
 
 /**
- * Sends as much as the peer's state and window allow. If `tellsCommit` is true, it also sends an empty append when only
+ * Sends as much as the peer's state and window allow. If `sendsCommitNotice` is true, it also sends an empty append when only
  * the commit index is new to the peer.
  */
-export function replicateTo(state: RaftState, leadership: Leadership, peer: Progress, tellsCommit: boolean): void {
+export function replicateTo(
+  state: RaftState,
+  leadership: Leadership,
+  peer: Progress,
+  sendsCommitNotice: boolean,
+): void {
   switch (peer.state.kind) {
     case 'snapshot':
       return;
@@ -42,7 +47,7 @@ export function replicateTo(state: RaftState, leadership: Leadership, peer: Prog
       while (peer.state.kind === 'replicate' && peer.next <= state.log.lastIndex && !peer.isFull(state.config)) {
         if (!sendNext(state, leadership, peer)) return;
       }
-      if (tellsCommit && lacksCommit(state, peer)) sendAppend(state, leadership, peer, []);
+      if (sendsCommitNotice && lacksCommit(state, peer)) sendAppend(state, leadership, peer, []);
       return;
   }
 }
@@ -58,11 +63,11 @@ export function onAppendOk(
   message: Extract<RaftMessage, { kind: 'appendOk' }>,
 ): void {
   if (message.match > state.log.lastIndex) return state.drop();
-  const isNews = peer.acknowledge(message.match);
+  const hasAdvanced = peer.acknowledge(message.match);
   if (peer.state.kind === 'probe' && message.match === peer.match) peer.becomeReplicate();
   // With or without a snapshot, the peer's log now reaches the entries that this leader retains (E-28, P-28).
   if (peer.state.kind === 'snapshot' && peer.match + 1 >= state.log.firstIndex) peer.becomeReplicate();
-  if (isNews) advanceCatchUp(state, peer);
+  if (hasAdvanced) advanceCatchUp(state, peer);
 }
 
 function advanceCatchUp(state: RaftState, peer: Progress): void {

@@ -9,7 +9,7 @@ import type { MonotonicMs } from '../../base/machine.ts';
 export class Rounds {
   #newest = 0;
   /** The rounds that are still relevant, in ascending order. */
-  #begun: { readonly round: number; beganAt: MonotonicMs }[] = [];
+  #started: { readonly round: number; beganAt: MonotonicMs }[] = [];
   /**
    * Earlier rounds do not count toward the lease. After a canceled transfer, only messages sent later do (raft.md
    * section 8).
@@ -22,7 +22,7 @@ export class Rounds {
 
   begin(now: MonotonicMs): number {
     this.#newest += 1;
-    this.#begun.push({ round: this.#newest, beganAt: now });
+    this.#started.push({ round: this.#newest, beganAt: now });
     return this.#newest;
   }
 
@@ -36,14 +36,14 @@ export class Rounds {
    * count toward the lease.
    */
   leaseFrom(round: number): MonotonicMs {
-    const begun = this.#begun.findLast((candidate) => candidate.round <= round);
-    return begun === undefined || begun.round < this.#leaseFloor ? Number.NEGATIVE_INFINITY : begun.beganAt;
+    const started = this.#started.findLast((candidate) => candidate.round <= round);
+    return started === undefined || started.round < this.#leaseFloor ? Number.NEGATIVE_INFINITY : started.beganAt;
   }
 
   /** Discards the rounds before `round`, which are irrelevant once a quorum has acknowledged it. */
   forgetBefore(round: number): void {
-    const keepFrom = this.#begun.findLastIndex((begun) => begun.round <= round);
-    this.#begun.splice(0, keepFrom);
+    const keepFrom = this.#started.findLastIndex((started) => started.round <= round);
+    this.#started.splice(0, keepFrom);
   }
 
   /**
@@ -51,6 +51,6 @@ export class Rounds {
    * monotonic clock did not count.
    */
   shiftBack(byMs: number): void {
-    for (const begun of this.#begun) begun.beganAt -= byMs;
+    for (const started of this.#started) started.beganAt -= byMs;
   }
 }

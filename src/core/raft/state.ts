@@ -122,7 +122,7 @@ export class RaftState {
     this.commitIndex = this.log.snapshotIndex;
     this.emittedIndex = this.commitIndex;
     this.appliedIndex = this.commitIndex;
-    this.timeoutMs = this.drawTimeout();
+    this.timeoutMs = this.randomElectionTimeout();
   }
 
   get leader(): MemberId | undefined {
@@ -138,14 +138,14 @@ export class RaftState {
    * Returns a timeout that is uniformly distributed in [E, 2E). It is chosen again each time, so that split votes do
    * not repeat (Raft §9.3; P-38).
    */
-  drawTimeout(): number {
+  randomElectionTimeout(): number {
     return randomBetween(this.random, this.config.electionMs, 2 * this.config.electionMs);
   }
 
   /** Overrides the node's own timing with the cluster's. */
   setTiming({ clockDrift, heartbeatMs, electionMs }: Timing): void {
     this.config = { ...this.config, clockDrift, heartbeatMs, electionMs };
-    if (!this.isOnlyVoter) this.timeoutMs = this.drawTimeout();
+    if (!this.isOnlyVoter) this.timeoutMs = this.randomElectionTimeout();
   }
 
   restartTimer(): void {

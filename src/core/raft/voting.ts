@@ -18,12 +18,12 @@ const CAUTION_TIMEOUTS = 6;
  * A temporary restriction after a torn write, which may have removed acknowledged entries from the log. This node then
  * votes only for candidates whose logs reach `claimed`.
  */
-export interface Caution {
+export interface TornWriteGuard {
   readonly claimed: LogId;
   readonly untilHealthyMs: number;
 }
 
-export function cautionAfter(tornTail: LogId | undefined, electionMs: number): Caution | undefined {
+export function createTornWriteGuard(tornTail: LogId | undefined, electionMs: number): TornWriteGuard | undefined {
   return tornTail === undefined ? undefined : { claimed: tornTail, untilHealthyMs: CAUTION_TIMEOUTS * electionMs };
 }
 
@@ -32,12 +32,12 @@ export function onPreVoteReq(
   state: RaftState,
   from: MemberId,
   message: PreVoteReq,
-  caution: Caution | undefined,
+  caution: TornWriteGuard | undefined,
 ): void {
   const refusal =
     message.nextTerm <= state.term
       ? 'the term is not newer'
-      : (logRefusal(state, message.lastLog, caution) ?? bondRefusal(state));
+      : (logRefusal(state, message.lastLog, caution) ?? stickinessRefusal(state));
   state.sendDurably(from, {
     kind: 'preVoteResp',
     // A grant carries the term of the election. Otherwise, a candidate with a higher term than ours would treat it as
@@ -58,11 +58,16 @@ export function mayAdoptVoteTerm(state: RaftState, message: VoteReq): boolean {
 }
 
 /** The caller has applied the term rules, so `message.term` is the current term or an older one. */
-export function onVoteReq(state: RaftState, from: MemberId, message: VoteReq, caution: Caution | undefined): void {
+export function onVoteReq(
+  state: RaftState,
+  from: MemberId,
+  message: VoteReq,
+  caution: TornWriteGuard | undefined,
+): void {
   const refusal = voteRefusal(state, from, message, caution);
   if (refusal === undefined) {
     state.adoptTerm(message.term, from);
-    state.timeoutMs = state.drawTimeout();
+    state.timeoutMs = state.randomElectionTimeout();
     state.restartTimer();
   }
   state.sendDurably(from, {
@@ -77,7 +82,7 @@ function voteRefusal(
   state: RaftState,
   from: MemberId,
   message: VoteReq,
-  caution: Caution | undefined,
+  caution: TornWriteGuard | undefined,
 ): string | undefined {
   if (message.term < state.term) return 'the term is stale';
   if (state.vote !== null && state.vote !== from) return 'already voted in this term';
@@ -88,11 +93,11 @@ function voteRefusal(
   return logRefusal(state, message.lastLog, caution);
 }
 
-function bondRefusal(state: RaftState): string | undefined {
+function stickinessRefusal(state: RaftState): string | undefined {
   return state.isBoundToLeader ? 'recently heard from a leader' : undefined;
 }
 
-function logRefusal(state: RaftState, lastLog: LogId, caution: Caution | undefined): string | undefined {
+function logRefusal(state: RaftState, lastLog: LogId, caution: TornWriteGuard | undefined): string | undefined {
   if (isRemoved(state)) return 'the voter was removed';
   if (!state.log.isMatchedBy(lastLog)) return 'the log is behind';
   if (caution === undefined || state.clock.healthyMs >= caution.untilHealthyMs) return undefined;

@@ -11,7 +11,15 @@ import type { Random } from '../../base/random.ts';
 import type { NetworkCoordinate } from '../../model/gossip-request.ts';
 import type { CoordinateStats } from '../../model/node-stats.ts';
 import { decodeCoordinatePayload, encodeCoordinatePayload } from '../../wire/serf/coordinate.ts';
-import { DIMENSIONS, distance, grounded, isFiniteCoordinate, pulled, rawDistance, START } from './vivaldi.ts';
+import {
+  DIMENSIONS,
+  distance,
+  applyGravity,
+  isFiniteCoordinate,
+  updateVivaldi,
+  rawDistance,
+  START,
+} from './vivaldi.ts';
 
 /** The median of the last few samples filters out isolated slow ones (Ledlie §3). */
 const LATENCIES_KEPT = 3;
@@ -19,7 +27,7 @@ const ADJUSTMENT_WINDOW = 20;
 /** The longest round-trip time that Serf accepts. */
 export const ROUND_TRIP_SECONDS_MAX = 10;
 /** No well-behaved node is farther from the origin, because longer round trips are rejected. */
-const PART_SECONDS_MAX = ROUND_TRIP_SECONDS_MAX;
+const COMPONENT_SECONDS_MAX = ROUND_TRIP_SECONDS_MAX;
 
 export class Coordinates {
   readonly #selfName: string;
@@ -90,9 +98,9 @@ export class Coordinates {
     }
     const before = this.#own;
     const filtered = this.#median(name, seconds);
-    const moved = pulled(before, peer, filtered, this.#random);
+    const moved = updateVivaldi(before, peer, filtered, this.#random);
     const adjusted = { ...moved, adjustment: this.#adjustment(filtered - rawDistance(moved, peer)) };
-    const next = grounded(adjusted, this.#random);
+    const next = applyGravity(adjusted, this.#random);
     if (isFiniteCoordinate(next)) this.#own = next;
     else {
       this.#own = START;
@@ -142,7 +150,7 @@ export class Coordinates {
 
 function isCredible(peer: NetworkCoordinate): boolean {
   if (peer.vec.length !== DIMENSIONS || !isFiniteCoordinate(peer)) return false;
-  const isNear = [...peer.vec, peer.adjustment, peer.height].every((part) => Math.abs(part) <= PART_SECONDS_MAX);
+  const isNear = [...peer.vec, peer.adjustment, peer.height].every((part) => Math.abs(part) <= COMPONENT_SECONDS_MAX);
   // A negative error would give the peer's coordinate more weight than ours can ever have. Other agents may use a
   // different minimum height.
   return isNear && peer.error >= 0 && peer.height >= 0;

@@ -9,7 +9,7 @@ import type { MemberRecords } from './member-records.ts';
 import type { QueryHandler } from './query-handler.ts';
 import type { UserEvents } from './user-events.ts';
 
-export interface ExchangeParts {
+export interface ExchangeDependencies {
   readonly memberRecords: MemberRecords;
   readonly queries: QueryHandler;
   readonly userEvents: UserEvents;
@@ -31,7 +31,7 @@ export interface MergeOptions {
  * handled again (serf-wire.md 19.1).
  */
 export function restoreTimes(
-  { memberRecords, queries, userEvents }: ExchangeParts,
+  { memberRecords, queries, userEvents }: ExchangeDependencies,
   times: LamportTimes | undefined,
 ): void {
   if (times === undefined) return;
@@ -42,7 +42,7 @@ export function restoreTimes(
   queries.forgetBefore(times.query + 1);
 }
 
-export function localState({ memberRecords, queries, userEvents }: ExchangeParts): PushPullState {
+export function localState({ memberRecords, queries, userEvents }: ExchangeDependencies): PushPullState {
   const statusTimes = new Map<string, number>();
   const leftMembers: string[] = [];
   for (const { name, status, statusTime, isReturning } of memberRecords.records()) {
@@ -63,7 +63,12 @@ export function localState({ memberRecords, queries, userEvents }: ExchangeParts
 }
 
 /** Merges a peer's state. None of it is broadcast, because it spreads through further push/pulls. */
-export function mergeState(parts: ExchangeParts, state: PushPullState, options: MergeOptions, now: MonotonicMs): void {
+export function mergeState(
+  parts: ExchangeDependencies,
+  state: PushPullState,
+  options: MergeOptions,
+  now: MonotonicMs,
+): void {
   const { memberRecords, queries, userEvents } = parts;
   // A clock is one tick ahead of the latest time that it has witnessed.
   if (state.memberTime > 0) memberRecords.clock.witness(state.memberTime - 1);

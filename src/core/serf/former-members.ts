@@ -11,7 +11,7 @@ import type { SerfConfig } from './config.ts';
 import type { LeaveStages } from './leave-stages.ts';
 import type { MemberRecords } from './member-records.ts';
 
-interface FormerMembersParts {
+interface FormerMembersDependencies {
   readonly config: SerfConfig;
   readonly memberRecords: MemberRecords;
   readonly random: Random;
@@ -20,16 +20,16 @@ interface FormerMembersParts {
 }
 
 export class FormerMembers {
-  readonly #parts: FormerMembersParts;
+  readonly #dependencies: FormerMembersDependencies;
   readonly #deadlines: DeadlineHeap<'reap' | 'reconnect'> = new DeadlineHeap();
 
-  constructor(parts: FormerMembersParts) {
-    this.#parts = parts;
+  constructor(parts: FormerMembersDependencies) {
+    this.#dependencies = parts;
   }
 
   start(now: MonotonicMs): void {
-    this.#deadlines.set('reap', now + this.#parts.config.reapIntervalMs);
-    this.#deadlines.set('reconnect', now + this.#parts.config.reconnectIntervalMs);
+    this.#deadlines.set('reap', now + this.#dependencies.config.reapIntervalMs);
+    this.#deadlines.set('reconnect', now + this.#dependencies.config.reconnectIntervalMs);
   }
 
   nextDeadline(): MonotonicMs {
@@ -37,7 +37,7 @@ export class FormerMembers {
   }
 
   tick(now: MonotonicMs): void {
-    const { config, memberRecords, random, leaveStage, dial } = this.#parts;
+    const { config, memberRecords, random, leaveStage, dial } = this.#dependencies;
     for (let due = this.#deadlines.popDue(now); due !== undefined; due = this.#deadlines.popDue(now)) {
       // A node that has left neither reaps nor reconnects.
       if (leaveStage() === 'gone') continue;
@@ -47,7 +47,7 @@ export class FormerMembers {
           this.#deadlines.set('reap', now + config.reapIntervalMs);
           break;
         case 'reconnect': {
-          const address = leaveStage() === 'staying' ? memberRecords.drawFailed(random) : undefined;
+          const address = leaveStage() === 'staying' ? memberRecords.pickFailedAddress(random) : undefined;
           if (address !== undefined) dial(address, now);
           this.#deadlines.set('reconnect', now + config.reconnectIntervalMs);
           break;

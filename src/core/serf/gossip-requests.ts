@@ -133,10 +133,11 @@ export class GossipRequests {
 
   #query({ requestId, query, parameters }: Request & { readonly kind: 'query' }, now: MonotonicMs): void {
     const { notify, reply } = this.#host;
-    const problem = problemOf(parameters) ?? (this.#callers.has(query) ? `query ${query} is already open` : undefined);
+    const problem =
+      validateQuery(parameters) ?? (this.#callers.has(query) ? `query ${query} is already open` : undefined);
     if (problem !== undefined) return this.#answer(requestId, problem);
     const opened = this.openQuery(
-      ownQueryOf(parameters),
+      toOwnQuery(parameters),
       {
         onAck: (from) => notify({ kind: 'queryAck', query, from }),
         onResponse: (from, payload) => notify({ kind: 'queryResponse', query, from, payload: payload.slice() }),
@@ -157,7 +158,7 @@ export class GossipRequests {
   }
 }
 
-function problemOf({ name, payload, tags }: QueryParameters): string | undefined {
+function validateQuery({ name, payload, tags }: QueryParameters): string | undefined {
   if (name === '') return 'a query needs a name';
   if (name.startsWith(INTERNAL_PREFIX) && (name !== PING || payload.length > 0))
     return `query names that start with ${INTERNAL_PREFIX} are reserved by Serf`;
@@ -167,7 +168,7 @@ function problemOf({ name, payload, tags }: QueryParameters): string | undefined
   return undefined;
 }
 
-function ownQueryOf(parameters: QueryParameters): OwnQuery {
+function toOwnQuery(parameters: QueryParameters): OwnQuery {
   const { name, payload, nodes, tags, wantsAck = false, relayFactor = 0, timeoutMs } = parameters;
   const filters: QueryFilter[] = [...(tags ?? [])].map(([tag, expression]) => ({ kind: 'tag', tag, expression }));
   if (nodes !== undefined && nodes.length > 0) filters.unshift({ kind: 'nodes', names: nodes });

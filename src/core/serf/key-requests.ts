@@ -27,7 +27,7 @@ export interface KeyRequestHost {
 }
 
 export function requestKeys(request: KeysRequest, host: KeyRequestHost): void {
-  const ownQuery = ownQueryOf(request);
+  const ownQuery = toKeyQuery(request);
   if (typeof ownQuery === 'string') {
     host.reply({ kind: 'refused', reason: ownQuery });
     return;
@@ -51,7 +51,7 @@ export function requestKeys(request: KeysRequest, host: KeyRequestHost): void {
   if (tally.isComplete) host.close(open);
 }
 
-function ownQueryOf({ operation, key, relayFactor = 0 }: KeysRequest): OwnQuery | string {
+function toKeyQuery({ operation, key, relayFactor = 0 }: KeysRequest): OwnQuery | string {
   const isList = operation === 'list';
   if (isList && key !== undefined) return 'list takes no key: it lists all keys';
   if (!isList && (key === undefined || key === '')) return `${operation} needs a key in base64`;

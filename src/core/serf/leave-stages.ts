@@ -83,7 +83,7 @@ export class LeaveStages {
     if (this.#stage !== 'staying') return;
     this.#stage = 'announcing';
     const intent = this.#leaveIntent({ node: config.swim.name, prune: false }, now);
-    if (!this.#hasCompany()) {
+    if (!this.#hasOtherMembers()) {
       this.#isAnnounced = true;
       return;
     }
@@ -103,7 +103,7 @@ export class LeaveStages {
    * step.
    */
   settle(now: MonotonicMs): void {
-    if (this.#stage !== 'announcing' || (!this.#isAnnounced && this.#hasCompany())) return;
+    if (this.#stage !== 'announcing' || (!this.#isAnnounced && this.#hasOtherMembers())) return;
     this.#stage = 'departing';
     this.#deadlines.delete('announce');
     this.#sendIntentDirectly();
@@ -112,7 +112,7 @@ export class LeaveStages {
 
   onGossipLeft(now: MonotonicMs): void {
     this.#stage = 'lingering';
-    if (this.#hasCompany()) this.#deadlines.set('linger', now + this.#options.config.leavePropagateDelayMs);
+    if (this.#hasOtherMembers()) this.#deadlines.set('linger', now + this.#options.config.leavePropagateDelayMs);
     else this.#finish();
   }
 
@@ -124,7 +124,7 @@ export class LeaveStages {
       return;
     }
     const intent = this.#leaveIntent({ node, prune }, now);
-    if (!this.#hasCompany()) {
+    if (!this.#hasOtherMembers()) {
       reply(requestId, { kind: 'done' });
       return;
     }
@@ -178,7 +178,7 @@ export class LeaveStages {
   }
 
   /** Returns true if any other member is present. */
-  #hasCompany(): boolean {
+  #hasOtherMembers(): boolean {
     const { config, memberRecords } = this.#options;
     for (const record of memberRecords.records())
       if (isPresent(record) && record.name !== config.swim.name) return true;

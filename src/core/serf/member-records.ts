@@ -18,7 +18,7 @@ import { type Random, randomBelow } from '../../base/random.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import type { Member, MemberStatus } from '../../model/member.ts';
 import type { SwimMember } from '../swim/messages.ts';
-import { hostOfAddress } from '../../wire/memberlist/address.ts';
+import { formatIpAddress } from '../../wire/memberlist/address.ts';
 import { decodeTags } from '../../wire/serf/tags.ts';
 import type { SerfConfig } from './config.ts';
 import { IntentBuffer } from './intent-buffer.ts';
@@ -54,7 +54,7 @@ export interface MemberRecord {
   view: Member | undefined;
 }
 
-export interface LeaveIntentNews {
+export interface LeaveIntentFields {
   readonly node: string;
   readonly lamportTime: number;
   readonly prune: boolean;
@@ -113,7 +113,7 @@ export class MemberRecords {
 
   /** Like `at`, but takes the bytes of a plain or IPv4-mapped IP address. */
   atBytes(addressBytes: Uint8Array, port: number): MemberRecord | undefined {
-    const host = hostOfAddress(addressBytes);
+    const host = formatIpAddress(addressBytes);
     return host === undefined ? undefined : this.at({ host, port });
   }
 
@@ -169,12 +169,12 @@ export class MemberRecords {
 
   /**
    * Called when SWIM reports that the member is gone. The member has left if there was a leave intent, or if SWIM's
-   * message came from the member itself (`hasSaidSo`), because the intent may have been lost. Otherwise, it has failed.
+   * message came from the member itself (`isSelfReported`), because the intent may have been lost. Otherwise, it has failed.
    */
-  onGone(name: string, hasSaidSo: boolean, now: MonotonicMs): void {
+  onGone(name: string, isSelfReported: boolean, now: MonotonicMs): void {
     const record = this.#records.get(name);
     if (record === undefined || !isPresent(record)) return;
-    record.status = record.status === 'leaving' || hasSaidSo ? 'left' : 'failed';
+    record.status = record.status === 'leaving' || isSelfReported ? 'left' : 'failed';
     record.goneAt = now;
     this.#dropAddress(record);
     this.#tags.onGone(name);
@@ -201,7 +201,7 @@ export class MemberRecords {
    * Returns `news` if the intent should be rebroadcast, and `refute` if it is for this node, which is not leaving
    * (`isStaying`).
    */
-  onLeaveIntent(intent: LeaveIntentNews, isStaying: boolean, now: MonotonicMs): 'news' | 'old' | 'refute' {
+  onLeaveIntent(intent: LeaveIntentFields, isStaying: boolean, now: MonotonicMs): 'news' | 'old' | 'refute' {
     const { node, lamportTime } = intent;
     this.clock.witness(lamportTime);
     const record = this.#records.get(node);
@@ -244,7 +244,7 @@ export class MemberRecords {
    * Returns the address of a random failed member to reconnect to, or undefined. The more members have failed, the more
    * likely it is to return one.
    */
-  drawFailed(random: Random): Endpoint | undefined {
+  pickFailedAddress(random: Random): Endpoint | undefined {
     const failed = this.withStatus('failed');
     const present = this.count - failed.length - this.withStatus('left').length;
     if (failed.length === 0 || random.next() > failed.length / Math.max(1, present)) return undefined;

@@ -81,7 +81,7 @@ export class MergePolicy {
  * must show that both are funknodes in the same cluster. As among Serf agents, a plain Serf agent's name becomes
  * available only after it has failed.
  */
-export function mayFollow(heldMeta: Uint8Array, claimedMeta: Uint8Array): boolean {
+export function mayTakeOverName(heldMeta: Uint8Array, claimedMeta: Uint8Array): boolean {
   const held = decodeTags(heldMeta) ?? NO_TAGS;
   const claimed = decodeTags(claimedMeta) ?? NO_TAGS;
   if (!held.has(TAG_DATA_ID) || !claimed.has(TAG_DATA_ID)) return false;

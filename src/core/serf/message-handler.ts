@@ -6,10 +6,10 @@ import { decodePushPull, encodePushPull } from '../../wire/serf/push-pull.ts';
 import type { LamportTimes } from '../../wire/serf/snapshot-file.ts';
 import type { PendingQueries } from './pending-queries.ts';
 import type { Broadcasts } from './broadcasts.ts';
-import { type ExchangeParts, localState, mergeState, restoreTimes } from './exchange.ts';
+import { type ExchangeDependencies, localState, mergeState, restoreTimes } from './exchange.ts';
 import type { SendDirect } from './query-handler.ts';
 
-export interface MessageHandlerHost extends ExchangeParts {
+export interface MessageHandlerHost extends ExchangeDependencies {
   readonly selfName: string;
   readonly pendingQueries: PendingQueries;
   readonly broadcasts: Broadcasts;

@@ -12,7 +12,7 @@ export type OwnClaim = Pick<NameClaim, 'clusterName' | 'dataId' | 'stage' | 'las
 export const NO_CLAIM: OwnClaim = { clusterName: '', dataId: '', stage: 0, lastIndex: 0, term: 0 };
 
 /** A request together with the ID that its reply will carry. */
-type Numbered<Request> = Request extends unknown ? Request & { readonly requestId: RequestId } : never;
+type WithRequestId<Request> = Request extends unknown ? Request & { readonly requestId: RequestId } : never;
 
 export type SerfInput =
   /**
@@ -65,7 +65,7 @@ export type SerfInput =
    * or timeout.
    */
   | { readonly kind: 'leave'; readonly requestId: RequestId }
-  | Numbered<GossipRequest>
+  | WithRequestId<GossipRequest>
   /** The result of the `saveKeyring` effect with this number. `error` is set if the file could not be written. */
   | { readonly kind: 'keyringSaved'; readonly save: number; readonly error: string | undefined }
   /** The liveness checker suspects a member, so a SWIM suspicion should start immediately. */

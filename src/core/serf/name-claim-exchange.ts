@@ -145,9 +145,9 @@ export class NameClaimExchange {
     const claimant = this.#isRival(claim) ? this.#claimantAt(claim.address) : undefined;
     if (claimant === undefined)
       return encodeNameClaim({ kind: 'nameClaimAnswer', claim: this.#ownClaim(), to: claim.run });
-    this.#meet(claimant, claim.run);
+    this.#recordRun(claimant, claim.run);
     claimant.hasOurData = claim.dataId === this.#host.ownClaim().dataId;
-    const ours = this.#oursTo(claimant);
+    const ours = this.#claimSentTo(claimant);
     // A claim that is addressed to an earlier process of this node decides nothing.
     if (to === '' || to === this.#ownRun) this.#judge(claimant, claim, now);
     return encodeNameClaim({ kind: 'nameClaimAnswer', claim: ours, to: claim.run });
@@ -212,7 +212,7 @@ export class NameClaimExchange {
     return claimant;
   }
 
-  #oursTo(claimant: Claimant): NameClaim {
+  #claimSentTo(claimant: Claimant): NameClaim {
     claimant.ours ??= this.#ownClaim();
     return claimant.ours;
   }
@@ -220,7 +220,7 @@ export class NameClaimExchange {
   /**
    * Records the run of the claimant's process. Returns true if it has changed, in which case the exchange starts over.
    */
-  #meet(claimant: Claimant, run: string): boolean {
+  #recordRun(claimant: Claimant, run: string): boolean {
     const isAnother = claimant.run !== undefined && claimant.run !== run;
     if (isAnother) claimant.ours = undefined;
     claimant.run = run;
@@ -231,7 +231,7 @@ export class NameClaimExchange {
     claimant.state = 'asking';
     this.#deadlines.set(claimant.key, now + ASK_AGAIN_MS);
     this.#host.request(claimant.theirs, {
-      bytes: encodeNameClaim({ kind: 'nameClaim', claim: this.#oursTo(claimant), to: claimant.run ?? '' }),
+      bytes: encodeNameClaim({ kind: 'nameClaim', claim: this.#claimSentTo(claimant), to: claimant.run ?? '' }),
       deadline: now + OPEN_MS,
       isPatient: true,
       answerBytesMax: NAME_CLAIM_BYTES_MAX,
@@ -250,7 +250,7 @@ export class NameClaimExchange {
     // The address belongs to a different node, or to this process.
     if (!this.#isRival(claim)) return this.#onGone(claimant);
     claimant.hasOurData = claim.dataId === this.#host.ownClaim().dataId;
-    if (this.#meet(claimant, claim.run)) this.#ask(claimant, now);
+    if (this.#recordRun(claimant, claim.run)) this.#ask(claimant, now);
     else this.#judge(claimant, claim, now);
   }
 
@@ -263,7 +263,7 @@ export class NameClaimExchange {
   }
 
   #judge(claimant: Claimant, theirs: NameClaim, now: MonotonicMs): void {
-    const ours = this.#oursTo(claimant);
+    const ours = this.#claimSentTo(claimant);
     claimant.state = 'beaten';
     if (!this.#host.givesWay(claimant.hasOurData)) return this.#host.shared(claimant.theirs, now);
     if (!outranks(theirs, ours)) return;

@@ -5,7 +5,7 @@
 import { utf8 } from '../../base/bytes.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import { hostOfAddress } from '../../wire/memberlist/address.ts';
+import { formatIpAddress } from '../../wire/memberlist/address.ts';
 import { decodeQueryPayload } from '../../wire/serf/payloads.ts';
 import type { OwnQuery, QueryKey, QueryListener } from './pending-queries.ts';
 
@@ -71,7 +71,7 @@ export class NameVote {
     votes.all += 1;
     const { host, port } = this.#host.address();
     // Compare the normalized IP addresses, so that an IPv4-mapped address equals the plain one.
-    if (vote.member?.port === port && hostOfAddress(vote.member.address) === host) votes.ours += 1;
+    if (vote.member?.port === port && formatIpAddress(vote.member.address) === host) votes.ours += 1;
   }
 
   #decide({ at, isAgent }: VoteOpponent, { all, ours }: { readonly all: number; readonly ours: number }): void {

@@ -59,7 +59,7 @@ export type Opened =
   | { readonly kind: 'opened'; readonly key: QueryKey; readonly query: Query; readonly bytes: Uint8Array }
   | { readonly kind: 'refused'; readonly reason: string };
 
-interface Open {
+interface OpenQuery {
   readonly lamportTime: number;
   readonly id: number;
   readonly listener: QueryListener;
@@ -78,7 +78,7 @@ export class PendingQueries {
   readonly #config: SerfConfig;
   readonly #memberRecords: MemberRecords;
   readonly #random: Random;
-  readonly #open: Map<QueryKey, Open> = new Map();
+  readonly #open: Map<QueryKey, OpenQuery> = new Map();
   /** The keys of the open queries, indexed by the Lamport time and ID that responses carry. */
   readonly #keys: Map<string, QueryKey> = new Map();
   readonly #deadlines: DeadlineHeap<QueryKey> = new DeadlineHeap();
@@ -99,7 +99,7 @@ export class PendingQueries {
    * clock.
    */
   openQuery(ownQuery: OwnQuery, lamportTime: number, listener: QueryListener, now: MonotonicMs): Opened {
-    const problem = this.#problemOf(ownQuery);
+    const problem = this.#validate(ownQuery);
     if (problem !== undefined) return { kind: 'refused', reason: problem };
     const self = this.#memberRecords.get(this.#config.swim.name);
     if (self === undefined)
@@ -183,7 +183,7 @@ export class PendingQueries {
       );
   }
 
-  #problemOf({ relayFactor, timeoutMs }: OwnQuery): string | undefined {
+  #validate({ relayFactor, timeoutMs }: OwnQuery): string | undefined {
     if (!Number.isInteger(relayFactor) || relayFactor < 0 || relayFactor > RELAY_FACTOR_MAX)
       return `relayFactor is ${relayFactor}; it must be a whole number from 0 to ${RELAY_FACTOR_MAX}`;
     if (timeoutMs !== undefined && !(timeoutMs > 0 && timeoutMs <= QUERY_TIMEOUT_MS_MAX))

@@ -13,7 +13,7 @@ import type { MonotonicMs } from '../../base/machine.ts';
 import { type Random, shuffle } from '../../base/random.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
 import type { GossipEvent } from '../../model/gossip-request.ts';
-import { hostOfAddress } from '../../wire/memberlist/address.ts';
+import { formatIpAddress } from '../../wire/memberlist/address.ts';
 import { decodeFilter } from '../../wire/serf/filters.ts';
 import {
   decodeSerfMessage,
@@ -186,9 +186,9 @@ export class QueryHandler {
     answer: { readonly flags: number; readonly payload: Uint8Array | undefined },
     send: SendDirect,
   ): string | undefined {
-    const asker = this.#memberRecords.atBytes(query.address, query.port);
-    const claimant = asker === undefined ? this.#claimantOf(query) : undefined;
-    if (asker === undefined && claimant === undefined)
+    const requester = this.#memberRecords.atBytes(query.address, query.port);
+    const claimant = requester === undefined ? this.#claimantOf(query) : undefined;
+    if (requester === undefined && claimant === undefined)
       return `no member has the response address that ${query.sourceNode} specified`;
     const { lamportTime, id } = query;
     const from = this.#config.swim.name;
@@ -197,31 +197,33 @@ export class QueryHandler {
     const { queryResponseBytesMax } = this.#config;
     if (message.length > queryResponseBytesMax) return `response exceeds limit of ${queryResponseBytesMax} bytes`;
     if (claimant !== undefined) send(claimant, message);
-    else if (asker !== undefined && this.#isSelf(asker)) this.#answerSelf(response);
-    else if (asker !== undefined) {
-      send(asker.address, message);
-      this.#relay(query, message, asker, send);
+    else if (requester !== undefined && this.#isSelf(requester)) this.#answerSelf(response);
+    else if (requester !== undefined) {
+      send(requester.address, message);
+      this.#relay(query, message, requester, send);
     }
     return undefined;
   }
 
   /** Only one of two processes with the same name is a member, but the other must also receive the votes. */
   #claimantOf({ name, sourceNode, address, port }: Query): Endpoint | undefined {
-    const host = hostOfAddress(address);
+    const host = formatIpAddress(address);
     if (name !== '_serf_conflict' || host === undefined) return undefined;
     const endpoint = { host, port };
     return this.#isClaimant(sourceNode, endpoint) ? endpoint : undefined;
   }
 
   /** Also sends the response through other members, in case the direct path is blocked (serf-wire.md 16.3). */
-  #relay(query: Query, message: Uint8Array, asker: MemberRecord, send: SendDirect): void {
+  #relay(query: Query, message: Uint8Array, requester: MemberRecord, send: SendDirect): void {
     if (query.relayFactor === 0 || this.#memberRecords.count < query.relayFactor + 1) return;
     const { address, port } = query;
     const wrapped = encodeSerfMessage({ kind: 'relay', address, port, zone: '', node: query.sourceNode, message });
     if (wrapped.length > this.#config.queryResponseBytesMax) return;
     const helpers = this.#memberRecords
       .withStatus('alive')
-      .filter((member) => !this.#isSelf(member) && member !== asker && (member.versions[1] ?? 0) >= RELAY_PROTOCOL_MIN);
+      .filter(
+        (member) => !this.#isSelf(member) && member !== requester && (member.versions[1] ?? 0) >= RELAY_PROTOCOL_MIN,
+      );
     for (const helper of shuffle(this.#random, helpers).slice(0, query.relayFactor)) send(helper.address, wrapped);
   }
 

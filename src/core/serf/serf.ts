@@ -28,7 +28,7 @@ import { type Keyring, Swim } from '../swim/swim.ts';
 import { checkTags } from '../../wire/serf/tag-set.ts';
 import { decodeTags } from '../../wire/serf/tags.ts';
 import { PendingQueries } from './pending-queries.ts';
-import { MergePolicy, mayFollow, type MergeFilter } from './merge-policy.ts';
+import { MergePolicy, mayTakeOverName, type MergeFilter } from './merge-policy.ts';
 import { Broadcasts } from './broadcasts.ts';
 import { type SerfConfig, validateSerfConfig } from './config.ts';
 import { Coordinates } from './coordinates.ts';
@@ -408,7 +408,7 @@ export class Serf implements Machine<SerfInput, SerfEffect> {
       refuseMerge: (claims) => this.#mergePolicy.refuseMerge(claims),
       refuseAlive: (claim) => this.#mergePolicy.refuseAlive(claim),
       mayReclaim: (held, claim) => this.#mergePolicy.mayReclaim(held, claim),
-      mayReplaceSilent: (held, claim) => mayFollow(held.meta, claim.meta),
+      mayReplaceSilent: (held, claim) => mayTakeOverName(held.meta, claim.meta),
       isFunknode: (name) => isFunknode(this.#memberRecords.get(name)),
     };
   }

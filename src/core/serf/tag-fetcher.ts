@@ -40,7 +40,7 @@ export interface TagFetcherHost {
   ): { readonly problem: string; readonly isHostile: boolean } | undefined;
 }
 
-interface Want {
+interface WantedSet {
   readonly node: string;
   /** The digest as it appears in gossip. A different digest replaces this entry. */
   readonly text: string;
@@ -55,7 +55,7 @@ interface Want {
 
 /** The maximum number of concurrent requests, and the minimum interval between starting two. */
 const OPEN_MAX = 8;
-const BETWEEN_MS = 10;
+const START_INTERVAL_MS = 10;
 /**
  * All members learn of a change at about the same time, so their requests are spread over this much time per member, up
  * to a limit.
@@ -72,14 +72,14 @@ const BETWEEN_WARNINGS_MS = 30_000;
 /** The overhead of the message headers and encryption around a set. */
 const ANSWER_OVERHEAD_BYTES = 2_048;
 
-export const NO_ROOM = "the limit on the total size of all members' tags has been reached";
+export const TAG_LIMIT_REACHED = "the limit on the total size of all members' tags has been reached";
 
 export class TagFetcher {
   readonly #host: TagFetcherHost;
-  readonly #wants: Map<string, Want> = new Map();
+  readonly #wants: Map<string, WantedSet> = new Map();
   readonly #waiting: DeadlineHeap<string> = new DeadlineHeap();
   /** The entries added in this turn, which `pump` schedules. */
-  #fresh: Want[] = [];
+  #fresh: WantedSet[] = [];
   #open = 0;
   #nextStartAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   #nextWarningAt: MonotonicMs = Number.NEGATIVE_INFINITY;
@@ -133,7 +133,7 @@ export class TagFetcher {
     assert(this.#waiting.size <= this.#wants.size, 'every awaited tag set must still be wanted');
   }
 
-  #add(want: Want): void {
+  #add(want: WantedSet): void {
     const known = this.#wants.get(want.node);
     if (known?.text === want.text) return;
     this.#waiting.delete(want.node);
@@ -147,14 +147,14 @@ export class TagFetcher {
     return this.#host.random.next() * Math.min(SPREAD_MAX_MS, members * SPREAD_PER_MEMBER_MS);
   }
 
-  #start(want: Want | undefined, now: MonotonicMs): void {
+  #start(want: WantedSet | undefined, now: MonotonicMs): void {
     const digest = want?.digest;
     if (want === undefined || digest === undefined) return;
     const sources = this.#host.sources(want.node);
     if (sources === undefined) return this.#onFailed(want, 'no member that supports large tag sets is present', now);
-    if (!this.#host.mayHold(want.node, digest.size)) return this.#onFailed(want, NO_ROOM, now);
+    if (!this.#host.mayHold(want.node, digest.size)) return this.#onFailed(want, TAG_LIMIT_REACHED, now);
     this.#open += 1;
-    this.#nextStartAt = now + BETWEEN_MS;
+    this.#nextStartAt = now + START_INTERVAL_MS;
     // Returns false if the entry was replaced or removed while the request was pending.
     const end = (): boolean => {
       this.#open -= 1;
@@ -184,7 +184,7 @@ export class TagFetcher {
     return other ?? owner;
   }
 
-  #onAnswer(want: Want, digest: TagDigest, bytes: Uint8Array, now: MonotonicMs): void {
+  #onAnswer(want: WantedSet, digest: TagDigest, bytes: Uint8Array, now: MonotonicMs): void {
     const answer = decodeTagSetMessage(bytes);
     if (answer?.kind !== 'tagSetAnswer' || answer.digest !== digest.text) {
       this.refused += 1;
@@ -203,7 +203,7 @@ export class TagFetcher {
     if (text !== undefined) this.#warn(want.node, text, now);
   }
 
-  #onFailed(want: Want, reason: string, now: MonotonicMs): void {
+  #onFailed(want: WantedSet, reason: string, now: MonotonicMs): void {
     this.failed += 1;
     want.attempts += 1;
     const backOffMs = Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** Math.min(want.attempts - 1, 16));

@@ -21,7 +21,7 @@ import {
   verifyTagSet,
 } from '../../wire/serf/tag-set.ts';
 import { encodeTags } from '../../wire/serf/tags.ts';
-import { NO_ROOM, TagFetcher, type TagFetcherHost } from './tag-fetcher.ts';
+import { TAG_LIMIT_REACHED, TagFetcher, type TagFetcherHost } from './tag-fetcher.ts';
 
 export interface TagStoreHost extends Omit<TagFetcherHost, 'accept' | 'mayHold'> {
   readonly selfName: string;
@@ -193,7 +193,7 @@ export class TagStore {
   ): { readonly problem: string; readonly isHostile: boolean } | undefined {
     const tags = verifyTagSet(set, digest, carried);
     if (typeof tags === 'string') return { problem: tags, isHostile: true };
-    if (!this.#mayHold(node, digest.size)) return { problem: NO_ROOM, isHostile: false };
+    if (!this.#mayHold(node, digest.size)) return { problem: TAG_LIMIT_REACHED, isHostile: false };
     this.#drop(node);
     this.#held.set(node, { digest, tags });
     this.#heldBytes += digest.size;

@@ -52,7 +52,7 @@ export function distance(a: NetworkCoordinate, b: NetworkCoordinate): number {
 }
 
 /** Returns this node's coordinate after a round trip to `peer` that took `seconds` (Dabek, figure 4). */
-export function pulled(
+export function updateVivaldi(
   own: NetworkCoordinate,
   peer: NetworkCoordinate,
   seconds: number,
@@ -64,17 +64,22 @@ export function pulled(
   const weight = own.error / Math.max(own.error + peer.error, ZERO_BELOW);
   const error = ERROR_SHARE * weight * wrongness + own.error * (1 - ERROR_SHARE * weight);
   const force = FORCE_SHARE * weight * (measured - estimate);
-  return pushed({ ...own, error: Math.min(error, ERROR_MAX) }, force, peer, random);
+  return applyForce({ ...own, error: Math.min(error, ERROR_MAX) }, force, peer, random);
 }
 
 /** Moves a coordinate slightly toward the origin. The pull increases with the distance. */
-export function grounded(own: NetworkCoordinate, random: Random): NetworkCoordinate {
+export function applyGravity(own: NetworkCoordinate, random: Random): NetworkCoordinate {
   const away = distance(START, own);
-  return pushed(own, -1 * (away / GRAVITY_RHO) ** 2, START, random);
+  return applyForce(own, -1 * (away / GRAVITY_RHO) ** 2, START, random);
 }
 
 /** Moves a coordinate by `force`, directly away from `other`. */
-function pushed(own: NetworkCoordinate, force: number, other: NetworkCoordinate, random: Random): NetworkCoordinate {
+function applyForce(
+  own: NetworkCoordinate,
+  force: number,
+  other: NetworkCoordinate,
+  random: Random,
+): NetworkCoordinate {
   const { unit, length } = direction(own.vec, other.vec, random);
   const vec = own.vec.map((part, at) => part + (unit[at] as number) * force);
   if (length <= ZERO_BELOW) return { ...own, vec };
@@ -91,9 +96,9 @@ function direction(
   const line = difference(from, to);
   const length = magnitude(line);
   if (length > ZERO_BELOW) return { unit: scaled(line, 1 / length), length };
-  const chance = from.map(() => random.next() - 0.5);
-  const size = magnitude(chance);
-  if (size > ZERO_BELOW) return { unit: scaled(chance, 1 / size), length: 0 };
+  const randomVector = from.map(() => random.next() - 0.5);
+  const size = magnitude(randomVector);
+  if (size > ZERO_BELOW) return { unit: scaled(randomVector, 1 / size), length: 0 };
   return { unit: from.map((_, at) => (at === 0 ? 1 : 0)), length: 0 };
 }
 

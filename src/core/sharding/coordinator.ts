@@ -22,7 +22,7 @@ import { countLoads, type Plan, type PlanRequest, planShards } from './planner.t
 import { type Arrivals, arrivalsAmong, rollingUpdate } from './deployments.ts';
 import type { OwnerStatus, Grants, Candidates } from './grants.ts';
 import { ApplicationHealth } from './failing-applications.ts';
-import { type MapState, placeOf } from './map-state.ts';
+import { type MapState, indexOfOwner } from './map-state.ts';
 import type { ShardCommand, ShardingEffect, WrittenShardCommand } from './messages.ts';
 import { explainPlan } from './plan-report.ts';
 import { type Numbering, numberingAfter } from './resizing.ts';
@@ -45,7 +45,7 @@ export interface Leadership {
 type PlannedMap = Numbering & Plan;
 
 /** The leader's own process, in its role as a shard owner. */
-export interface OwnPart {
+export interface LocalOwner {
   readonly pair: OwnerPair;
   releasedVersion(): LogIndex;
 }
@@ -57,7 +57,7 @@ export class Coordinator {
   readonly #leadership: Leadership;
   readonly #maps: MapState;
   readonly #grants: Grants;
-  readonly #own: OwnPart;
+  readonly #own: LocalOwner;
   readonly #wallMs: ((now: number) => number) | undefined;
   /** The input of the last plan, or undefined before the first. */
   #candidates: Candidates | undefined;
@@ -85,7 +85,7 @@ export class Coordinator {
   #lastPlanAt: number = Number.NEGATIVE_INFINITY;
   #tokens: { left: number; at: number };
   #wakeAt = NEVER;
-  #hasNobody = false;
+  #hasNoEligibleNodes = false;
   /** Whether the last call to `evaluate` found nothing left to plan. */
   #isPlanDone = false;
   /** Whether the last plan matched the active map, and no rolling update makes the next plan depend on the time. */
@@ -97,7 +97,7 @@ export class Coordinator {
     parts: {
       readonly maps: MapState;
       readonly grants: Grants;
-      readonly own: OwnPart;
+      readonly own: LocalOwner;
       readonly isSettled: boolean;
       /** Returns the time in Unix milliseconds. Without it, maps have no timestamp. */
       readonly wallMs: ((now: number) => number) | undefined;
@@ -121,8 +121,8 @@ export class Coordinator {
   }
 
   /** Whether no node can take shards. In that case, a leader that is draining alone counts as drained. */
-  get hasNobody(): boolean {
-    return this.#hasNobody;
+  get hasNoEligibleNodes(): boolean {
+    return this.#hasNoEligibleNodes;
   }
 
   onReady(now: number): void {
@@ -160,9 +160,9 @@ export class Coordinator {
     if ('problem' in changed) return changed;
     const gone = new Set(without);
     const known = new Set([...(active?.owners ?? []), ...candidates.eligible].map(({ node }) => node));
-    const stranger = without.find((node) => !known.has(node));
-    if (stranger !== undefined)
-      return { problem: `node ${stranger} has no shards and cannot get any: check its id with funkctl members` };
+    const unknownNode = without.find((node) => !known.has(node));
+    if (unknownNode !== undefined)
+      return { problem: `node ${unknownNode} has no shards and cannot get any: check its id with funkctl members` };
     const owners = active?.owners ?? [];
     const request = this.#planRequest({ ...candidates, settings: changed, now });
     const isLeft = (owner: number): boolean => !gone.has(owners[owner]?.node ?? ('' as NodeId));
@@ -210,7 +210,7 @@ export class Coordinator {
     const owners = this.#maps.active?.owners ?? [];
     const { spared } = this.#applications;
     const present = this.#grants.candidates(owners, now, effects);
-    const candidates = this.#applications.heed(present, owners, this.#traits, now);
+    const candidates = this.#applications.filterCandidates(present, owners, this.#traits, now);
     if (this.#applications.spared !== spared)
       effects.push({ kind: 'notify', event: { kind: 'applicationsSpared', spared: this.#applications.spared } });
     // Most of these deadlines pass without any change, because the holders have renewed in the meantime.
@@ -247,7 +247,9 @@ export class Coordinator {
   /** Returns true if every loser in the pending map has released its shards or is gone (O-17, SO-5). */
   mayCommit(now: number): boolean {
     const pending = this.#maps.pending;
-    return pending !== undefined && this.#losers.every((loser) => this.#hasLetGo(loser, pending.version, now));
+    return (
+      pending !== undefined && this.#losers.every((loser) => this.#hasReleasedOrIsGone(loser, pending.version, now))
+    );
   }
 
   /**
@@ -275,7 +277,7 @@ export class Coordinator {
     const overdueAt = this.#acksFrom + this.#config.ackTimeoutMs;
     if (!this.#mustReplace && now >= overdueAt) {
       for (const loser of this.#losers) {
-        if (this.#hasLetGo(loser, pending.version, now)) continue;
+        if (this.#hasReleasedOrIsGone(loser, pending.version, now)) continue;
         this.#grants.leaveOut(loser, now);
         this.#stats.acknowledgementsOverdue += 1;
       }
@@ -288,7 +290,7 @@ export class Coordinator {
     return !this.#isInherited || this.#isFirstPlanMade;
   }
 
-  #hasLetGo(loser: OwnerPair, version: LogIndex, now: number): boolean {
+  #hasReleasedOrIsGone(loser: OwnerPair, version: LogIndex, now: number): boolean {
     const isOwn = loser.node === this.#own.pair.node && loser.boot === this.#own.pair.boot;
     const released = isOwn ? this.#own.releasedVersion() : this.#grants.releasedBy(loser);
     return this.#rules.isAcknowledged(released, version) || (!isOwn && this.#grants.isGone(loser, now));
@@ -303,8 +305,8 @@ export class Coordinator {
   /** Returns false if a plan is needed but has to wait. */
   #plan(candidates: Candidates, now: number, effects: ShardingEffect[]): boolean {
     const active = this.#maps.active;
-    this.#hasNobody = candidates.eligible.length === 0;
-    if (this.#hasNobody && !this.#mustReplace) return true;
+    this.#hasNoEligibleNodes = candidates.eligible.length === 0;
+    if (this.#hasNoEligibleNodes && !this.#mustReplace) return true;
     const notBefore = Math.max(this.#mayPlanFrom(candidates, now), this.#lastPlanAt + this.#config.planSpacingMs);
     if (now < notBefore || !this.#isSettled) {
       if (now < notBefore) this.#wake(notBefore);
@@ -380,15 +382,13 @@ export class Coordinator {
    * Retiring a set of shards after a resize takes shards from all owners at once, so it waits until no owner is silent
    * (O-18).
    */
-  #numbering(settings: ShardSettings, isSomebodySilent: boolean): Numbering {
+  #numbering(settings: ShardSettings, hasSilentOwner: boolean): Numbering {
     const { active, pending } = this.#maps;
     if (active === undefined) return { shardCount: pending?.shardCount ?? this.#config.shardCount };
     const next = numberingAfter(active, settings);
     const isEnding = active.nextShardCount !== undefined && next.nextShardCount === undefined;
     const { shardCount, nextShardCount } = active;
-    return isEnding && isSomebodySilent
-      ? { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) }
-      : next;
+    return isEnding && hasSilentOwner ? { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) } : next;
   }
 
   /**
@@ -434,7 +434,7 @@ export class Coordinator {
   /** Asserts that the plan takes no shards from a silent owner (O-18). */
   #checkLosers(plan: PlannedMap, statuses: readonly OwnerStatus[]): void {
     for (const loser of this.#losersOf(plan)) {
-      const status = statuses[placeOf(this.#maps.active?.owners ?? [], loser)];
+      const status = statuses[indexOfOwner(this.#maps.active?.owners ?? [], loser)];
       assert(
         status !== undefined && status !== 'pinned',
         'SO-10: a proposal must not take shards from an owner that it would have to wait for',
@@ -450,7 +450,7 @@ export class Coordinator {
   #losersOf(next: PlannedMap): Owner[] {
     const active = this.#maps.active;
     if (active === undefined) return [];
-    const stays = active.owners.map((owner) => placeOf(next.owners, owner));
+    const stays = active.owners.map((owner) => indexOfOwner(next.owners, owner));
     const loses = new Set<number>();
     const isKept = new Uint8Array(slotCount(active));
     for (const { count, before, after } of sharedShards(active, next)) {

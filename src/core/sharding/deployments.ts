@@ -9,7 +9,7 @@
  * of moves does better. Akka holds back shards in the same way while members have different values of `app-version`.
  */
 import type { NodeId } from '../../model/ids.ts';
-import { sharesOf } from './quotas.ts';
+import { computeShares } from './quotas.ts';
 import type { OwnerPair } from './rules.ts';
 import type { Deployment, NodeTraits, Target } from './targets.ts';
 
@@ -30,7 +30,7 @@ export interface RollingUpdate {
  * Gossip delivers a new process's tags within this time. Until then, the leader may still have the tags of the node's
  * previous process.
  */
-const TOLD_MS = 1_000;
+const TAG_PROPAGATION_MS = 1_000;
 
 /**
  * The processes whose deployment may still be unknown, each with the time in Unix milliseconds at which that
@@ -46,7 +46,7 @@ export function arrivalsAmong(
 ): Arrivals {
   const arrivals = new Map<NodeId, number>();
   for (const pair of candidates) {
-    const leftMs = TOLD_MS - ageOf(pair);
+    const leftMs = TAG_PROPAGATION_MS - ageOf(pair);
     if (leftMs > 0) arrivals.set(pair.node, atMs + leftMs);
   }
   return arrivals;
@@ -56,7 +56,7 @@ export function arrivalsAmong(
 export function rollingUpdate(
   candidates: readonly OwnerPair[],
   traits: ReadonlyMap<NodeId, NodeTraits>,
-  { atMs, arrivals = NOBODY }: { readonly atMs: number; readonly arrivals?: Arrivals | undefined },
+  { atMs, arrivals = NO_ARRIVALS }: { readonly atMs: number; readonly arrivals?: Arrivals | undefined },
 ): RollingUpdate | undefined {
   const since = new Map<string, number>();
   let restsAtMs = Number.NEGATIVE_INFINITY;
@@ -74,17 +74,19 @@ export function rollingUpdate(
   if (arrivals.size > 0 && candidates.some(({ node }) => traits.get(node)?.deployment !== undefined))
     restsAtMs = Math.max(restsAtMs, ...arrivals.values());
   if (restsAtMs <= atMs) return undefined;
-  const byAge = [...since].toSorted(([a, aSince], [b, bSince]) => numberOf(b) - numberOf(a) || bSince - aSince);
+  const byAge = [...since].toSorted(
+    ([a, aSince], [b, bSince]) => parseDeploymentNumber(b) - parseDeploymentNumber(a) || bSince - aSince,
+  );
   const newest = byAge[0]?.[0];
   return { older: new Set(known.filter(({ name }) => name !== newest).map(({ node }) => node)), restsAtMs };
 }
 
 /** A node without a deployment is considered older than any node with one. */
 const NONE: Deployment = { name: '', startedMs: Number.NEGATIVE_INFINITY };
-const NOBODY: Arrivals = new Map();
+const NO_ARRIVALS: Arrivals = new Map();
 
 /** All non-numeric names rank equally here, and are ordered by when they first appeared. */
-function numberOf(name: string): number {
+function parseDeploymentNumber(name: string): number {
   return /^\d+$/.test(name) ? Number(name) : -1;
 }
 
@@ -107,7 +109,7 @@ export function sharesInUpdate(
   let left = sum(takers, (at) => fair[at] as number);
   const fill = (group: readonly number[], total: number): void => {
     const weights = group.map((at) => targets[at]?.weight ?? 1);
-    const filled = sharesOf({ weights, floors: group.map(has), total });
+    const filled = computeShares({ weights, floors: group.map(has), total });
     for (const [i, at] of group.entries()) shares[at] = filled[i] as number;
     left -= total;
   };

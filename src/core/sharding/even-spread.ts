@@ -7,8 +7,8 @@ import { assert } from '../../base/assert.ts';
 import type { Target } from './targets.ts';
 
 /** The value for "no target". Valid target indexes never have the highest bit set. */
-const NOWHERE = 0xffff;
-const NOWHERE_BIT = 0x8000;
+const NO_TARGET = 0xffff;
+const NO_TARGET_BIT = 0x8000;
 
 export interface EvenSpread {
   readonly targets: readonly Target[];
@@ -34,7 +34,7 @@ export function spreadEvenly(spread: EvenSpread): Uint16Array {
   const { before, targets, quotas, shardCount } = spread;
   if (before === undefined) {
     const ownerOf = new Uint16Array(shardCount);
-    handOut(ownerOf, undefined, [...quotas]);
+    assignUnowned(ownerOf, undefined, [...quotas]);
     return ownerOf;
   }
   const isBalanced =
@@ -46,9 +46,9 @@ export function spreadEvenly(spread: EvenSpread): Uint16Array {
     const quota = quotas[i] as number;
     return quota - Math.min(quota, from < 0 ? 0 : (before.loads[from] as number));
   });
-  const surplus = keepWhatMay(ownerOf, before.loads, targets, quotas);
+  const surplus = keepWithinQuotas(ownerOf, before.loads, targets, quotas);
   const rest = before.standbys.length === 0 ? surplus : promote({ ownerOf, surplus, lacks, targets }, before);
-  handOut(ownerOf, rest, lacks);
+  assignUnowned(ownerOf, rest, lacks);
   return ownerOf;
 }
 
@@ -56,13 +56,13 @@ export function spreadEvenly(spread: EvenSpread): Uint16Array {
  * Replaces the previous owners with their targets in place, within the quotas. Returns the shards that need a new
  * owner, in ascending order.
  */
-function keepWhatMay(
+function keepWithinQuotas(
   ownerOf: Uint16Array,
   loads: Uint32Array,
   targets: readonly Target[],
   quotas: readonly number[],
 ): number[] {
-  const targetOf: number[] = new Array<number>(loads.length).fill(NOWHERE);
+  const targetOf: number[] = new Array<number>(loads.length).fill(NO_TARGET);
   const excess: number[] = [...loads];
   for (let i = 0; i < targets.length; i++) {
     const from = (targets[i] as Target).from;
@@ -72,7 +72,7 @@ function keepWhatMay(
   }
   // An owner above its quota loses its first shards, until it is down to the quota.
   const staysAt = Uint16Array.from(targetOf);
-  for (let from = 0; from < excess.length; from++) if ((excess[from] as number) > 0) staysAt[from] = NOWHERE;
+  for (let from = 0; from < excess.length; from++) if ((excess[from] as number) > 0) staysAt[from] = NO_TARGET;
   return sortShards(ownerOf, { staysAt, targetOf, excess });
 }
 
@@ -94,7 +94,7 @@ function sortShards(
       const both = pairs[i] as number;
       const low = staysAt[both & 0xffff] as number;
       const high = staysAt[both >>> 16] as number;
-      if (((low | high) & NOWHERE_BIT) === 0) {
+      if (((low | high) & NO_TARGET_BIT) === 0) {
         pairs[i] = low | (high << 16);
         continue;
       }
@@ -103,7 +103,7 @@ function sortShards(
       const from = ownerOf[shard] as number;
       const target = staysAt[from] as number;
       ownerOf[shard] = target;
-      if (target !== NOWHERE) continue;
+      if (target !== NO_TARGET) continue;
       surplus.push(shard);
       const left = (excess[from] as number) - 1;
       excess[from] = left;
@@ -143,7 +143,7 @@ function promote(
  * Assigns the unowned shards to the targets that are below their quotas. If `surplus` is undefined, all shards are
  * unowned.
  */
-function handOut(ownerOf: Uint16Array, surplus: readonly number[] | undefined, lacks: readonly number[]): void {
+function assignUnowned(ownerOf: Uint16Array, surplus: readonly number[] | undefined, lacks: readonly number[]): void {
   let next = 0;
   for (let i = 0; i < lacks.length; i++) {
     const end = next + (lacks[i] as number);

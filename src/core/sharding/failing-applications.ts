@@ -36,7 +36,7 @@ export class ApplicationHealth {
   }
 
   /** Returns the candidates for the next map, excluding those whose applications are failing. */
-  heed(
+  filterCandidates(
     candidates: Candidates,
     owners: readonly Owner[],
     traits: ReadonlyMap<NodeId, NodeTraits>,

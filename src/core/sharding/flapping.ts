@@ -10,7 +10,7 @@ const MEMORY_MS = 300_000;
 /** The longest hold, as a multiple of the first. */
 const HOLDS_MAX = 8;
 
-interface Past {
+interface FailureHistory {
   readonly deaths: number;
   readonly lastAt: number;
 }
@@ -26,7 +26,7 @@ export interface Hold {
 
 export class Flapping {
   readonly #firstHoldMs: number;
-  readonly #pasts: Map<NodeId, Past> = new Map();
+  readonly #histories: Map<NodeId, FailureHistory> = new Map();
 
   /** A value of 0 disables holds. */
   constructor(firstHoldMs: number) {
@@ -37,16 +37,16 @@ export class Flapping {
    * Records that an owner died without stopping gracefully. Returns undefined if it may get shards again immediately.
    */
   onDeath(node: NodeId, now: number): Hold | undefined {
-    for (const [other, { lastAt }] of this.#pasts) if (now - lastAt > MEMORY_MS) this.#pasts.delete(other);
-    const deaths = (this.#pasts.get(node)?.deaths ?? 0) + 1;
-    this.#pasts.set(node, { deaths, lastAt: now });
+    for (const [other, { lastAt }] of this.#histories) if (now - lastAt > MEMORY_MS) this.#histories.delete(other);
+    const deaths = (this.#histories.get(node)?.deaths ?? 0) + 1;
+    this.#histories.set(node, { deaths, lastAt: now });
     const forMs = this.#holdMs(deaths);
     return forMs > 0 ? { node, deaths, forMs } : undefined;
   }
 
   /** Returns the time at which the node's hold ends, or -Infinity if it has not failed recently. */
   heldUntil(node: NodeId): number {
-    const past = this.#pasts.get(node);
+    const past = this.#histories.get(node);
     return past === undefined ? Number.NEGATIVE_INFINITY : past.lastAt + this.#holdMs(past.deaths);
   }
 

@@ -57,12 +57,12 @@ export class Grants {
   readonly #reportedGone: Set<string> = new Set();
   readonly #flapping: Flapping;
   /** Owners that have sent `LeaseRelease`. */
-  readonly #leftInOrder: Set<string> = new Set();
+  readonly #leftGracefully: Set<string> = new Set();
   /**
    * For each gracefully stopped owner, the time until which its shards are reserved for its return (`restartGraceMs`).
    */
   readonly #awaitedUntil: Map<string, number> = new Map();
-  readonly #callsDead: ReadonlyMap<NodeId, number>;
+  readonly #reportedDeadAt: ReadonlyMap<NodeId, number>;
   #isReady = false;
   #leaseUntil: number = Number.NEGATIVE_INFINITY;
   #isSuspended = false;
@@ -74,21 +74,21 @@ export class Grants {
   #hasChanged = true;
 
   /**
-   * `callsDead` contains the nodes that the liveness checker currently considers dead, each with the time of its last
+   * `reportedDeadAt` contains the nodes that the liveness checker currently considers dead, each with the time of its last
    * such report (O-19).
    */
   constructor(
     settings: { readonly config: ShardingConfig; readonly rules: OwnershipRules; readonly stats: ShardingStats },
     self: OwnerPair & { readonly dirLocked: boolean },
     election: Election,
-    callsDead: ReadonlyMap<NodeId, number>,
+    reportedDeadAt: ReadonlyMap<NodeId, number>,
   ) {
     this.#config = settings.config;
     this.#rules = settings.rules;
     this.#stats = settings.stats;
     this.#self = self;
     this.#election = election;
-    this.#callsDead = callsDead;
+    this.#reportedDeadAt = reportedDeadAt;
     this.#holders = new Holders(election.term);
     this.#flapping = new Flapping(settings.config.flapHoldMs);
   }
@@ -125,17 +125,17 @@ export class Grants {
   onReady(now: number, effects: ShardingEffect[]): void {
     this.#isReady = true;
     this.#hasChanged = true;
-    this.#answerKept(now, effects);
+    this.#answerDeferred(now, effects);
   }
 
   onLeaderLease(until: number, now: number, effects: ShardingEffect[]): void {
     this.#leaseUntil = until;
-    this.#answerKept(now, effects);
+    this.#answerDeferred(now, effects);
   }
 
   onSuspended(active: boolean, now: number, effects: ShardingEffect[]): void {
     this.#isSuspended = active;
-    this.#answerKept(now, effects);
+    this.#answerDeferred(now, effects);
   }
 
   /** Sets whether this leader itself may get shards. */
@@ -157,7 +157,7 @@ export class Grants {
     assert(version >= this.#activeVersion, 'SO-8: the active map version must not decrease within a term');
     this.#activeVersion = version;
     this.#reportedGone.clear();
-    this.#leftInOrder.clear();
+    this.#leftGracefully.clear();
     for (const [key, pair] of this.#leftOut) {
       if (!owners.some((owner) => owner.node === pair.node && owner.boot === pair.boot)) this.#leftOut.delete(key);
     }
@@ -198,7 +198,7 @@ export class Grants {
   onRelease(release: LeaseRelease, now: number): void {
     if (this.#isSelf(release)) return;
     this.#holders.end(release);
-    this.#leftInOrder.add(keyOf(release));
+    this.#leftGracefully.add(keyOf(release));
     for (const [key, until] of this.#awaitedUntil) if (until <= now) this.#awaitedUntil.delete(key);
     if (this.#config.restartGraceMs > 0) this.#awaitedUntil.set(keyOf(release), now + this.#config.restartGraceMs);
     this.#hasChanged = true;
@@ -349,7 +349,7 @@ export class Grants {
     effects.push({ kind: 'sendToHolder', node, message });
   }
 
-  #answerKept(now: number, effects: ShardingEffect[]): void {
+  #answerDeferred(now: number, effects: ShardingEffect[]): void {
     if (!this.#isReady || this.#isSuspended || now >= this.#leaseUntil) return;
     for (const holder of this.#holders.accepted()) {
       if (holder.kept !== undefined) this.#answer(holder, holder.kept, now, effects);
@@ -432,7 +432,7 @@ export class Grants {
     const { electedAt, predecessor } = this.#election;
     const grace =
       heardAt === undefined && pair.node === predecessor ? this.#config.predecessorGraceMs : this.#config.silentAfterMs;
-    const deadAt = this.#callsDead.get(pair.node);
+    const deadAt = this.#reportedDeadAt.get(pair.node);
     const byTime = (heardAt ?? electedAt) + grace;
     return deadAt !== undefined && deadAt >= (heardAt ?? Number.NEGATIVE_INFINITY) ? Math.min(byTime, deadAt) : byTime;
   }
@@ -460,7 +460,7 @@ export class Grants {
     this.#reportedGone.add(key);
     this.#stats.holdersGone += 1;
     effects.push({ kind: 'notify', event: { kind: 'holderGone', node: owner.node, boot: owner.boot } });
-    const hold = this.#leftInOrder.has(key) ? undefined : this.#flapping.onDeath(owner.node, now);
+    const hold = this.#leftGracefully.has(key) ? undefined : this.#flapping.onDeath(owner.node, now);
     if (hold !== undefined) effects.push({ kind: 'notify', event: { kind: 'held', ...hold } });
   }
 

@@ -39,12 +39,12 @@ export interface Holder {
 }
 
 /** Classifies the sender of a renewal. */
-export type Heard =
+export type RenewalSender =
   | { readonly kind: 'holder' | 'claimant'; readonly holder: Holder; readonly isNew: boolean }
   /** The renewal is a stale duplicate, comes from a process that has ended, or would exceed `HOLDERS_MAX` nodes. */
   | { readonly kind: 'ignored' };
 
-const IGNORED: Heard = { kind: 'ignored' };
+const IGNORED: RenewalSender = { kind: 'ignored' };
 
 export class Holders {
   readonly #accepted: Map<NodeId, Holder> = new Map();
@@ -82,7 +82,7 @@ export class Holders {
    * Records a renewal. If its `seq` is not higher than the last one, it is a stale duplicate (O-10). The first boot of
    * a node becomes its holder (O-13).
    */
-  hear(renew: LeaseRenew, now: number): Heard {
+  hear(renew: LeaseRenew, now: number): RenewalSender {
     if (this.hasEnded(renew)) return IGNORED;
     const accepted = this.#accepted.get(renew.node);
     if (accepted === undefined && this.#accepted.size >= HOLDERS_MAX) return IGNORED;

@@ -22,7 +22,7 @@ const INTERVAL_LOW = 0.9;
 /**
  * A renewal is not piggybacked on a response if less than this fraction of the interval has passed since the last one.
  */
-const TOO_YOUNG = 0.4;
+const PIGGYBACK_MIN_FRACTION = 0.4;
 
 const NEVER = Number.NEGATIVE_INFINITY;
 
@@ -47,7 +47,7 @@ export class HolderLease {
   #seq = 0;
   #grantUntil = NEVER;
   #leaderUntil = NEVER;
-  #rests: 'onGrant' | 'onLeaderLease' = 'onGrant';
+  #basis: 'onGrant' | 'onLeaderLease' = 'onGrant';
   #isSuspended = false;
   #isStopped = false;
   #leader: NodeId | undefined;
@@ -73,7 +73,7 @@ export class HolderLease {
   /** The time at which the lease expires, or -Infinity if there is no lease (O-2). */
   get until(): number {
     if (this.#isStopped || this.#isSuspended) return NEVER;
-    if (this.#rests === 'onGrant') return this.#grantUntil;
+    if (this.#basis === 'onGrant') return this.#grantUntil;
     // A ready leader has no grant (O-3), so the maximum is its leader lease.
     return Math.max(this.#leaderUntil, this.#grantUntil);
   }
@@ -121,7 +121,7 @@ export class HolderLease {
     const { renewIntervalMs } = this.#config;
     const latest = this.#renewedAt + RENEWAL_LATEST * renewIntervalMs;
     if (now + gapMs <= latest) this.#renewAt = latest;
-    else if (now - this.#renewedAt >= TOO_YOUNG * renewIntervalMs) this.#renewAt = now;
+    else if (now - this.#renewedAt >= PIGGYBACK_MIN_FRACTION * renewIntervalMs) this.#renewAt = now;
     return this.#renewAt <= now;
   }
 
@@ -180,14 +180,14 @@ export class HolderLease {
     if (role.isLeader) this.#renewAt = Number.POSITIVE_INFINITY;
     else this.onLeaderKnown(this.#leader, now);
     if (role.isLeader && role.isReady) {
-      if (this.#rests === 'onLeaderLease') return;
-      this.#rests = 'onLeaderLease';
+      if (this.#basis === 'onLeaderLease') return;
+      this.#basis = 'onLeaderLease';
       if (!this.#rules.keepsAtReadiness('openRequests')) this.#open.clear();
       if (!this.#rules.keepsAtReadiness('grant')) this.#grantUntil = NEVER;
       return;
     }
-    if (this.#rests === 'onLeaderLease') this.#leaderUntil = NEVER;
-    this.#rests = 'onGrant';
+    if (this.#basis === 'onLeaderLease') this.#leaderUntil = NEVER;
+    this.#basis = 'onGrant';
   }
 
   onLeaderLease(until: number): void {
@@ -221,7 +221,7 @@ export class HolderLease {
 
   check(): void {
     assert(this.#open.size <= OPEN_REQUESTS_MAX, 'O-2: the number of open lease requests must not exceed its limit');
-    if (this.#rests === 'onGrant') return;
+    if (this.#basis === 'onGrant') return;
     assert(
       (this.#open.size === 0 || this.#rules.keepsAtReadiness('openRequests')) &&
         (this.#grantUntil === NEVER || this.#rules.keepsAtReadiness('grant')),

@@ -133,10 +133,12 @@ export class MapState {
 
   #propose(index: LogIndex, command: ShardPropose): MapChange {
     const { term, atMs = 0, shardCount, nextShardCount, owners, ownerOf, standbys } = command;
-    if (!this.#isNumbered(command)) return 'ignored';
+    if (!this.#hasValidShardCounts(command)) return 'ignored';
     const before = this.#active?.owners ?? [];
     // The planner already avoids such IDs, but only this check, which runs on every node, guarantees it.
-    const isReissued = owners.some((owner) => placeOf(before, owner) < 0 && this.isQuarantined(owner.workerId, atMs));
+    const isReissued = owners.some(
+      (owner) => indexOfOwner(before, owner) < 0 && this.isQuarantined(owner.workerId, atMs),
+    );
     if (isReissued) return 'ignored';
     this.#logTimeMs = this.timeAt(atMs);
     this.#pending = {
@@ -153,7 +155,7 @@ export class MapState {
   }
 
   /** Returns true if the shard counts are unchanged, or change as the settings specify. */
-  #isNumbered({ shardCount, nextShardCount }: Numbering): boolean {
+  #hasValidShardCounts({ shardCount, nextShardCount }: Numbering): boolean {
     const active = this.#active;
     if (active === undefined) return nextShardCount === undefined;
     return [active, numberingAfter(active, this.#settings)].some(
@@ -175,7 +177,7 @@ export class MapState {
     const epochs = new Float64Array(slots).fill(index);
     this.#moved = slots;
     if (before !== undefined) {
-      const sameAs = owners.map((owner) => placeOf(before.owners, owner));
+      const sameAs = owners.map((owner) => indexOfOwner(before.owners, owner));
       for (const shared of sharedShards(before, columns)) {
         for (let i = 0; i < shared.count; i++) {
           const slot = shared.after + i;
@@ -184,24 +186,25 @@ export class MapState {
           this.#moved -= 1;
         }
       }
-      this.#rest(before.owners, owners);
+      this.#updateQuarantine(before.owners, owners);
     }
     this.#active = { version, committedAt: index, ...columns, epochs };
     this.#pending = undefined;
   }
 
   /** Quarantines the worker IDs of removed owners, and frees the IDs whose quarantine has expired. */
-  #rest(before: readonly Owner[], after: readonly Owner[]): void {
+  #updateQuarantine(before: readonly Owner[], after: readonly Owner[]): void {
     for (const [workerId, since] of this.#quarantined) {
       if (this.#logTimeMs - since >= this.#settings.workerQuarantineMs) this.#quarantined.delete(workerId);
     }
-    for (const owner of before) if (placeOf(after, owner) < 0) this.#quarantined.set(owner.workerId, this.#logTimeMs);
+    for (const owner of before)
+      if (indexOfOwner(after, owner) < 0) this.#quarantined.set(owner.workerId, this.#logTimeMs);
     for (const owner of after) this.#quarantined.delete(owner.workerId);
   }
 }
 
 /** Returns the index of the owner that is the same process, or -1. The owners must be sorted by node ID. */
-export function placeOf(owners: readonly Owner[], wanted: Pick<Owner, 'node' | 'boot'>): number {
+export function indexOfOwner(owners: readonly Owner[], wanted: Pick<Owner, 'node' | 'boot'>): number {
   let low = 0;
   let high = owners.length - 1;
   while (low <= high) {

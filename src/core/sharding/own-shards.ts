@@ -32,7 +32,7 @@ const SERVING = 1;
 const DRAINING = 2;
 const DRAINED = 3;
 const LEFT = 4;
-const LOADING = 5;
+const LOADER_OPTIONS = 5;
 
 export interface MapView {
   readonly active: ShardMap | undefined;
@@ -111,8 +111,8 @@ export class OwnShards {
     const started: Starting[] = [];
     const formerOwner = formerOwners(maps.before, slotsIn(maps.before, this.#numbering));
     const toRelease: ShardId[] = [];
-    const mine = active === undefined ? -1 : this.#placeIn(active.owners);
-    const mineNext = pending === undefined ? -1 : this.#placeIn(pending.owners);
+    const mine = active === undefined ? -1 : this.#ownIndexIn(active.owners);
+    const mineNext = pending === undefined ? -1 : this.#ownIndexIn(pending.owners);
     const wasReleasing = this.#releasing;
     let drainedCount = 0;
     let isLost = false;
@@ -150,13 +150,13 @@ export class OwnShards {
     const next = pending ?? active;
     const ownerNext = (shard: ShardId): OwnerPair | undefined =>
       ownerIn(next, pending === undefined ? shard : slotInPending(shard));
-    return this.#ask(request, toRelease, ownerNext, effects) && drainedCount > 0;
+    return this.#requestRelease(request, toRelease, ownerNext, effects) && drainedCount > 0;
   }
 
   /** Marks these shards as ready to serve. Shards that have since been lost or have a different epoch are skipped. */
   onAcquired(shards: readonly ShardId[], epoch: LogIndex): void {
     for (const shard of shards) {
-      if (this.#status[shard] !== LOADING || this.#epochs[shard] !== epoch) continue;
+      if (this.#status[shard] !== LOADER_OPTIONS || this.#epochs[shard] !== epoch) continue;
       this.#status[shard] = SERVING;
       this.#servingCount += 1;
       this.#loadingCount -= 1;
@@ -212,7 +212,7 @@ export class OwnShards {
   /**
    * Asks the application to release `shards`. Returns true if there are none and the leader must be notified of that.
    */
-  #ask(
+  #requestRelease(
     request: { readonly version: LogIndex; readonly deadline: number },
     shards: readonly ShardId[],
     ownerNext: (shard: ShardId) => OwnerPair | undefined,
@@ -239,7 +239,7 @@ export class OwnShards {
   ): void {
     const was = this.#status[shard] as number;
     const isSame = this.#epochs[shard] === epoch;
-    const isRunning = isSame && (was === SERVING || was === LOADING);
+    const isRunning = isSame && (was === SERVING || was === LOADER_OPTIONS);
     if (!isRunning) {
       const isResumed = isSame && (was === DRAINING || was === DRAINED);
       const last = started[started.length - 1];
@@ -247,8 +247,8 @@ export class OwnShards {
       group.shards.push(shard);
       group.from.push(isResumed ? { node: this.#self.node, boot: this.#self.boot, epoch } : formerOwner(shard));
     }
-    const isLoading = isRunning ? was === LOADING : this.#startsLoading;
-    this.#status[shard] = isLoading ? LOADING : SERVING;
+    const isLoading = isRunning ? was === LOADER_OPTIONS : this.#startsLoading;
+    this.#status[shard] = isLoading ? LOADER_OPTIONS : SERVING;
     this.#epochs[shard] = epoch;
     if (isLoading) this.#loadingCount += 1;
     else this.#servingCount += 1;
@@ -271,11 +271,11 @@ export class OwnShards {
       this.#status.set(status.subarray(before, before + count), after);
       this.#epochs.set(epochs.subarray(before, before + count), after);
       // Restart shards that are loading, because the application would report them as ready under their old numbers.
-      if (before !== after) startAnew(this.#status.subarray(after, after + count));
+      if (before !== after) resetLoading(this.#status.subarray(after, after + count));
     }
     this.#numbering = { shardCount, ...(nextShardCount !== undefined && { nextShardCount }) };
     this.#servingCount = countOf(this.#status, SERVING);
-    this.#loadingCount = countOf(this.#status, LOADING);
+    this.#loadingCount = countOf(this.#status, LOADER_OPTIONS);
     this.#edition = { shardCount: slotCount(numbering) };
   }
 
@@ -283,7 +283,7 @@ export class OwnShards {
     return this.#rules.isSameOwner(owner, this.#self);
   }
 
-  #placeIn(owners: readonly Owner[]): number {
+  #ownIndexIn(owners: readonly Owner[]): number {
     return owners.findIndex((owner) => this.#isSelf(owner));
   }
 }
@@ -323,7 +323,7 @@ function slotsIn(map: Numbering | undefined, numbering: Numbering): (slot: numbe
 function afterLoss(before: number, byActive: boolean): number {
   switch (before) {
     case SERVING:
-    case LOADING:
+    case LOADER_OPTIONS:
       return byActive ? DRAINING : LEFT;
     case DRAINING:
       return byActive ? DRAINING : LEFT;
@@ -371,6 +371,6 @@ function countOf(status: Uint8Array, wanted: number): number {
   return count;
 }
 
-function startAnew(status: Uint8Array): void {
-  for (let slot = 0; slot < status.length; slot++) if (status[slot] === LOADING) status[slot] = NOT_MINE;
+function resetLoading(status: Uint8Array): void {
+  for (let slot = 0; slot < status.length; slot++) if (status[slot] === LOADER_OPTIONS) status[slot] = NOT_MINE;
 }

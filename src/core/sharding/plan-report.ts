@@ -3,7 +3,7 @@
  * number of moves (docs/ownership.md section 10).
  */
 import type { LogIndex, NodeId } from '../../model/ids.ts';
-import { isMeant } from '../../model/node-selector.ts';
+import { ruleAppliesTo } from '../../model/node-selector.ts';
 import { NO_STANDBY, sharedShards, type ShardMap, slotCount } from '../../model/shard-map.ts';
 import {
   type MoveReason,
@@ -16,7 +16,7 @@ import { DEFAULT_SHARD_SETTINGS, type ShardRange, type ShardSettings } from '../
 import { rollingUpdate } from './deployments.ts';
 import { countLoads, type Plan, type PlanRequest, planShards } from './planner.ts';
 import { NO_TRAITS, type NodeTraits } from './targets.ts';
-import { sharesOf } from './quotas.ts';
+import { computeShares } from './quotas.ts';
 import { formatExactDuration } from '../../model/text/durations.ts';
 
 /** The upper limit on the reported number of maps that a capped plan needs. */
@@ -58,7 +58,7 @@ export function explainPlan({ request, active }: ReportRequest): ShardPlanReport
 }
 
 /** Returns, for each slot of the plan, the same shard's slot in the active map, or -1 if there is none. */
-function placesBefore(active: ShardMap | undefined, request: PlanRequest): Int32Array {
+function previousSlots(active: ShardMap | undefined, request: PlanRequest): Int32Array {
   const places = new Int32Array(slotCount(request)).fill(-1);
   if (active === undefined) return places;
   for (const { count, before, after } of sharedShards(active, request)) {
@@ -68,7 +68,7 @@ function placesBefore(active: ShardMap | undefined, request: PlanRequest): Int32
 }
 
 function listMoves(plan: Plan, { request, active }: ReportRequest): PlannedMoves[] {
-  const places = placesBefore(active, request);
+  const places = previousSlots(active, request);
   const present = new Set(request.candidates.map(({ node }) => node));
   const groups = new Map<string, { -readonly [K in keyof PlannedMoves]: PlannedMoves[K] } & { examples: number[] }>();
   for (let slot = 0; slot < places.length; slot++) {
@@ -77,7 +77,7 @@ function listMoves(plan: Plan, { request, active }: ReportRequest): PlannedMoves
     const from = active?.owners[owner]?.node ?? '';
     const to = plan.owners[plan.ownerOf[slot] as number]?.node as NodeId;
     if (from === to) continue;
-    const reason = reasonOf(slot, { owner, from, to, request, present });
+    const reason = classifyMove(slot, { owner, from, to, request, present });
     const key = `${from} ${to} ${reason}`;
     const group = groups.get(key) ?? { from, to, reason, count: 0, toStandby: 0, examples: [] };
     groups.set(key, group);
@@ -97,7 +97,7 @@ interface Move {
   readonly present: ReadonlySet<NodeId>;
 }
 
-function reasonOf(slot: number, { owner, from, to, request, present }: Move): MoveReason {
+function classifyMove(slot: number, { owner, from, to, request, present }: Move): MoveReason {
   const { settings = DEFAULT_SHARD_SETTINGS, leaving } = request;
   if (from === '') return 'new';
   if (leaving?.has(owner) === true) return 'drain';
@@ -107,13 +107,13 @@ function reasonOf(slot: number, { owner, from, to, request, present }: Move): Mo
     slot < request.shardCount && first <= slot && slot <= last;
   if (settings.pins.some((pin) => pin.node === to && isHere(pin))) return 'pin';
   const former = { node: from, tags: request.traits?.get(from)?.tags };
-  if (settings.avoided.some((rule) => isMeant(rule.node, former, 'owner') && isHere(rule))) return 'avoid';
+  if (settings.avoided.some((rule) => ruleAppliesTo(rule.node, former, 'owner') && isHere(rule))) return 'avoid';
   return 'balance';
 }
 
 function listNodes(plan: Plan, moves: readonly PlannedMoves[], { request, active }: ReportRequest): PlannedNode[] {
-  const before = countsOf(active);
-  const after = countsOf(plan);
+  const before = countShardsByNode(active);
+  const after = countShardsByNode(plan);
   const nodes = [...new Set([...before.keys(), ...after.keys()])].sort();
   const settings = request.settings ?? DEFAULT_SHARD_SETTINGS;
   const sum = (mine: readonly PlannedMoves[]): number => mine.reduce((total, { count }) => total + count, 0);
@@ -133,7 +133,7 @@ function listNodes(plan: Plan, moves: readonly PlannedMoves[], { request, active
   });
 }
 
-function countsOf(map: Plan | undefined): Map<NodeId, { owned: number; standby: number }> {
+function countShardsByNode(map: Plan | undefined): Map<NodeId, { owned: number; standby: number }> {
   const counts = new Map<NodeId, { owned: number; standby: number }>();
   if (map === undefined) return counts;
   const owned = countLoads(map.ownerOf, map.owners.length);
@@ -153,7 +153,7 @@ function standbyMoves(
 ): Pick<ShardPlanReport, 'standbysMoved' | 'standbysMovedForZones'> {
   let standbysMoved = 0;
   let standbysMovedForZones = 0;
-  const places = placesBefore(active, request);
+  const places = previousSlots(active, request);
   const zoneOf = (node: NodeId | undefined): string =>
     node === undefined ? '' : (request.traits?.get(node)?.zone ?? '');
   for (let slot = 0; slot < places.length; slot++) {
@@ -181,13 +181,13 @@ function fewestMoves(plan: Plan, { request, active }: ReportRequest): number {
   const numberings = [{ base: 0, count: request.shardCount }];
   if (request.nextShardCount !== undefined)
     numberings.push({ base: request.shardCount, count: request.nextShardCount });
-  const places = placesBefore(active, request);
+  const places = previousSlots(active, request);
   const targets = new Map(plan.owners.map(({ node }, i) => [node, i]));
   let fewest = 0;
   for (const { base, count } of numberings) {
     const stays = plan.owners.map((): number[] => []);
     const floors = plan.owners.map(() => 0);
-    const rules = rulesOf(count, { targets, request, settings: base === 0 ? settings : DEFAULT_SHARD_SETTINGS });
+    const rules = expandRules(count, { targets, request, settings: base === 0 ? settings : DEFAULT_SHARD_SETTINGS });
     let total = 0;
     for (let shard = 0; shard < count; shard++) {
       const at = places[base + shard] as number;
@@ -206,7 +206,7 @@ function fewestMoves(plan: Plan, { request, active }: ReportRequest): number {
 }
 
 /** Expands the shard-specific rules into per-shard values. */
-function rulesOf(
+function expandRules(
   count: number,
   given: {
     readonly targets: ReadonlyMap<NodeId, number>;
@@ -226,7 +226,7 @@ function rulesOf(
     const its = { node, tags: request.traits?.get(node)?.tags };
     barred.set(
       target,
-      settings.avoided.filter((rule) => isMeant(rule.node, its, 'owner')),
+      settings.avoided.filter((rule) => ruleAppliesTo(rule.node, its, 'owner')),
     );
   }
   const isBarred = (shard: number, target: number): boolean =>
@@ -249,7 +249,7 @@ function aboveShare(given: {
   const weights = plan.owners.map(({ node }, i) =>
     keeps[i] === true ? 0 : (settings.nodeWeights.get(node) ?? request.traits?.get(node)?.weight ?? 1),
   );
-  const shares = sharesOf({ weights, floors: bounds, total });
+  const shares = computeShares({ weights, floors: bounds, total });
   let odd = total - shares.reduce((all, share) => all + Math.floor(share + 1e-9), 0);
   let above = 0;
   for (const [i, costs] of stays.entries()) {

@@ -13,12 +13,12 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { isMeant } from '../../model/node-selector.ts';
+import { ruleAppliesTo } from '../../model/node-selector.ts';
 import { NO_STANDBY, type Owner } from '../../model/shard-map.ts';
 import { DEFAULT_SHARD_SETTINGS, type ShardRule, type ShardSettings } from '../../model/shard-settings.ts';
 import { type Arrivals, rollingUpdate, sharesInUpdate } from './deployments.ts';
 import { spreadEvenly } from './even-spread.ts';
-import { quotasOf, sharesOf } from './quotas.ts';
+import { computeQuotas, computeShares } from './quotas.ts';
 import type { OwnerPair } from './rules.ts';
 import { NO_TRAITS, type NodeTraits, type Target, targetOfOwners, planTargets } from './targets.ts';
 import { placeStandbys } from './standbys.ts';
@@ -76,7 +76,7 @@ export interface Plan {
 }
 
 const EMPTY: PreviousMap = { owners: [], ownerOf: new Uint16Array(0) };
-const NOBODY: ReadonlySet<number> = new Set();
+const NO_OWNERS: ReadonlySet<number> = new Set();
 const NO_NODES: ReadonlyMap<NodeId, NodeTraits> = new Map();
 
 /** Returns the next map, or undefined if there are no candidates. */
@@ -84,7 +84,7 @@ export function planShards(request: PlanRequest): Plan | undefined {
   const { previous = EMPTY, settings = DEFAULT_SHARD_SETTINGS } = request;
   const { targets, owners: named, isUpdating } = listTargets(request, previous, settings);
   if (!targets.some((target) => target.kind === 'candidate')) return undefined;
-  const sections = sectionsOf(request, previous);
+  const sections = listSections(request, previous);
   const spreads = sections.map((section) =>
     spreadSection(section, { request, previous, settings, targets, isUpdating }),
   );
@@ -101,7 +101,7 @@ export function planShards(request: PlanRequest): Plan | undefined {
     targets: left,
     ownerOf,
     ...formerCopies({ sections, targets: left, previous }),
-    isForbidden: forbidding(left, settings.avoided, { shardCount: request.shardCount, as: 'standby' }),
+    isForbidden: createAvoidCheck(left, settings.avoided, { shardCount: request.shardCount, as: 'standby' }),
   });
   return { owners, ownerOf, standbys };
 }
@@ -130,7 +130,7 @@ interface Section {
   readonly baseBefore: number;
 }
 
-function sectionsOf({ shardCount, nextShardCount }: PlanRequest, previous: PreviousMap): Section[] {
+function listSections({ shardCount, nextShardCount }: PlanRequest, previous: PreviousMap): Section[] {
   const older = previous.shardCount ?? previous.ownerOf.length;
   const baseBefore = (count: number): number => {
     if (previous.ownerOf.length === 0) return -1;
@@ -159,13 +159,13 @@ function listTargets(
   const kept = new Map<number, 'pinned' | 'leaving'>();
   for (const owner of request.pinned) kept.set(owner, 'pinned');
   if (settings.moveCap > 0) {
-    for (const owner of request.leaving ?? NOBODY) kept.set(owner, 'leaving');
+    for (const owner of request.leaving ?? NO_OWNERS) kept.set(owner, 'leaving');
     for (const { node, boot } of excluded.size === 0 ? [] : request.candidates) {
       const owner = previous.owners.findIndex((other) => other.node === node && other.boot === boot);
       if (excluded.has(node) && owner >= 0) kept.set(owner, 'leaving');
     }
   }
-  const traits = weighed(request.traits ?? NO_NODES, settings);
+  const traits = withWeightOverrides(request.traits ?? NO_NODES, settings);
   const { atMs, arrivals } = request;
   const update = atMs === undefined ? undefined : rollingUpdate(candidates, traits, { atMs, arrivals });
   const targets = planTargets({ candidates, kept, traits, older: update?.older }, previous.owners);
@@ -174,7 +174,7 @@ function listTargets(
 }
 
 /** Overrides the weights from the tags with those from the settings. */
-function weighed(traits: ReadonlyMap<NodeId, NodeTraits>, { nodeWeights }: ShardSettings): typeof traits {
+function withWeightOverrides(traits: ReadonlyMap<NodeId, NodeTraits>, { nodeWeights }: ShardSettings): typeof traits {
   if (nodeWeights.size === 0) return traits;
   const all = new Map(traits);
   for (const [node, weight] of nodeWeights) all.set(node, { ...(all.get(node) ?? NO_TRAITS), weight });
@@ -194,7 +194,7 @@ function spreadSection(section: Section, context: SpreadContext): Uint16Array {
   // Costs and rules apply only to the shards of the old numbering.
   const hasRules = settings.shardCosts.length + settings.pins.length + settings.avoided.length > 0;
   const isRuled = hasRules && section.base === 0 && section.count === request.shardCount;
-  return isRuled ? spreadRuled(section, context) : spreadPlain(section, context);
+  return isRuled ? spreadWithRules(section, context) : spreadPlain(section, context);
 }
 
 function spreadPlain(section: Section, { request, previous, targets, isUpdating }: SpreadContext): Uint16Array {
@@ -209,16 +209,16 @@ function spreadPlain(section: Section, { request, previous, targets, isUpdating 
       : countLoads(baseBefore < 0 ? new Uint16Array(0) : ownerOf, ownerCount);
   const held = targets.map(({ from }) => (from < 0 ? 0 : (loads[from] ?? 0)));
   const floors = targets.map(({ kind }, i) => (kind === 'pinned' ? (held[i] as number) : 0));
-  const fair = sharesOf({ weights: targets.map((target) => target.weight), floors, total: count });
+  const fair = computeShares({ weights: targets.map((target) => target.weight), floors, total: count });
   const before = baseBefore < 0 ? undefined : { ownerOf, loads, standbys };
-  const wanted = before === undefined || standbys.length === 0 ? undefined : pullOf(targets, before);
+  const wanted = before === undefined || standbys.length === 0 ? undefined : countStandbyClaims(targets, before);
   const shares = isUpdating && before !== undefined ? sharesInUpdate(targets, { fair, held }) : fair;
-  const quotas = quotasOf({ shares, total: count, held, ...(wanted && { wanted }) });
+  const quotas = computeQuotas({ shares, total: count, held, ...(wanted && { wanted }) });
   return spreadEvenly({ targets, quotas, shardCount: count, before });
 }
 
 /** Returns, for each target, the number of shards whose owner is gone and for which it is the first standby. */
-function pullOf(
+function countStandbyClaims(
   targets: readonly Target[],
   { ownerOf, loads, standbys }: { ownerOf: Uint16Array; loads: Uint32Array; standbys: readonly Uint16Array[] },
 ): Uint32Array {
@@ -233,11 +233,11 @@ function pullOf(
   return pull;
 }
 
-function spreadRuled(section: Section, { previous, settings, targets, isUpdating }: SpreadContext): Uint16Array {
+function spreadWithRules(section: Section, { previous, settings, targets, isUpdating }: SpreadContext): Uint16Array {
   const { count, base } = section;
   const costs = new Uint32Array(count).fill(1);
   for (const { from, to, cost } of settings.shardCosts) costs.fill(cost, from, Math.min(to + 1, count));
-  const isForbidden = forbidding(targets, settings.avoided, { shardCount: count, as: 'owner' });
+  const isForbidden = createAvoidCheck(targets, settings.avoided, { shardCount: count, as: 'owner' });
   const pinnedTo = new Int32Array(count).fill(-1);
   for (const { from, to, node } of settings.pins) {
     const target = targets.findIndex(({ pair, kind }) => pair.node === node && kind === 'candidate');
@@ -256,13 +256,15 @@ function spreadRuled(section: Section, { previous, settings, targets, isUpdating
 }
 
 /** Returns a function that reports whether a target must not hold a copy of a shard. */
-function forbidding(
+function createAvoidCheck(
   targets: readonly Target[],
   avoided: readonly ShardRule[],
   { shardCount, as }: { readonly shardCount: number; readonly as: 'owner' | 'standby' },
 ): (slot: number, target: number) => boolean {
   if (avoided.length === 0) return () => false;
-  const byTarget = targets.map(({ pair, tags }) => avoided.filter((rule) => isMeant(rule.node, { ...pair, tags }, as)));
+  const byTarget = targets.map(({ pair, tags }) =>
+    avoided.filter((rule) => ruleAppliesTo(rule.node, { ...pair, tags }, as)),
+  );
   return (slot, target) =>
     slot < shardCount && (byTarget[target] ?? []).some((rule) => rule.from <= slot && slot <= rule.to);
 }
@@ -281,8 +283,8 @@ function formerCopies({ sections, targets, previous }: Omit<MoveLimit, 'cap' | '
     before: (slot) => targetOf[previous.ownerOf[slotBefore(slot)] ?? NO_STANDBY] ?? -1,
     standbysOf: (slot) => {
       const at = slotBefore(slot);
-      const standing = (previous.standbys ?? []).map((column) => targetOf[column[at] ?? NO_STANDBY] ?? -1);
-      return standing.filter((target) => target >= 0);
+      const standbyTargets = (previous.standbys ?? []).map((column) => targetOf[column[at] ?? NO_STANDBY] ?? -1);
+      return standbyTargets.filter((target) => target >= 0);
     },
   };
 }

@@ -20,7 +20,7 @@ export interface ShareRequest {
  * Computes weighted shares. A target whose floor exceeds its share gets its floor, and the others divide the rest. This
  * is repeated until no floor exceeds its share.
  */
-export function sharesOf({ weights, floors, total }: ShareRequest): number[] {
+export function computeShares({ weights, floors, total }: ShareRequest): number[] {
   const shares = weights.map((_, i) => floors[i] as number);
   const isFull = weights.map((weight) => weight === 0);
   for (;;) {
@@ -55,32 +55,32 @@ export interface QuotaRequest {
  * Rounds the shares to integers. All are rounded down first. The leftover shards then go to the targets that already
  * have them, then to their standbys, then to the targets with the largest fractions, and finally in index order.
  */
-export function quotasOf({ shares, total, held, wanted }: QuotaRequest): number[] {
+export function computeQuotas({ shares, total, held, wanted }: QuotaRequest): number[] {
   const quotas = shares.map((share) => Math.floor(share + ROUNDING));
-  let odd = total;
-  for (const quota of quotas) odd -= quota;
+  let leftover = total;
+  for (const quota of quotas) leftover -= quota;
   const open: number[] = [];
   for (let i = 0; i < quotas.length; i++) {
     const quota = quotas[i] as number;
     if ((shares[i] as number) - quota <= ROUNDING) continue;
-    if (odd > 0 && (held[i] as number) > quota) {
+    if (leftover > 0 && (held[i] as number) > quota) {
       quotas[i] = quota + 1;
-      odd -= 1;
+      leftover -= 1;
     } else open.push(i);
   }
-  if (odd > 0) {
-    for (const i of inOrder(open, { shares, quotas, held, wanted }).slice(0, odd))
+  if (leftover > 0) {
+    for (const i of rankForLeftovers(open, { shares, quotas, held, wanted }).slice(0, leftover))
       quotas[i] = (quotas[i] as number) + 1;
-    odd -= Math.min(odd, open.length);
+    leftover -= Math.min(leftover, open.length);
   }
-  assert(odd === 0, 'the quotas must add up to the number of shards');
+  assert(leftover === 0, 'the quotas must add up to the number of shards');
   return quotas;
 }
 
 /**
  * Returns the order in which targets receive leftover shards. Usually all fractions are equal, so no sorting is needed.
  */
-function inOrder(
+function rankForLeftovers(
   open: number[],
   {
     shares,

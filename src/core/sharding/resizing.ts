@@ -18,8 +18,8 @@ export type Numbering = Pick<ShardMap, 'shardCount' | 'nextShardCount'>;
  */
 export function numberingAfter({ shardCount, nextShardCount }: Numbering, settings: ShardSettings): Numbering {
   if (nextShardCount === undefined) {
-    const isBegun = settings.nextShardCount !== 0 && settings.nextShardCount !== shardCount;
-    return isBegun ? { shardCount, nextShardCount: settings.nextShardCount } : { shardCount };
+    const isStarted = settings.nextShardCount !== 0 && settings.nextShardCount !== shardCount;
+    return isStarted ? { shardCount, nextShardCount: settings.nextShardCount } : { shardCount };
   }
   if (settings.nextShardCount === nextShardCount) return { shardCount, nextShardCount };
   return { shardCount: settings.shardCount === nextShardCount ? nextShardCount : shardCount };

@@ -30,7 +30,7 @@ export function changedSettings(
   change: ShardSettingsChange,
   map: Numbering | undefined,
 ): ShardSettings | SettingsProblem {
-  const problem = problemOf(change, map);
+  const problem = validateChange(change, map);
   if (problem !== undefined) return { problem };
   const resized = change.resize === undefined ? {} : resizedSettings(settings, change.resize, map);
   if (typeof resized === 'string') return { problem: resized };
@@ -61,7 +61,7 @@ export function changedSettings(
 }
 
 /** Returns an error message for the first value that is out of range. */
-function problemOf(change: ShardSettingsChange, map: Numbering | undefined): string | undefined {
+function validateChange(change: ShardSettingsChange, map: Numbering | undefined): string | undefined {
   const { replicas = 0, moveCap = 0, workerQuarantineMs = 0 } = change;
   if (!isWhole(replicas, 0, REPLICAS_MAX))
     return `the number of standbys must be 0 to ${REPLICAS_MAX}, not ${replicas}`;
@@ -79,8 +79,8 @@ function problemOf(change: ShardSettingsChange, map: Numbering | undefined): str
   }
   const rules = [...(change.pin ?? []), ...(change.avoid ?? []), ...(change.unavoid ?? [])];
   const nodes = [...rules.map((rule) => rule.node), ...(change.exclude ?? []), ...(change.include ?? [])];
-  const stranger = nodes.find((node) => !isNodeId(node));
-  if (stranger !== undefined) return `"${stranger}" is not a node id`;
+  const invalidId = nodes.find((node) => !isNodeId(node));
+  if (invalidId !== undefined) return `"${invalidId}" is not a node id`;
   const ranges: ShardRange[] = [...rules, ...(change.shardCosts ?? []), ...(change.unpin ?? [])];
   const most = map?.shardCount ?? SHARD_COUNT_MAX;
   const wrong = ranges.find(({ from, to }) => !isWhole(from, 0, to) || !isWhole(to, 0, most - 1));

@@ -59,10 +59,10 @@ export interface ShardingSelf {
   readonly wallOffsetMs?: number;
 }
 
-type Leading = { readonly term: Term; readonly grants: Grants; readonly coordinator: Coordinator };
+type LeaderState = { readonly term: Term; readonly grants: Grants; readonly coordinator: Coordinator };
 
 /** The maximum number of dead nodes that are remembered, which equals the number that can hold leases. */
-const CALLED_DEAD_MAX = 5_000;
+const REPORTED_DEAD_MAX = 5_000;
 
 /** The replicated part on its own, for tools that read a log. */
 export { MapState };
@@ -75,9 +75,9 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   readonly #maps: MapState = new MapState();
   readonly #lease: HolderLease;
   readonly #shards: OwnShards;
-  readonly #callsDead: Map<NodeId, number> = new Map();
+  readonly #reportedDeadAt: Map<NodeId, number> = new Map();
   readonly #stats: ShardingStats;
-  #leading: Leading | undefined;
+  #leading: LeaderState | undefined;
   #voters: ReadonlySet<NodeId> = new Set();
   #awaited: readonly NodeId[] = [];
   #traits: ReadonlyMap<NodeId, NodeTraits> = new Map();
@@ -147,7 +147,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
 
   /** Whether no shards are moving and no node can take any. It is true only on the leader. */
   get hasNoCandidates(): boolean {
-    return this.#leading?.coordinator.hasNobody === true && this.#maps.pending === undefined;
+    return this.#leading?.coordinator.hasNoEligibleNodes === true && this.#maps.pending === undefined;
   }
 
   /** An object that is replaced whenever a result of `serving` may have changed. */
@@ -349,10 +349,15 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     leading.coordinator.onReady(now);
   }
 
-  #lead(input: Extract<ShardingInput, { kind: 'leadership' }>): Leading {
+  #lead(input: Extract<ShardingInput, { kind: 'leadership' }>): LeaderState {
     const { term, electedAt, restedOnLease, predecessor } = input;
     const settings = { config: this.#config, rules: this.#rules, stats: this.#stats };
-    const grants = new Grants(settings, this.#self, { term, electedAt, restedOnLease, predecessor }, this.#callsDead);
+    const grants = new Grants(
+      settings,
+      this.#self,
+      { term, electedAt, restedOnLease, predecessor },
+      this.#reportedDeadAt,
+    );
     grants.onVoters(this.#voters);
     grants.setWantsShards(this.#wantsShards());
     grants.onLeaderLease(this.#leaderUntil, electedAt, []);
@@ -446,8 +451,8 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
   }
 
   #onLiveness(node: NodeId, alive: boolean, now: number): void {
-    this.#callsDead.delete(node);
-    if (!alive && this.#callsDead.size < CALLED_DEAD_MAX) this.#callsDead.set(node, now);
+    this.#reportedDeadAt.delete(node);
+    if (!alive && this.#reportedDeadAt.size < REPORTED_DEAD_MAX) this.#reportedDeadAt.set(node, now);
     this.#leading?.grants.noteChange();
   }
 
@@ -509,7 +514,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     );
     const coordinator = this.#leading?.grants.isReady === true ? this.#leading.coordinator : undefined;
     const isKnown = coordinator !== undefined || this.#lease.answeredSeq > drain.sinceSeq;
-    if (coordinator?.hasNobody !== true && (isOwner || !isKnown)) return;
+    if (coordinator?.hasNoEligibleNodes !== true && (isOwner || !isKnown)) return;
     drain.isReported = true;
     notify(effects, { kind: 'drained' });
   }

@@ -32,7 +32,7 @@ export interface StandbyRequest {
 export function placeStandbys(request: StandbyRequest): Uint16Array[] {
   if (request.replicas === 0) return [];
   const places = new StandbyPlacement(request);
-  places.keepWhatMay();
+  places.keepExisting();
   places.fill();
   for (let pass = 0; pass < BALANCING_PASSES && places.balance(); pass++);
   return places.columns;
@@ -68,12 +68,12 @@ class StandbyPlacement {
     if (targets.length <= 512) this.#pairs = new Uint32Array(targets.length * targets.length);
   }
 
-  keepWhatMay(): void {
+  keepExisting(): void {
     const { ownerOf, standbysOf, replicas } = this.#request;
     for (let shard = 0; shard < ownerOf.length; shard++) {
       let rank = 0;
       for (const target of standbysOf(shard)) {
-        if (rank < replicas && this.#mayBe(shard, target, rank)) this.#put(shard, rank++, target);
+        if (rank < replicas && this.#isAllowed(shard, target, rank)) this.#put(shard, rank++, target);
       }
     }
   }
@@ -135,7 +135,7 @@ class StandbyPlacement {
     const former = before(shard);
     let best = -1;
     for (let target = 0; target < targets.length; target++) {
-      if (!this.#mayBe(shard, target, rank)) continue;
+      if (!this.#isAllowed(shard, target, rank)) continue;
       if (best < 0 || this.#compare({ target, best, owner, former }) < 0) best = target;
     }
     return best;
@@ -149,7 +149,7 @@ class StandbyPlacement {
     return this.#pair(owner, target) - this.#pair(owner, best);
   }
 
-  #mayBe(shard: number, target: number, rank: number): boolean {
+  #isAllowed(shard: number, target: number, rank: number): boolean {
     const { targets, ownerOf, isForbidden } = this.#request;
     const owner = ownerOf[shard] as number;
     const place = targets[target];

@@ -7,11 +7,11 @@
  * problem, and the result comes close to it (see test/core/sharding/spread.test.ts).
  */
 import { sharesInUpdate } from './deployments.ts';
-import { quotasOf, sharesOf } from './quotas.ts';
+import { computeQuotas, computeShares } from './quotas.ts';
 import type { Target } from './targets.ts';
 
 const ROUNDING = 1e-9;
-const NOWHERE = -1;
+const NO_TARGET = -1;
 
 export interface WeightedSpread {
   readonly targets: readonly Target[];
@@ -31,7 +31,7 @@ export interface WeightedSpread {
 export function spreadByWeight(spread: WeightedSpread): Uint16Array {
   const table = new Assignment(spread);
   table.placeOrphans();
-  table.fillTheLow();
+  table.fillUnderloaded();
   return Uint16Array.from(table.targetOf);
 }
 
@@ -49,12 +49,12 @@ class Assignment {
   constructor(spread: WeightedSpread) {
     this.#spread = spread;
     const { targets, costs } = spread;
-    this.targetOf = new Int32Array(costs.length).fill(NOWHERE);
+    this.targetOf = new Int32Array(costs.length).fill(NO_TARGET);
     this.#loads = new Float64Array(targets.length);
     this.#movable = targets.map(() => new Set());
     const fixed = this.#placeFixed();
     for (let shard = 0; shard < costs.length; shard++) {
-      if (this.targetOf[shard] === NOWHERE) this.#placeFree(shard);
+      if (this.targetOf[shard] === NO_TARGET) this.#placeFree(shard);
     }
     this.#quotas = this.#makeQuotas(fixed);
     for (let target = 0; target < targets.length; target++) this.#shed(target);
@@ -69,7 +69,7 @@ class Assignment {
       const target = this.#bestFor(shard);
       this.#put(shard, target);
       // If even the best target was full, keep the shard there and make the target give up others.
-      if (this.#lack(target) <= -cost + ROUNDING) this.#movable[target]?.delete(shard);
+      if (this.#deficit(target) <= -cost + ROUNDING) this.#movable[target]?.delete(shard);
       this.#shed(target);
     }
   }
@@ -78,15 +78,15 @@ class Assignment {
    * Moves shards to targets that are still short by more than the most expensive shard. This can happen if no other
    * target was far enough above its quota to give one up.
    */
-  fillTheLow(): void {
+  fillUnderloaded(): void {
     const { targets, costs } = this.#spread;
     for (let turns = 0; turns < costs.length; turns++) {
-      const low = argBest(targets, (_, i) => (this.#isOpen(i) ? this.#lack(i) : Number.NEGATIVE_INFINITY));
-      if (low < 0 || this.#lack(low) <= this.#highestCost + ROUNDING) return;
-      const high = argBest(targets, (_, i) => (this.#isOpen(i) ? -this.#lack(i) : Number.NEGATIVE_INFINITY));
+      const low = argBest(targets, (_, i) => (this.#isOpen(i) ? this.#deficit(i) : Number.NEGATIVE_INFINITY));
+      if (low < 0 || this.#deficit(low) <= this.#highestCost + ROUNDING) return;
+      const high = argBest(targets, (_, i) => (this.#isOpen(i) ? -this.#deficit(i) : Number.NEGATIVE_INFINITY));
       const given = [...(this.#movable[high] ?? [])].filter((shard) => !this.#spread.isForbidden(shard, low));
       const shard = argBest(given, (candidate) => costs[candidate] as number);
-      if (high < 0 || this.#lack(high) >= -ROUNDING || shard < 0) return;
+      if (high < 0 || this.#deficit(high) >= -ROUNDING || shard < 0) return;
       this.#take(given[shard] as number);
       this.#put(given[shard] as number, low);
     }
@@ -119,15 +119,15 @@ class Assignment {
     const { targets, costs } = this.#spread;
     let total = 0;
     for (const cost of costs) total += cost;
-    const fair = sharesOf({ weights: targets.map((target) => target.weight), floors, total });
+    const fair = computeShares({ weights: targets.map((target) => target.weight), floors, total });
     const shares = this.#spread.isUpdating ? sharesInUpdate(targets, { fair, held: [...this.#loads] }) : fair;
-    return this.#highestCost === 1 ? quotasOf({ shares, total, held: this.#loads }) : shares;
+    return this.#highestCost === 1 ? computeQuotas({ shares, total, held: this.#loads }) : shares;
   }
 
   /** Removes shards from this target as long as that does not take it below its quota. */
   #shed(target: number): void {
     const { costs, before } = this.#spread;
-    let excess = -this.#lack(target);
+    let excess = -this.#deficit(target);
     if (excess < 1 - ROUNDING) return;
     const isNew = (shard: number): number => (before[shard] === target ? 0 : 1);
     const shards = [...(this.#movable[target] ?? [])].sort(
@@ -146,13 +146,15 @@ class Assignment {
   #bestFor(shard: number): number {
     const { targets, standbysOf, isForbidden } = this.#spread;
     const mayBe = (target: number): boolean => this.#isOpen(target) && !isForbidden(shard, target);
-    for (const target of standbysOf(shard)) if (mayBe(target) && this.#lack(target) > ROUNDING) return target;
-    const best = argBest(targets, (_, i) => (mayBe(i) ? this.#lack(i) : Number.NEGATIVE_INFINITY));
+    for (const target of standbysOf(shard)) if (mayBe(target) && this.#deficit(target) > ROUNDING) return target;
+    const best = argBest(targets, (_, i) => (mayBe(i) ? this.#deficit(i) : Number.NEGATIVE_INFINITY));
     // If every target is forbidden, break the rule, because an unowned shard would be worse.
-    return best >= 0 ? best : argBest(targets, (_, i) => (this.#isOpen(i) ? this.#lack(i) : Number.NEGATIVE_INFINITY));
+    return best >= 0
+      ? best
+      : argBest(targets, (_, i) => (this.#isOpen(i) ? this.#deficit(i) : Number.NEGATIVE_INFINITY));
   }
 
-  #lack(target: number): number {
+  #deficit(target: number): number {
     return (this.#quotas[target] as number) - (this.#loads[target] as number);
   }
 
@@ -170,7 +172,7 @@ class Assignment {
     const target = this.targetOf[shard] as number;
     this.#loads[target] = (this.#loads[target] as number) - (this.#spread.costs[shard] as number);
     this.#movable[target]?.delete(shard);
-    this.targetOf[shard] = NOWHERE;
+    this.targetOf[shard] = NO_TARGET;
   }
 
   #orphan(shard: number): void {
@@ -182,11 +184,11 @@ class Assignment {
 }
 
 /** Returns the index of the first item with the highest score, or -1 if no score is above -Infinity. */
-function argBest<T>(items: readonly T[], worth: (item: T, index: number) => number): number {
+function argBest<T>(items: readonly T[], score: (item: T, index: number) => number): number {
   let best = -1;
   let highest = Number.NEGATIVE_INFINITY;
   for (let i = 0; i < items.length; i++) {
-    const value = worth(items[i] as T, i);
+    const value = score(items[i] as T, i);
     if (value <= highest) continue;
     highest = value;
     best = i;

@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Owner } from '../../model/shard-map.ts';
 import { WORKER_ID_MAX, WORKER_ID_MIN } from '../../wire/sharding/owner-table.ts';
-import { placeOf } from './map-state.ts';
+import { indexOfOwner } from './map-state.ts';
 import type { Target } from './targets.ts';
 
 export interface WorkerIds {
@@ -26,7 +26,7 @@ export function assignWorkerIds(
   const named = targets.map(({ pair, from }) => {
     const same = ids.before[from];
     if (same?.boot === pair.boot) return same;
-    return ids.promised.length === 0 ? undefined : ids.promised[placeOf(ids.promised, pair)];
+    return ids.promised.length === 0 ? undefined : ids.promised[indexOfOwner(ids.promised, pair)];
   });
   const nameless = named.reduce((count, owner) => count + (owner === undefined ? 1 : 0), 0);
   if (nameless === 0) return { targets: targets as Target[], owners: named as Owner[] };

@@ -31,7 +31,7 @@ export interface AddressConflict {
   onSilence(): void;
 }
 
-interface Running {
+interface RunningCheck {
   check: AddressConflict;
   sequence: number;
   pings: number;
@@ -40,8 +40,8 @@ interface Running {
 export class AddressConflicts {
   readonly #context: SwimContext;
   readonly #outbox: Outbox;
-  readonly #running: Map<string, Running> = new Map();
-  readonly #bySequence: Map<number, Running> = new Map();
+  readonly #running: Map<string, RunningCheck> = new Map();
+  readonly #bySequence: Map<number, RunningCheck> = new Map();
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
   /** The time of each member's last response, keyed by name. */
   readonly #answeredAt: Map<string, MonotonicMs> = new Map();
@@ -63,7 +63,7 @@ export class AddressConflicts {
     }
     const answeredAt = this.#answeredAt.get(check.name) ?? Number.NEGATIVE_INFINITY;
     if (this.#running.size >= CHECKS_MAX || this.#context.now - answeredAt < TRUSTED_MS) return;
-    const fresh: Running = { check, sequence: 0, pings: 0 };
+    const fresh: RunningCheck = { check, sequence: 0, pings: 0 };
     this.#running.set(check.name, fresh);
     this.#ping(fresh);
   }
@@ -116,7 +116,7 @@ export class AddressConflicts {
     assert(this.#running.size === this.#bySequence.size, 'every address check must wait for exactly one response');
   }
 
-  #ping(running: Running): void {
+  #ping(running: RunningCheck): void {
     const { config, now } = this.#context;
     this.#bySequence.delete(running.sequence);
     running.sequence = this.#context.nextSequence();
@@ -128,7 +128,7 @@ export class AddressConflicts {
     this.#outbox.send(holder, ping);
   }
 
-  #end(running: Running): void {
+  #end(running: RunningCheck): void {
     this.#running.delete(running.check.name);
     this.#bySequence.delete(running.sequence);
     this.#deadlines.delete(running.check.name);

@@ -18,13 +18,13 @@ export const INCARNATION_LIMIT = 0xffff_fff0;
 const NAME_BYTES_MAX = 255;
 const VERSION_BYTES = 6;
 
-export interface Held {
+export interface IncarnationState {
   readonly incarnation: number;
   readonly state: SwimMemberState;
 }
 
 /** Returns true if a received claim replaces the known state of another node (serf-wire.md 8.1 to 8.3). */
-export function supersedes(claim: Held, held: Held): boolean {
+export function supersedes(claim: IncarnationState, held: IncarnationState): boolean {
   switch (claim.state) {
     case 'alive': // Only the member itself raises its incarnation, so a higher one is a refutation.
       return claim.incarnation > held.incarnation;
@@ -44,16 +44,16 @@ export function isPresent(state: SwimMemberState): boolean {
 export type ClaimFault = 'badName' | 'badAddress' | 'badVersions' | 'metaTooLarge' | 'badIncarnation';
 
 /** Returns the reason why an alive claim is invalid regardless of the state, or undefined if it is valid. */
-export function faultOf(claim: SwimClaim): ClaimFault | undefined {
-  if (!isNameSound(claim.name)) return 'badName';
+export function validateClaim(claim: SwimClaim): ClaimFault | undefined {
+  if (!isValidMemberName(claim.name)) return 'badName';
   if (claim.addressBytes.length !== 4 && claim.addressBytes.length !== 16) return 'badAddress';
   if (claim.meta.length > META_BYTES_MAX) return 'metaTooLarge';
   // A node's first alive message has incarnation 1.
   if (claim.incarnation === 0 || claim.incarnation >= INCARNATION_LIMIT) return 'badIncarnation';
-  return isVersionsSound(claim.versions) ? undefined : 'badVersions';
+  return areVersionsValid(claim.versions) ? undefined : 'badVersions';
 }
 
-export function isNameSound(name: string): boolean {
+export function isValidMemberName(name: string): boolean {
   return name.length > 0 && name.length <= NAME_BYTES_MAX && utf8(name).length <= NAME_BYTES_MAX;
 }
 
@@ -62,7 +62,7 @@ export function isNameSound(name: string): boolean {
  * memberlist checks only bytes 0 and 1, but a row with zero or contradictory versions makes every later push/pull in
  * the whole cluster fail (serf-wire.md 3.1).
  */
-function isVersionsSound(versions: Uint8Array): boolean {
+function areVersionsValid(versions: Uint8Array): boolean {
   if (versions.length !== VERSION_BYTES) return false;
   const [min, max, spoken, delegateMin, delegateMax, delegateSpoken] = versions as unknown as VersionTuple;
   return min > 0 && min <= spoken && spoken <= max && delegateMin <= delegateSpoken && delegateSpoken <= delegateMax;

@@ -8,7 +8,7 @@ import { randomBelow, shuffle } from '../../base/random.ts';
 import type { Random } from '../../base/random.ts';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
-import { hostOfAddress } from '../../wire/memberlist/address.ts';
+import { formatIpAddress } from '../../wire/memberlist/address.ts';
 import { isPresent } from './claim.ts';
 import type { SwimClaim, SwimMember, SwimMemberState } from './messages.ts';
 import type { Suspicion } from './suspicion.ts';
@@ -86,7 +86,7 @@ export class MemberTable {
   insert(claim: SwimClaim, now: MonotonicMs): Row {
     assert(!this.#rows.has(claim.name), 'a member name must be unique in the table');
     const { name, addressBytes, port, meta, versions } = claim;
-    const endpoint = endpointOf(addressBytes, port);
+    const endpoint = endpointFromBytes(addressBytes, port);
     const row: Row = {
       name,
       addressBytes,
@@ -123,7 +123,7 @@ export class MemberTable {
     this.#unindex(row);
     row.addressBytes = addressBytes;
     row.port = port;
-    row.endpoint = endpointOf(addressBytes, port);
+    row.endpoint = endpointFromBytes(addressBytes, port);
     this.#index(row);
   }
 
@@ -200,7 +200,7 @@ export class MemberTable {
   }
 }
 
-export function memberOf(row: Row): SwimMember {
+export function toSwimMember(row: Row): SwimMember {
   return {
     name: row.name,
     addressBytes: row.addressBytes,
@@ -214,6 +214,6 @@ export function memberOf(row: Row): SwimMember {
 }
 
 /** Claims are validated before they reach the table, so the bytes are always a valid address. */
-export function endpointOf(addressBytes: Uint8Array, port: number): Endpoint {
-  return { host: present(hostOfAddress(addressBytes), 'an address must have 4 or 16 bytes'), port };
+export function endpointFromBytes(addressBytes: Uint8Array, port: number): Endpoint {
+  return { host: present(formatIpAddress(addressBytes), 'an address must have 4 or 16 bytes'), port };
 }

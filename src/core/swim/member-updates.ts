@@ -19,13 +19,13 @@ import { equalBytes } from '../../base/bytes.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import { addressOfHost } from '../../wire/memberlist/address.ts';
+import { parseIpAddress } from '../../wire/memberlist/address.ts';
 import { encodeAlive, encodeDead, encodeSuspect } from '../../wire/memberlist/messages.ts';
 import { isAddressIn } from '../../wire/memberlist/network.ts';
-import { INCARNATION_LIMIT, faultOf, isNameSound, isPresent, sameAddress, supersedes } from './claim.ts';
+import { INCARNATION_LIMIT, validateClaim, isValidMemberName, isPresent, sameAddress, supersedes } from './claim.ts';
 import { META_BYTES_MAX, OUR_VERSIONS } from './config.ts';
 import type { SwimContext } from './context.ts';
-import { endpointOf, memberOf } from './member-table.ts';
+import { endpointFromBytes, toSwimMember } from './member-table.ts';
 import type { Row } from './member-table.ts';
 import type { SwimClaim } from './messages.ts';
 import type { Outbox } from './outbox.ts';
@@ -57,7 +57,7 @@ export interface Accusation {
   readonly from: string;
 }
 
-export interface MembershipParts {
+export interface MemberUpdatesDependencies {
   readonly outbox: Outbox;
   readonly checks: AddressConflicts;
   readonly tombstones: Tombstones;
@@ -77,7 +77,7 @@ export class MemberUpdates {
   /** The incarnations at the last `check`, which verifies that they never decrease. */
   readonly #checkedIncarnations: WeakMap<Row, number> = new WeakMap();
 
-  constructor(context: SwimContext, { outbox, checks, tombstones }: MembershipParts) {
+  constructor(context: SwimContext, { outbox, checks, tombstones }: MemberUpdatesDependencies) {
     this.#context = context;
     this.#outbox = outbox;
     this.#checks = checks;
@@ -102,7 +102,7 @@ export class MemberUpdates {
     if (this.#context.isLeaving) return;
     const { name, advertise, serfProtocol } = this.#context.config;
     this.#incarnation += 1;
-    const addressBytes = present(addressOfHost(advertise.host), 'the advertised host must be an IP address');
+    const addressBytes = present(parseIpAddress(advertise.host), 'the advertised host must be an IP address');
     const claim: SwimClaim = {
       name,
       addressBytes,
@@ -118,7 +118,7 @@ export class MemberUpdates {
     const isMetaNew = held !== undefined && !equalBytes(held.meta, claim.meta);
     const self = held ?? this.#context.table.insert(claim, this.#context.now);
     this.#adopt(self, claim);
-    if (hasMoved && !isMetaNew) this.#context.emit({ kind: 'memberUpdated', member: memberOf(self) });
+    if (hasMoved && !isMetaNew) this.#context.emit({ kind: 'memberUpdated', member: toSwimMember(self) });
   }
 
   /** Sends this node's metadata to every member without waiting for gossip, which still repairs any loss. */
@@ -135,7 +135,7 @@ export class MemberUpdates {
     const isSelf = this.#context.isSelf(given.name);
     if (isSelf && this.#context.isLeaving) return;
     const claim = given.port === 0 ? { ...given, port: config.defaultPort } : given;
-    const fault = faultOf(claim);
+    const fault = validateClaim(claim);
     if (fault !== undefined) {
       this.#context.drop(fault, from);
       return;
@@ -196,7 +196,7 @@ export class MemberUpdates {
     row.suspicion = new Suspicion(accusation.from, suspicionSpan(config, table.size), now);
     this.#setDeadline(row, row.suspicion);
     stats.suspicions += 1;
-    this.#context.emit({ kind: 'memberSuspected', member: memberOf(row), by: accusation.from });
+    this.#context.emit({ kind: 'memberSuspected', member: toSwimMember(row), by: accusation.from });
   }
 
   /**
@@ -218,7 +218,7 @@ export class MemberUpdates {
     const options = onSpread === undefined ? { name: row.name } : { name: row.name, onFinished: onSpread };
     row.incarnation = accusation.incarnation;
     this.#context.table.setState(row, state, this.#context.now);
-    this.#context.emit({ kind: 'memberLeft', member: memberOf(row) });
+    this.#context.emit({ kind: 'memberLeft', member: toSwimMember(row) });
     this.#context.queue.add(encodeDead({ kind: 'dead', ...accusation }), options);
   }
 
@@ -285,7 +285,7 @@ export class MemberUpdates {
     });
     for (const row of gone) {
       this.#tombstones.add(row);
-      this.#context.emit({ kind: 'memberRemoved', member: memberOf(row) });
+      this.#context.emit({ kind: 'memberRemoved', member: toSwimMember(row) });
     }
   }
 
@@ -341,7 +341,7 @@ export class MemberUpdates {
 
   /** Returns the accused member's row, or undefined if there is none or the accusation is stale. */
   #accused(accusation: Accusation, from: Endpoint | undefined): Row | undefined {
-    if (from !== undefined && (accusation.incarnation >= INCARNATION_LIMIT || !isNameSound(accusation.from))) {
+    if (from !== undefined && (accusation.incarnation >= INCARNATION_LIMIT || !isValidMemberName(accusation.from))) {
       this.#context.drop(accusation.incarnation >= INCARNATION_LIMIT ? 'badIncarnation' : 'badName', from);
       return undefined;
     }
@@ -371,10 +371,10 @@ export class MemberUpdates {
     const { config, delegate, now } = this.#context;
     const isGone = !isPresent(row.state);
     const isExpired = isGone && config.deadNodeReclaimMs > 0 && now - row.changedAt > config.deadNodeReclaimMs;
-    if (row.state !== 'left' && !isExpired && !delegate.mayReclaim(memberOf(row), claim)) {
-      const theirs = endpointOf(claim.addressBytes, claim.port);
+    if (row.state !== 'left' && !isExpired && !delegate.mayReclaim(toSwimMember(row), claim)) {
+      const theirs = endpointFromBytes(claim.addressBytes, claim.port);
       const { meta, incarnation } = claim;
-      this.#context.emit({ kind: 'nameConflict', held: memberOf(row), theirs, meta, incarnation });
+      this.#context.emit({ kind: 'nameConflict', held: toSwimMember(row), theirs, meta, incarnation });
       this.#checkHolder(row, claim, theirs);
       return;
     }
@@ -394,17 +394,17 @@ export class MemberUpdates {
   #checkHolder(row: Row, claim: SwimClaim, theirs: Endpoint): void {
     const { name, endpoint: holder } = row;
     if (this.#context.isSelf(name)) {
-      const tell = (kind: 'nameTaken' | 'nameFree') => (): void => this.#context.emit({ kind, theirs });
-      this.#checks.begin({ name, holder: theirs, onAnswer: tell('nameTaken'), onSilence: tell('nameFree') });
+      const emitter = (kind: 'nameTaken' | 'nameFree') => (): void => this.#context.emit({ kind, theirs });
+      this.#checks.begin({ name, holder: theirs, onAnswer: emitter('nameTaken'), onSilence: emitter('nameFree') });
       return;
     }
-    const onAnswer = (): void => this.#context.emit({ kind: 'nameShared', held: memberOf(row), theirs });
+    const onAnswer = (): void => this.#context.emit({ kind: 'nameShared', held: toSwimMember(row), theirs });
     const onSilence = (): void => {
       const held = this.#context.table.get(name);
       // The row may have changed in the meantime.
       const hasMoved = formatEndpoint(row.endpoint) !== formatEndpoint(holder);
       if (held !== row || !isPresent(row.state) || hasMoved) return;
-      if (this.#context.delegate.mayReplaceSilent(memberOf(row), claim)) this.#takeOver(row, claim);
+      if (this.#context.delegate.mayReplaceSilent(toSwimMember(row), claim)) this.#takeOver(row, claim);
     };
     this.#checks.begin({ name, holder, onAnswer, onSilence });
   }
@@ -415,7 +415,7 @@ export class MemberUpdates {
     const isQuiet = isPresent(row.state) && equalBytes(row.meta, claim.meta);
     this.#context.table.setAddress(row, claim.addressBytes, claim.port);
     this.#adopt(row, claim);
-    if (isQuiet) this.#context.emit({ kind: 'memberUpdated', member: memberOf(row) });
+    if (isQuiet) this.#context.emit({ kind: 'memberUpdated', member: toSwimMember(row) });
   }
 
   /** Accepts an alive claim, rebroadcasts it, and reports what has changed. */
@@ -430,9 +430,9 @@ export class MemberUpdates {
     table.setState(row, 'alive', now);
     if (this.#context.isSelf(row.name)) stats.incarnation = row.incarnation;
     queue.add(aliveMessage(row), { name: row.name });
-    if (before === 'suspect') this.#context.emit({ kind: 'memberRefuted', member: memberOf(row) });
-    if (!isPresent(before)) this.#context.emit({ kind: 'memberJoined', member: memberOf(row) });
-    else if (isMetaNew) this.#context.emit({ kind: 'memberUpdated', member: memberOf(row) });
+    if (before === 'suspect') this.#context.emit({ kind: 'memberRefuted', member: toSwimMember(row) });
+    if (!isPresent(before)) this.#context.emit({ kind: 'memberJoined', member: toSwimMember(row) });
+    else if (isMetaNew) this.#context.emit({ kind: 'memberUpdated', member: toSwimMember(row) });
   }
 
   /**

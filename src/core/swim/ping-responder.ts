@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts';
 import { DeadlineHeap } from '../../base/deadline-heap.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import type { Endpoint } from '../../model/endpoint.ts';
-import { hostOfAddress } from '../../wire/memberlist/address.ts';
+import { formatIpAddress } from '../../wire/memberlist/address.ts';
 import { encodeAck, encodeNack, encodePing } from '../../wire/memberlist/messages.ts';
 import type { IndirectPing, Ping, SourceFields } from '../../wire/memberlist/messages.ts';
 import { sameAddress } from './claim.ts';
@@ -129,6 +129,6 @@ export class PingResponder {
 
 /** Returns the address to respond to, which is the one in the ping if there is one, and otherwise the sender's. */
 function replyAddress(source: SourceFields, from: Endpoint): Endpoint {
-  const host = source.sourceAddress === undefined ? undefined : hostOfAddress(source.sourceAddress);
+  const host = source.sourceAddress === undefined ? undefined : formatIpAddress(source.sourceAddress);
   return host === undefined || source.sourcePort === 0 ? from : { host, port: source.sourcePort };
 }

@@ -9,14 +9,14 @@
 import { assert, present } from '../../base/assert.ts';
 import type { MonotonicMs } from '../../base/machine.ts';
 import { randomBetween } from '../../base/random.ts';
-import { addressOfHost } from '../../wire/memberlist/address.ts';
+import { parseIpAddress } from '../../wire/memberlist/address.ts';
 import { encodeIndirectPing, encodePing, encodeSuspect } from '../../wire/memberlist/messages.ts';
 import type { Ack, Ping, SourceFields } from '../../wire/memberlist/messages.ts';
 import { isPresent } from './claim.ts';
 import type { SwimConfig } from './config.ts';
 import type { SwimContext } from './context.ts';
 import type { MemberUpdates } from './member-updates.ts';
-import { memberOf } from './member-table.ts';
+import { toSwimMember } from './member-table.ts';
 import type { Row } from './member-table.ts';
 import type { Outbox } from './outbox.ts';
 import type { Refusals } from './refusals.ts';
@@ -55,7 +55,7 @@ interface Probe {
   wasPaused: boolean;
 }
 
-export interface ProberParts {
+export interface ProberDependencies {
   readonly memberUpdates: MemberUpdates;
   readonly outbox: Outbox;
   readonly streams: Streams;
@@ -65,18 +65,18 @@ export interface ProberParts {
 /** Returns the sender fields for this node's pings. */
 export function sourceFields(config: SwimConfig): SourceFields {
   const { advertise, name } = config;
-  return { sourceAddress: addressOfHost(advertise.host), sourcePort: advertise.port, sourceNode: name };
+  return { sourceAddress: parseIpAddress(advertise.host), sourcePort: advertise.port, sourceNode: name };
 }
 
 export class Prober {
   readonly #context: SwimContext;
-  readonly #parts: ProberParts;
+  readonly #dependencies: ProberDependencies;
   #probe: Probe | undefined;
   #nextAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: SwimContext, parts: ProberParts) {
+  constructor(context: SwimContext, parts: ProberDependencies) {
     this.#context = context;
-    this.#parts = parts;
+    this.#dependencies = parts;
   }
 
   start(): void {
@@ -110,7 +110,7 @@ export class Prober {
     const { config, now } = this.#context;
     if (this.#probe?.phase === 'direct') this.#watch(this.#probe);
     if (this.#probe !== undefined && this.#probe.phase === 'direct' && this.#probe.directUntil <= now) {
-      this.#askOthers(this.#probe);
+      this.#probeIndirectly(this.#probe);
     }
     if (this.#probe !== undefined && this.#probe.until <= now) this.#judge(this.#probe);
     if (this.#nextAt > now) return;
@@ -146,7 +146,7 @@ export class Prober {
   #begin(): void {
     const { awareness, config, now, stats, table } = this.#context;
     const isProbed = (row: Row): boolean => isPresent(row.state) && !this.#context.isSelf(row.name);
-    const row = table.nextInOrder(isProbed, () => this.#parts.memberUpdates.sweep());
+    const row = table.nextInOrder(isProbed, () => this.#dependencies.memberUpdates.sweep());
     if (row === undefined) return;
     const sequence = this.#context.nextSequence();
     const ping: Ping = { kind: 'ping', node: row.name, sequence, ...sourceFields(config) };
@@ -166,17 +166,17 @@ export class Prober {
     };
     stats.probes += 1;
     if (row.state === 'alive') {
-      this.#parts.outbox.sendWithUpdates(row.endpoint, encodePing(ping));
+      this.#dependencies.outbox.sendWithUpdates(row.endpoint, encodePing(ping));
       return;
     }
     // Send a suspect its suspicion along with the ping, so that it can refute immediately.
     const { incarnation, name: node } = row;
     const suspect = encodeSuspect({ kind: 'suspect', incarnation, node, from: config.name });
-    this.#parts.outbox.send(row.endpoint, encodePing(ping), suspect);
+    this.#dependencies.outbox.send(row.endpoint, encodePing(ping), suspect);
   }
 
   /** Starts the indirect phase (serf-wire.md 9.3). */
-  #askOthers(probe: Probe): void {
+  #probeIndirectly(probe: Probe): void {
     const { config, stats, table } = this.#context;
     const { row, ping } = probe;
     probe.phase = 'indirect';
@@ -194,7 +194,7 @@ export class Prober {
         port: row.port,
         nack,
       });
-      this.#parts.outbox.sendWithUpdates(helper.endpoint, request);
+      this.#dependencies.outbox.sendWithUpdates(helper.endpoint, request);
     }
     if (!config.tcpPing || (row.versions[1] ?? 0) < TCP_PING_VERSION) return;
     const client: StreamClient = {
@@ -204,10 +204,10 @@ export class Prober {
       // A failure before the timeout means that the host responded, possibly by refusing the connection. The probe
       // still ends at its own deadline.
       onFailed: () => {
-        if (this.#context.now < probe.until) this.#parts.refusals.doubt(row.name);
+        if (this.#context.now < probe.until) this.#dependencies.refusals.doubt(row.name);
       },
     };
-    this.#parts.streams.open(row.endpoint, encodePing(ping), { client, deadline: probe.until });
+    this.#dependencies.streams.open(row.endpoint, encodePing(ping), { client, deadline: probe.until });
   }
 
   /**
@@ -224,7 +224,7 @@ export class Prober {
   #judge(probe: Probe): void {
     if (probe.answeredByTcp) {
       this.#succeed();
-      this.#context.emit({ kind: 'datagramsBlocked', member: memberOf(probe.row) });
+      this.#context.emit({ kind: 'datagramsBlocked', member: toSwimMember(probe.row) });
       return;
     }
     const { awareness, stats } = this.#context;
@@ -232,7 +232,7 @@ export class Prober {
     stats.probesFailed += 1;
     awareness.apply(probe.nacksExpected > 0 ? probe.nacksExpected - probe.nacksReceived : 1);
     // In the meantime, the member may have left, or been removed and added again as a different row.
-    if (this.#context.table.get(probe.row.name) === probe.row) this.#parts.memberUpdates.suspect(probe.row.name);
+    if (this.#context.table.get(probe.row.name) === probe.row) this.#dependencies.memberUpdates.suspect(probe.row.name);
   }
 
   #succeed(): void {

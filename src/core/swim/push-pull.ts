@@ -46,7 +46,7 @@ export function pushPullIntervalMs(intervalMs: number, memberCount: number): num
   return intervalMs * (Math.ceil(Math.log2(memberCount) - Math.log2(SCALING_FROM)) + 1);
 }
 
-export interface PushPullsParts {
+export interface PushPullsDependencies {
   readonly memberUpdates: MemberUpdates;
   readonly outbox: Outbox;
   readonly streams: Streams;
@@ -62,7 +62,7 @@ export class PushPulls {
   readonly #joins: Set<Join> = new Set();
   #nextAt: MonotonicMs = Number.POSITIVE_INFINITY;
 
-  constructor(context: SwimContext, { memberUpdates, outbox, streams, neighbours }: PushPullsParts) {
+  constructor(context: SwimContext, { memberUpdates, outbox, streams, neighbours }: PushPullsDependencies) {
     this.#context = context;
     this.#memberUpdates = memberUpdates;
     this.#outbox = outbox;
@@ -211,7 +211,7 @@ export class PushPulls {
   /** Merges a peer's state, or returns the reason for rejecting it. Each side decides independently. */
   #onRemoteState(state: PushPull, peer: Endpoint): string | undefined {
     const { delegate, effects, now, stats, table } = this.#context;
-    const claims = state.nodes.map(claimOf);
+    const claims = state.nodes.map(toClaim);
     const refusal =
       versionConflict(claims, [...table.rows()]) ?? (state.join ? delegate.refuseMerge(claims) : undefined);
     if (refusal !== undefined) {
@@ -225,7 +225,7 @@ export class PushPulls {
   }
 }
 
-function claimOf(record: NodeRecord): SwimClaim {
+function toClaim(record: NodeRecord): SwimClaim {
   return {
     name: record.name,
     addressBytes: record.address ?? EMPTY_BYTES,

@@ -30,7 +30,7 @@ import type { Outbox } from './outbox.ts';
 import { sourceFields } from './prober.ts';
 
 /** The maximum number of concurrent checks, which limits the work that forged requests can cause. */
-const CASES_MAX = 64;
+const CHECKS_MAX = 64;
 /**
  * The number of consecutive attempts to probe a port, because a probe or its refusal may be lost. With 10% loss in each
  * direction, all three are lost once in 150 times.
@@ -40,9 +40,9 @@ const TRIES = 3;
 const ROUNDS = 4;
 const ROUND_MS = 250;
 /** The maximum number of members that are notified of a death directly. All others learn of it through gossip. */
-const TOLD_MAX = 64;
+const NOTIFIED_MAX = 64;
 
-interface Case {
+interface RefusalCheck {
   readonly row: Row;
   /** The member's address when the check started. A member that has moved is not probed at its old address. */
   readonly endpoint: Endpoint;
@@ -57,7 +57,7 @@ interface Case {
   sequence: number;
 }
 
-export interface RefusalsParts {
+export interface RefusalsDependencies {
   readonly memberUpdates: MemberUpdates;
   readonly checks: AddressConflicts;
   readonly outbox: Outbox;
@@ -65,19 +65,19 @@ export interface RefusalsParts {
 
 export class Refusals {
   readonly #context: SwimContext;
-  readonly #parts: RefusalsParts;
-  readonly #cases: Map<string, Case> = new Map();
+  readonly #dependencies: RefusalsDependencies;
+  readonly #checks: Map<string, RefusalCheck> = new Map();
   /** The checks, keyed by the sequence number of their pings. */
-  readonly #bySequence: Map<number, Case> = new Map();
+  readonly #bySequence: Map<number, RefusalCheck> = new Map();
   /** The time at which each check that has no outstanding probe continues. */
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
 
   /** Called when a doubted member has responded. */
   onAnswered: () => void = () => undefined;
 
-  constructor(context: SwimContext, parts: RefusalsParts) {
+  constructor(context: SwimContext, parts: RefusalsDependencies) {
     this.#context = context;
-    this.#parts = parts;
+    this.#dependencies = parts;
   }
 
   /** Starts a check because there are signs that the member's process has exited. */
@@ -86,12 +86,12 @@ export class Refusals {
   }
 
   isDoubted(name: string): boolean {
-    return this.#cases.has(name);
+    return this.#checks.has(name);
   }
 
   /** Starts a check at the request of another member, which has seen the target refuse for some time. */
   confirm(name: string): void {
-    const known = this.#cases.get(name);
+    const known = this.#checks.get(name);
     if (known !== undefined && !known.isSecond) this.#end(known);
     this.#begin(name, true);
   }
@@ -115,7 +115,7 @@ export class Refusals {
     const { config } = this.#context;
     if (!this.#isOpen(open)) this.#end(open);
     else if (!isRefused) {
-      if (open.tries < TRIES) this.#ask(open);
+      if (open.tries < TRIES) this.#probePort(open);
       else this.#end(open);
     } else if (open.isSecond) this.#declareDead(open);
     else if (open.refusedSince === undefined) {
@@ -127,14 +127,14 @@ export class Refusals {
   tick(): void {
     const { now } = this.#context;
     for (let name = this.#deadlines.popDue(now); name !== undefined; name = this.#deadlines.popDue(now)) {
-      const due = this.#cases.get(name);
+      const due = this.#checks.get(name);
       assert(due !== undefined, 'a deadline must belong to a refusal check');
       if (!this.#isOpen(due) || due.rounds >= ROUNDS) {
         this.#end(due);
         continue;
       }
       due.tries = 0;
-      this.#ask(due);
+      this.#probePort(due);
     }
   }
 
@@ -143,18 +143,18 @@ export class Refusals {
   }
 
   check(): void {
-    assert(this.#cases.size <= CASES_MAX, 'the number of refusal checks must not exceed its limit');
-    assert(this.#cases.size === this.#bySequence.size, 'every refusal check must have exactly one current ping');
-    assert(this.#deadlines.size <= this.#cases.size, 'a deadline must not outlive its refusal check');
+    assert(this.#checks.size <= CHECKS_MAX, 'the number of refusal checks must not exceed its limit');
+    assert(this.#checks.size === this.#bySequence.size, 'every refusal check must have exactly one current ping');
+    assert(this.#deadlines.size <= this.#checks.size, 'a deadline must not outlive its refusal check');
   }
 
   #begin(name: string, isSecond: boolean): void {
     const { config, isLeaving, table } = this.#context;
     const row = table.get(name);
     if (row === undefined || !isPresent(row.state) || this.#context.isSelf(name) || isLeaving) return;
-    if (!config.tcpPing || config.refusalMs === 0 || this.#cases.has(name) || this.#cases.size >= CASES_MAX) return;
+    if (!config.tcpPing || config.refusalMs === 0 || this.#checks.has(name) || this.#checks.size >= CHECKS_MAX) return;
     const { endpoint } = row;
-    const fresh: Case = {
+    const fresh: RefusalCheck = {
       row,
       endpoint,
       isSecond,
@@ -164,22 +164,22 @@ export class Refusals {
       askedAt: 0,
       sequence: 0,
     };
-    this.#cases.set(name, fresh);
-    this.#ask(fresh);
+    this.#checks.set(name, fresh);
+    this.#probePort(fresh);
   }
 
   /**
    * Returns true if the check is still relevant. Messages about the member that were in flight when it exited do not
    * affect this.
    */
-  #isOpen({ row, endpoint }: Case): boolean {
+  #isOpen({ row, endpoint }: RefusalCheck): boolean {
     const { isLeaving, table } = this.#context;
     const isSame = table.get(row.name) === row && row.endpoint === endpoint;
     // If another address claims the name, the member has probably moved there.
-    return isSame && isPresent(row.state) && !isLeaving && !this.#parts.checks.isUnderWay(row.name);
+    return isSame && isPresent(row.state) && !isLeaving && !this.#dependencies.checks.isUnderWay(row.name);
   }
 
-  #ask(open: Case): void {
+  #probePort(open: RefusalCheck): void {
     const { config, effects, now } = this.#context;
     const { endpoint, row } = open;
     this.#bySequence.delete(open.sequence);
@@ -188,11 +188,11 @@ export class Refusals {
     open.tries += 1;
     open.askedAt = now;
     const ping = encodePing({ kind: 'ping', node: row.name, sequence: open.sequence, ...sourceFields(config) });
-    const bytes = this.#parts.outbox.packet(endpoint, ping);
+    const bytes = this.#dependencies.outbox.packet(endpoint, ping);
     effects.push({ kind: 'askPort', ask: open.sequence, to: endpoint, bytes });
   }
 
-  #askOthers(open: Case): void {
+  #askOthers(open: RefusalCheck): void {
     const { config, delegate, now, stats, table } = this.#context;
     const { row, sequence } = open;
     open.rounds += 1;
@@ -204,23 +204,23 @@ export class Refusals {
       stats.indirectProbes += 1;
       const ping = { node: row.name, sequence, target: row.addressBytes, port: row.port, ...sourceFields(config) };
       const request = encodeIndirectPing({ kind: 'indirectPing', ...ping, nack: false, isRefused: true });
-      this.#parts.outbox.send(other.endpoint, request);
+      this.#dependencies.outbox.send(other.endpoint, request);
     }
   }
 
-  #declareDead(open: Case): void {
+  #declareDead(open: RefusalCheck): void {
     const { config, table } = this.#context;
     const { name: node, incarnation } = open.row;
     this.#end(open);
     const accusation = { node, incarnation, from: config.name };
-    this.#parts.memberUpdates.onDead(accusation, undefined);
+    this.#dependencies.memberUpdates.onDead(accusation, undefined);
     const message = encodeDead({ kind: 'dead', ...accusation });
     const isOther = (row: Row): boolean => isPresent(row.state) && !this.#context.isSelf(row.name);
-    for (const { endpoint } of table.pick(TOLD_MAX, isOther)) this.#parts.outbox.send(endpoint, message);
+    for (const { endpoint } of table.pick(NOTIFIED_MAX, isOther)) this.#dependencies.outbox.send(endpoint, message);
   }
 
-  #end(ended: Case): void {
-    this.#cases.delete(ended.row.name);
+  #end(ended: RefusalCheck): void {
+    this.#checks.delete(ended.row.name);
     this.#bySequence.delete(ended.sequence);
     this.#deadlines.delete(ended.row.name);
   }

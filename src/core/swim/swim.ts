@@ -36,7 +36,7 @@ import { validateSwimConfig } from './config.ts';
 import { SwimContext } from './context.ts';
 import type { SwimOptions } from './context.ts';
 import type { Keyring } from './keyring.ts';
-import { memberOf } from './member-table.ts';
+import { toSwimMember } from './member-table.ts';
 import { MemberUpdates } from './member-updates.ts';
 import type { Accusation } from './member-updates.ts';
 import type { SwimClaim, SwimEffect, SwimInput, SwimMember, SwimRequest } from './messages.ts';
@@ -145,16 +145,16 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
 
   /** This node's own row, which exists after `start`. */
   get self(): SwimMember {
-    return memberOf(this.#memberUpdates.self);
+    return toSwimMember(this.#memberUpdates.self);
   }
 
   member(name: string): SwimMember | undefined {
     const row = this.#context.table.get(name);
-    return row === undefined ? undefined : memberOf(row);
+    return row === undefined ? undefined : toSwimMember(row);
   }
 
   members(): SwimMember[] {
-    return Array.from(this.#context.table.rows(), memberOf);
+    return Array.from(this.#context.table.rows(), toSwimMember);
   }
 
   /**
@@ -387,10 +387,10 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
         this.#prober.onNack(message.sequence);
         return;
       case 'suspect':
-        this.#memberUpdates.onSuspect(accusationOf(message), from);
+        this.#memberUpdates.onSuspect(toAccusation(message), from);
         break;
       case 'dead':
-        this.#memberUpdates.onDead(accusationOf(message), from);
+        this.#memberUpdates.onDead(toAccusation(message), from);
         break;
       case 'alive':
         this.#memberUpdates.onAlive(aliveClaim(message), from);
@@ -434,7 +434,7 @@ export class Swim implements Machine<SwimInput, SwimEffect> {
   }
 }
 
-function accusationOf(message: Suspect | Dead): Accusation {
+function toAccusation(message: Suspect | Dead): Accusation {
   return { node: message.node, incarnation: message.incarnation, from: message.from };
 }
 

@@ -21,7 +21,7 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import { encodePing, encodeSuspect } from '../../wire/memberlist/messages.ts';
 import { sameAddress } from './claim.ts';
 import type { SwimContext } from './context.ts';
-import { endpointOf, type Row } from './member-table.ts';
+import { endpointFromBytes, type Row } from './member-table.ts';
 import type { SwimClaim } from './messages.ts';
 import type { Outbox } from './outbox.ts';
 import { sourceFields } from './prober.ts';
@@ -55,7 +55,7 @@ interface AddressCheck {
   pings: number;
 }
 
-export interface TombstonesParts {
+export interface TombstonesDependencies {
   readonly outbox: Outbox;
   readonly streams: Streams;
   /** Accepts the claim, because a process with that name responds at its address. */
@@ -64,20 +64,20 @@ export interface TombstonesParts {
 
 export class Tombstones {
   readonly #context: SwimContext;
-  readonly #parts: TombstonesParts;
+  readonly #dependencies: TombstonesDependencies;
   /** The tombstones, keyed by name, oldest first. */
-  readonly #stones: Map<string, Tombstone> = new Map();
+  readonly #tombstones: Map<string, Tombstone> = new Map();
   readonly #checks: Map<string, AddressCheck> = new Map();
   readonly #bySequence: Map<number, AddressCheck> = new Map();
   readonly #deadlines: DeadlineHeap<string> = new DeadlineHeap();
 
-  constructor(context: SwimContext, parts: TombstonesParts) {
+  constructor(context: SwimContext, parts: TombstonesDependencies) {
     this.#context = context;
-    this.#parts = parts;
+    this.#dependencies = parts;
   }
 
   get size(): number {
-    return this.#stones.size;
+    return this.#tombstones.size;
   }
 
   /**
@@ -87,31 +87,37 @@ export class Tombstones {
   add(row: Row): void {
     const { config, now } = this.#context;
     if (config.tombstoneMs === 0) return;
-    this.#stones.delete(row.name);
+    this.#tombstones.delete(row.name);
     const { name, incarnation } = row;
     const hasLeft = row.state === 'left';
-    this.#stones.set(name, { name, incarnation, hasLeft, since: row.changedAt, silentAt: Number.NEGATIVE_INFINITY });
-    for (const stone of this.#stones.values()) {
-      if (this.#stones.size <= config.membersMax && now - stone.since <= config.tombstoneMs) break;
+    this.#tombstones.set(name, {
+      name,
+      incarnation,
+      hasLeft,
+      since: row.changedAt,
+      silentAt: Number.NEGATIVE_INFINITY,
+    });
+    for (const stone of this.#tombstones.values()) {
+      if (this.#tombstones.size <= config.membersMax && now - stone.since <= config.tombstoneMs) break;
       this.forget(stone.name);
     }
   }
 
   /** Removes a tombstone, for example because its name is in use again. */
   forget(name: string): void {
-    this.#stones.delete(name);
+    this.#tombstones.delete(name);
     this.#end(name);
   }
 
   /** Returns true if an alive claim must not be accepted, at least for now, because its member is known to be dead. */
   holdsBack(claim: SwimClaim, from: Endpoint | undefined): boolean {
     const { config, isLeaving, now } = this.#context;
-    const stone = this.#stones.get(claim.name);
+    const stone = this.#tombstones.get(claim.name);
     if (stone === undefined || claim.incarnation > stone.incarnation || now - stone.since > config.tombstoneMs)
       return false;
     if (now - stone.silentAt < SILENT_MS || isLeaving) return true;
     const underWay = this.#checks.get(claim.name);
-    if (underWay === undefined || !sameAddress(underWay.claim, claim)) this.#ask(claim, from);
+    if (underWay === undefined || !sameAddress(underWay.claim, claim)) this.#startCheck(claim, from);
     return true;
   }
 
@@ -120,11 +126,11 @@ export class Tombstones {
     const check = this.#bySequence.get(sequence);
     if (check === undefined) return false;
     const { claim, from } = check;
-    const stone = present(this.#stones.get(claim.name), 'an inquiry must refer to a tombstone');
+    const stone = present(this.#tombstones.get(claim.name), 'an inquiry must refer to a tombstone');
     this.#end(claim.name);
     if (stone.hasLeft) return true;
     this.forget(claim.name);
-    this.#parts.admit(claim, from);
+    this.#dependencies.admit(claim, from);
     return true;
   }
 
@@ -152,19 +158,20 @@ export class Tombstones {
 
   check(): void {
     const { config, table } = this.#context;
-    assert(this.#stones.size <= config.membersMax, 'the number of tombstones must not exceed its limit');
+    assert(this.#tombstones.size <= config.membersMax, 'the number of tombstones must not exceed its limit');
     assert(this.#checks.size === this.#bySequence.size, 'every inquiry must wait for exactly one response');
     assert(this.#checks.size === this.#deadlines.size, 'every inquiry must have a deadline');
-    for (const name of this.#checks.keys()) assert(this.#stones.has(name), 'an inquiry must refer to a tombstone');
-    for (const name of this.#stones.keys()) assert(table.get(name) === undefined, 'a member must not have a tombstone');
+    for (const name of this.#checks.keys()) assert(this.#tombstones.has(name), 'an inquiry must refer to a tombstone');
+    for (const name of this.#tombstones.keys())
+      assert(table.get(name) === undefined, 'a member must not have a tombstone');
   }
 
-  #ask(claim: SwimClaim, from: Endpoint | undefined): void {
+  #startCheck(claim: SwimClaim, from: Endpoint | undefined): void {
     const { config } = this.#context;
     this.#end(claim.name);
     const sequence = this.#context.nextSequence();
     const ping = encodePing({ kind: 'ping', node: claim.name, sequence, ...sourceFields(config) });
-    const endpoint = endpointOf(claim.addressBytes, claim.port);
+    const endpoint = endpointFromBytes(claim.addressBytes, claim.port);
     const check: AddressCheck = { claim, endpoint, from, ping, sequence, pings: 0 };
     this.#checks.set(claim.name, check);
     this.#bySequence.set(sequence, check);
@@ -175,11 +182,11 @@ export class Tombstones {
   #ping(check: AddressCheck): void {
     const { config, now } = this.#context;
     const { name } = check.claim;
-    const { incarnation } = present(this.#stones.get(name), 'an inquiry must refer to a tombstone');
+    const { incarnation } = present(this.#tombstones.get(name), 'an inquiry must refer to a tombstone');
     const doubt = encodeSuspect({ kind: 'suspect', incarnation, node: name, from: config.name });
     check.pings += 1;
     this.#deadlines.set(name, now + config.probeTimeoutMs);
-    this.#parts.outbox.send(check.endpoint, doubt, check.ping);
+    this.#dependencies.outbox.send(check.endpoint, doubt, check.ping);
   }
 
   #pingByTcp(check: AddressCheck): void {
@@ -191,7 +198,7 @@ export class Tombstones {
     const onMessage = (message: { readonly kind: string; readonly sequence?: number }): void => {
       if (message.kind === 'ack' && message.sequence === sequence) this.onAck(sequence);
     };
-    this.#parts.streams.open(check.endpoint, check.ping, {
+    this.#dependencies.streams.open(check.endpoint, check.ping, {
       client: { onMessage, onFailed: () => undefined },
       deadline,
     });
@@ -200,7 +207,7 @@ export class Tombstones {
   #onSilence({ claim, from }: AddressCheck): void {
     const { config, now, queue } = this.#context;
     const { name } = claim;
-    const stone = present(this.#stones.get(name), 'an inquiry must refer to a tombstone');
+    const stone = present(this.#tombstones.get(name), 'an inquiry must refer to a tombstone');
     this.#end(name);
     stone.silentAt = now;
     const accusation = { node: name, incarnation: stone.incarnation, from: config.name };

@@ -7,13 +7,13 @@ import { unwatchFile, watchFile } from 'node:fs';
 import * as grpc from '@grpc/grpc-js';
 import type { Logger } from '../../model/ports/logger.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
-import { type PemReading, readCertificates, readPem } from '../tls/pem-files.ts';
+import { type PemReadOptions, readCertificates, readPem } from '../tls/pem-files.ts';
 import { trustAnchors } from '../tls/trust-anchors.ts';
 import { systemAuthorities } from './system-authorities.ts';
 
-const LOOK_EVERY_MS = 5_000;
+const POLL_INTERVAL_MS = 5_000;
 /** The debounce delay after a change, because the certificate and the key are not written at the same time. */
-const CALM_MS = 300;
+const DEBOUNCE_MS = 300;
 
 export interface EtcdCertificateFiles {
   /** The PEM file with the CA certificates that verify the servers. Default: the system's CAs. */
@@ -38,10 +38,10 @@ export class EtcdCertificates {
   readonly #logger: Logger;
   #loaded: Loaded;
   #onChange: (credentials: grpc.ChannelCredentials) => void = () => undefined;
-  #calm: NodeJS.Timeout | undefined;
+  #debounceTimer: NodeJS.Timeout | undefined;
   readonly #onTouched = (): void => {
-    clearTimeout(this.#calm);
-    this.#calm = setTimeout(() => void this.#readAgain(), CALM_MS).unref();
+    clearTimeout(this.#debounceTimer);
+    this.#debounceTimer = setTimeout(() => void this.#readAgain(), DEBOUNCE_MS).unref();
   };
 
   /** Rejects if a file is unreadable or does not match the others. */
@@ -53,7 +53,7 @@ export class EtcdCertificates {
     this.#files = files;
     this.#loaded = loaded;
     this.#logger = logger;
-    for (const path of this.#paths) watchFile(path, { interval: LOOK_EVERY_MS, persistent: false }, this.#onTouched);
+    for (const path of this.#paths) watchFile(path, { interval: POLL_INTERVAL_MS, persistent: false }, this.#onTouched);
     // The watcher misses changes that occur between reading the files and its first poll.
     this.#onTouched();
   }
@@ -72,7 +72,7 @@ export class EtcdCertificates {
   }
 
   [Symbol.dispose](): void {
-    clearTimeout(this.#calm);
+    clearTimeout(this.#debounceTimer);
     for (const path of this.#paths) unwatchFile(path, this.#onTouched);
   }
 
@@ -96,7 +96,7 @@ export class EtcdCertificates {
   }
 }
 
-async function load({ caFile, certFile, keyFile }: EtcdCertificateFiles, reading: PemReading): Promise<Loaded> {
+async function load({ caFile, certFile, keyFile }: EtcdCertificateFiles, reading: PemReadOptions): Promise<Loaded> {
   const authorities =
     caFile === undefined
       ? await systemAuthorities()

@@ -65,7 +65,7 @@ export class EtcdMember {
  * The timeouts of a request. If a member has not responded after `hedgeMs`, another one is tried. `limitMs` limits all
  * attempts together.
  */
-export interface Patience {
+export interface HedgeTimeouts {
   readonly hedgeMs: number;
   readonly limitMs: number;
 }
@@ -106,7 +106,7 @@ export class EtcdMembers {
    * executed twice, and must be idempotent.
    */
   ask<Answer extends { readonly kind: string }>(
-    { hedgeMs, limitMs }: Patience,
+    { hedgeMs, limitMs }: HedgeTimeouts,
     askMember: AskMember<Answer>,
     onAnswer: (answer: Answer | EtcdFailure) => void,
   ): void {
@@ -124,7 +124,7 @@ export class EtcdMembers {
     const onEnd = (member: EtcdMember, answer: Answer | EtcdFailure): void => {
       if (Date.now() < deadline) member.unansweredSince = Number.POSITIVE_INFINITY;
       if (!isFailure(answer) || answer.isRefused) {
-        this.#onWell(member);
+        this.#onResponded(member);
         if (isOver) return;
         for (const [other, reason] of failures) this.#onFailed(other, reason);
         this.#prefer(member);
@@ -195,7 +195,7 @@ export class EtcdMembers {
     this.#onMoved();
   }
 
-  #onWell(member: EtcdMember): void {
+  #onResponded(member: EtcdMember): void {
     if (member.failure === undefined) return;
     member.failure = undefined;
     this.#logger.log('info', 'etcd', { text: `${member.url} is responding again` });

@@ -1,11 +1,11 @@
 /** Sends one call or watch to one member of etcd. Nothing is retried here. */
 import { type Call, type Client, type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { type Event, METHODS, type Messages, type Methods, type WatchCreateRequest } from '../../gen/etcd-messages.ts';
-import { decodeMessage, encodeMessage, type Given } from '../../wire/etcd/message-codec.ts';
+import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
 import { classifyError, type EtcdFailure, NO_LEADER } from './etcd-failures.ts';
 
 export type EtcdPath = keyof Methods;
-export type RequestFor<Path extends EtcdPath> = Given<Messages[Methods[Path]['request']]>;
+export type RequestFor<Path extends EtcdPath> = MessageInit<Messages[Methods[Path]['request']]>;
 export type ResponseFor<Path extends EtcdPath> = Messages[Methods[Path]['response']];
 export type CallResult<Path extends EtcdPath> =
   | { readonly kind: 'answer'; readonly response: ResponseFor<Path> }
@@ -79,7 +79,7 @@ export interface WatchOptions {
 /** Starts a watch on a stream of its own. Returns a function that cancels it; no callback is called after that. */
 export function watchEtcd(
   client: Client,
-  createRequest: Given<WatchCreateRequest>,
+  createRequest: MessageInit<WatchCreateRequest>,
   { token, requiresLeader = false, onEvents, onEnd }: WatchOptions,
 ): () => void {
   const { encode, decode } = codecFor(RPC.watch);

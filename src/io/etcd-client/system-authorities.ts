@@ -22,15 +22,15 @@ interface WithSystemStore {
  */
 export async function systemAuthorities(env: Readonly<NodeJS.ProcessEnv> = process.env): Promise<Buffer> {
   const named = env['SSL_CERT_FILE'];
-  const bundle = named === undefined ? firstOf(BUNDLES) : readPem(named, { isReload: false });
+  const bundle = named === undefined ? readFirstAvailable(BUNDLES) : readPem(named, { isReload: false });
   const extra = env['NODE_EXTRA_CA_CERTS'];
   const system = bundle === undefined ? ((tls as WithSystemStore).getCACertificates?.('system') ?? []) : [bundle];
-  const added = extra === undefined ? [] : [firstOf([extra])];
+  const added = extra === undefined ? [] : [readFirstAvailable([extra])];
   const all = [...system, ...tls.rootCertificates, ...added];
   return Buffer.from(all.filter((one) => one !== undefined).join('\n'));
 }
 
-function firstOf(paths: readonly string[]): string | undefined {
+function readFirstAvailable(paths: readonly string[]): string | undefined {
   for (const path of paths) {
     const text = readUserFile(path, { bytesMax: PEM_BYTES_MAX });
     if (typeof text === 'string') return text;

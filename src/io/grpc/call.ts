@@ -62,7 +62,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
   #request: Uint8Array | undefined = undefined;
   #isStarted = false;
   #isPaused = false;
-  #isEndTold = false;
+  #isEndReported = false;
   #isFull = false;
   #receivedAt: number;
 
@@ -253,8 +253,8 @@ export class Call implements GrpcCall, Incoming, Outgoing {
 
   #finishInput(): void {
     this.#host.windows.release(this);
-    if (this.#isEndTold) return;
-    this.#isEndTold = true;
+    if (this.#isEndReported) return;
+    this.#isEndReported = true;
     if (this.#method.kind === 'stream') this.#run(() => this.onEnd?.());
     else if (this.#request === undefined) this.#refuse('no message for a unary method');
     else this.#start(this.#request);

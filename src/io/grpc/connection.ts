@@ -181,9 +181,9 @@ export class Connection implements CallHost, FrameSink {
   onFrame(type: number, flags: number, id: number, bytes: Buffer, from: number, to: number): void {
     if (this.isClosed) return;
     if (!this.#hasSettings && (type !== FRAME.settings || (flags & FLAG.ack) !== 0))
-      throw broken('the first frame is not SETTINGS');
+      throw protocolError('the first frame is not SETTINGS');
     if (this.#block !== undefined && (type !== FRAME.continuation || id !== this.#block.id))
-      throw broken('a header block is not continued');
+      throw protocolError('a header block is not continued');
     switch (type) {
       case FRAME.data:
         return this.#onData(flags, id, bytes, from, to);
@@ -200,12 +200,12 @@ export class Connection implements CallHost, FrameSink {
       case FRAME.ping:
         return this.#onPing(flags, id, bytes.subarray(from, to));
       case FRAME.pushPromise:
-        throw broken('a client must not send PUSH_PROMISE');
+        throw protocolError('a client must not send PUSH_PROMISE');
       case FRAME.goaway:
-        if (id !== 0) throw broken('GOAWAY with a nonzero stream id');
+        if (id !== 0) throw protocolError('GOAWAY with a nonzero stream id');
         return;
       case FRAME.priority:
-        if (id === 0) throw broken('PRIORITY with stream id 0');
+        if (id === 0) throw protocolError('PRIORITY with stream id 0');
         if (to - from !== 5) throw new Http2Fault(ERROR.frameSize, 'invalid PRIORITY frame size');
         return this.#countEmpty(1);
       default:
@@ -246,16 +246,16 @@ export class Connection implements CallHost, FrameSink {
 
   #readPreface(bytes: Buffer): Buffer {
     const size = Math.min(bytes.length, this.#prefaceLeft);
-    if (!matchesPreface(bytes, PREFACE.length - this.#prefaceLeft)) throw broken('missing HTTP/2 preface');
+    if (!matchesPreface(bytes, PREFACE.length - this.#prefaceLeft)) throw protocolError('missing HTTP/2 preface');
     this.#prefaceLeft -= size;
     return bytes.subarray(size);
   }
 
   #onHeaders(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
-    if (id % 2 === 0) throw broken('client stream ids must be odd');
+    if (id % 2 === 0) throw protocolError('client stream ids must be odd');
     let [from, to] = unpadded(flags, bytes, start, end);
     if ((flags & FLAG.priority) !== 0) from += 5;
-    if (from > to) throw broken('HEADERS frame is too short');
+    if (from > to) throw protocolError('HEADERS frame is too short');
     const isEnd = (flags & FLAG.endStream) !== 0;
     if ((flags & FLAG.endHeaders) !== 0) this.#onBlock(id, isEnd, bytes, from, to);
     else this.#block = { id, isEnd, since: this.sender.now, block: Buffer.from(bytes.subarray(from, to)) };
@@ -263,7 +263,7 @@ export class Connection implements CallHost, FrameSink {
 
   #onContinuation(flags: number, more: Buffer): void {
     const open = this.#block;
-    if (open === undefined) throw broken('unexpected CONTINUATION frame');
+    if (open === undefined) throw protocolError('unexpected CONTINUATION frame');
     this.#countEmpty(1);
     open.block = Buffer.concat([open.block, more]);
     if (open.block.length > this.limits.headerBytes)
@@ -318,7 +318,7 @@ export class Connection implements CallHost, FrameSink {
   }
 
   #onData(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
-    if (id === 0 || id > this.#lastId) throw broken('DATA for a stream that is not open');
+    if (id === 0 || id > this.#lastId) throw protocolError('DATA for a stream that is not open');
     const size = end - start;
     this.windows.receive(size);
     const [from, to] = unpadded(flags, bytes, start, end);
@@ -329,7 +329,7 @@ export class Connection implements CallHost, FrameSink {
 
   #onReset(id: number, size: number): void {
     if (size !== 4) throw new Http2Fault(ERROR.frameSize, 'invalid RST_STREAM frame size');
-    if (id === 0 || id > this.#lastId) throw broken('RST_STREAM for a stream that is not open');
+    if (id === 0 || id > this.#lastId) throw protocolError('RST_STREAM for a stream that is not open');
     const call = this.#calls.get(id);
     if (call === undefined) return this.#countEmpty(1);
     if (this.sender.now - call.openedAt < RAPID_RESET_MS) this.#countReset();
@@ -339,11 +339,11 @@ export class Connection implements CallHost, FrameSink {
 
   #onWindowUpdate(id: number, bytes: Buffer, from: number, to: number): void {
     if (to - from !== 4) throw new Http2Fault(ERROR.frameSize, 'invalid WINDOW_UPDATE frame size');
-    if (id > this.#lastId) throw broken('WINDOW_UPDATE for a stream that is not open');
+    if (id > this.#lastId) throw protocolError('WINDOW_UPDATE for a stream that is not open');
     const more = bytes.readUInt32BE(from) & WINDOW_MAX;
     const call = this.#calls.get(id);
     if (id === 0) {
-      if (more === 0) throw broken('WINDOW_UPDATE with an increment of 0');
+      if (more === 0) throw protocolError('WINDOW_UPDATE with an increment of 0');
       this.sender.openWindow(more);
     } else if (call !== undefined) {
       if (more === 0) this.resetCall(call, ERROR.protocol);
@@ -353,7 +353,7 @@ export class Connection implements CallHost, FrameSink {
 
   #onSettings(flags: number, id: number, bytes: Buffer, from: number, to: number): void {
     const isAck = (flags & FLAG.ack) !== 0;
-    if (id !== 0) throw broken('SETTINGS with a nonzero stream id');
+    if (id !== 0) throw protocolError('SETTINGS with a nonzero stream id');
     if ((to - from) % 6 !== 0 || (isAck && to > from))
       throw new Http2Fault(ERROR.frameSize, 'invalid SETTINGS frame size');
     this.#hasSettings = true;
@@ -365,16 +365,16 @@ export class Connection implements CallHost, FrameSink {
 
   #onSetting(name: number, value: number): void {
     if (name === SETTING.headerTableSize) this.sender.headers.limitTable(value);
-    if (name === SETTING.enablePush && value > 1) throw broken('ENABLE_PUSH is neither 0 nor 1');
+    if (name === SETTING.enablePush && value > 1) throw protocolError('ENABLE_PUSH is neither 0 nor 1');
     if (name === SETTING.maxFrameSize && (value < FRAME_BYTES_MAX || value > 0xff_ffff))
-      throw broken('MAX_FRAME_SIZE is out of range');
+      throw protocolError('MAX_FRAME_SIZE is out of range');
     if (name !== SETTING.initialWindowSize) return;
     if (value > WINDOW_MAX) throw new Http2Fault(ERROR.flowControl, 'INITIAL_WINDOW_SIZE is out of range');
     this.sender.setCallWindow(value, this.#calls.values());
   }
 
   #onPing(flags: number, id: number, payload: Buffer): void {
-    if (id !== 0) throw broken('PING with a nonzero stream id');
+    if (id !== 0) throw protocolError('PING with a nonzero stream id');
     if (payload.length !== PING_BYTES) throw new Http2Fault(ERROR.frameSize, 'invalid PING frame size');
     if ((flags & FLAG.ack) === 0) {
       if (!this.sender.hasSent) this.#countEmpty(1);
@@ -441,10 +441,10 @@ export class Connection implements CallHost, FrameSink {
 function unpadded(flags: number, bytes: Buffer, from: number, to: number): [from: number, to: number] {
   if ((flags & FLAG.padded) === 0) return [from, to];
   const padding = bytes[from] as number;
-  if (from === to || from + 1 + padding > to) throw broken('more padding than payload');
+  if (from === to || from + 1 + padding > to) throw protocolError('more padding than payload');
   return [from + 1, to - padding];
 }
 
-function broken(message: string): Http2Fault {
+function protocolError(message: string): Http2Fault {
   return new Http2Fault(ERROR.protocol, message);
 }

@@ -59,7 +59,7 @@ export class MessageReader {
   next(): Uint8Array | undefined {
     if (this.unread < PREFIX_BYTES || this.problem !== undefined) return undefined;
     const length = this.#length();
-    this.problem = problemOf(this.#bytes[this.#at] as number, length, this.#bytesMax);
+    this.problem = validatePrefix(this.#bytes[this.#at] as number, length, this.#bytesMax);
     if (this.problem !== undefined || this.unread < PREFIX_BYTES + length) return undefined;
     const from = this.#at + PREFIX_BYTES;
     this.#at = from + length;
@@ -84,8 +84,8 @@ export class MessageReader {
   #own(count: number): void {
     if (this.#isOwn && this.#end + count <= this.#bytes.length) return;
     const needed = this.unread + count;
-    const room = this.missing >= count ? Math.min(this.missing - count, 3 * needed) : needed;
-    const renewed = Buffer.allocUnsafeSlow(needed + room);
+    const spare = this.missing >= count ? Math.min(this.missing - count, 3 * needed) : needed;
+    const renewed = Buffer.allocUnsafeSlow(needed + spare);
     this.#end = this.#bytes.copy(renewed, 0, this.#at, this.#end);
     this.#at = 0;
     this.#bytes = renewed;
@@ -94,7 +94,7 @@ export class MessageReader {
 }
 
 /** Validates a message prefix, using the same error messages as etcd and its gRPC library. */
-function problemOf(flag: number, length: number, bytesMax: number): GrpcStatus | undefined {
+function validatePrefix(flag: number, length: number, bytesMax: number): GrpcStatus | undefined {
   if (flag === 1)
     return { code: STATUS.internal, message: 'grpc: compressed flag set with identity or empty encoding' };
   if (flag !== 0) return { code: STATUS.internal, message: `grpc: received unexpected payload format ${flag}` };

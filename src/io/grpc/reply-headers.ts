@@ -20,7 +20,7 @@ const TABLE_BYTES_NEEDED = 104;
 const TABLE_BYTES_DEFAULT = 4_096;
 
 const LITERAL = 0x00;
-const LITERAL_KEPT = 0x40;
+const LITERAL_INDEXED = 0x40;
 const TABLE_SIZE = 0x20;
 
 /** These sizes include the frame headers. A DATA frame adds its own header and the message prefix. */
@@ -30,7 +30,7 @@ const TRAILERS_BYTES = FRAME_HEADER_BYTES + 1;
 export class ReplyHeaders {
   readonly #output: OutputBuffer;
   /** How many of the two fields are in the peer's table. `content-type` is added first. */
-  #kept = 0;
+  #indexedCount = 0;
   #tableBytes = TABLE_BYTES_DEFAULT;
   #isTableSizeDue = false;
 
@@ -43,7 +43,7 @@ export class ReplyHeaders {
    * used.
    */
   get isShort(): boolean {
-    return this.#kept === 2 && !this.#isTableSizeDue;
+    return this.#indexedCount === 2 && !this.#isTableSizeDue;
   }
 
   /**
@@ -54,7 +54,7 @@ export class ReplyHeaders {
     if (bytes >= this.#tableBytes) return;
     this.#tableBytes = bytes;
     this.#isTableSizeDue = true;
-    if (bytes < TABLE_BYTES_NEEDED) this.#kept = 0;
+    if (bytes < TABLE_BYTES_NEEDED) this.#indexedCount = 0;
   }
 
   writeHead(id: number): void {
@@ -99,10 +99,10 @@ export class ReplyHeaders {
   }
 
   #contentType(): Buffer {
-    if (this.#kept > 0) return Buffer.from([NEWEST + this.#kept - 1]);
+    if (this.#indexedCount > 0) return Buffer.from([NEWEST + this.#indexedCount - 1]);
     if (this.#tableBytes < TABLE_BYTES_NEEDED) return field(LITERAL, ...CONTENT_TYPE);
-    this.#kept = 1;
-    return field(LITERAL_KEPT, ...CONTENT_TYPE);
+    this.#indexedCount = 1;
+    return field(LITERAL_INDEXED, ...CONTENT_TYPE);
   }
 
   #statusFields({ code, message, trailers = {} }: GrpcStatus): Buffer[] {
@@ -113,10 +113,10 @@ export class ReplyHeaders {
   }
 
   #statusOk(): Buffer {
-    if (this.#kept === 2) return Buffer.from([NEWEST]);
-    if (this.#kept === 0) return field(LITERAL, ...GRPC_STATUS_OK);
-    this.#kept = 2;
-    return field(LITERAL_KEPT, ...GRPC_STATUS_OK);
+    if (this.#indexedCount === 2) return Buffer.from([NEWEST]);
+    if (this.#indexedCount === 0) return field(LITERAL, ...GRPC_STATUS_OK);
+    this.#indexedCount = 2;
+    return field(LITERAL_INDEXED, ...GRPC_STATUS_OK);
   }
 
   #write(id: number, flags: number, fields: readonly Buffer[]): void {

@@ -31,7 +31,7 @@ export function readRequestHead(fields: readonly HeaderField[]): RequestHead | u
   if (method === '' || scheme === '' || path === '') return undefined;
   const metadata = new Metadata(fields);
   const timeout = metadata.get('grpc-timeout');
-  const timeoutMs = timeoutOf(timeout);
+  const timeoutMs = parseTimeout(timeout);
   return {
     path,
     metadata,
@@ -76,7 +76,7 @@ function isAllowed({ name, value, isValid }: HeaderField): boolean {
 }
 
 /** Parses `grpc-timeout` into milliseconds. Returns undefined if it is malformed. */
-function timeoutOf(text: string | undefined): number | undefined {
+function parseTimeout(text: string | undefined): number | undefined {
   if (text === undefined) return Number.POSITIVE_INFINITY;
   const [, amount, unit = ''] = TIMEOUT.exec(text) ?? [];
   return amount === undefined ? undefined : Number(amount) * (UNIT_MS[unit] as number);

@@ -69,7 +69,7 @@ export class Sender {
   /** Sends the only message and the OK status, in a single piece if there is enough space. */
   reply(to: Outgoing, message: Uint8Array): void {
     const size = PREFIX_BYTES + message.length;
-    if (to.hasHead || !this.headers.isShort || size > COPIED_BYTES_MAX || !this.#hasRoom(to, size)) {
+    if (to.hasHead || !this.headers.isShort || size > COPIED_BYTES_MAX || !this.#hasSpace(to, size)) {
       this.send(to, message);
       this.end(to, OK);
       return;
@@ -87,7 +87,7 @@ export class Sender {
     if (!to.hasHead) this.headers.writeHead(to.id);
     to.hasHead = true;
     const size = PREFIX_BYTES + front.length + message.length;
-    if (size <= COPIED_BYTES_MAX && this.#hasRoom(to, size)) {
+    if (size <= COPIED_BYTES_MAX && this.#hasSpace(to, size)) {
       this.#writeData(this.output.reserve(FRAME_HEADER_BYTES + size), to.id, message, front);
       this.#window -= size;
       to.sendWindow -= size;
@@ -156,7 +156,7 @@ export class Sender {
     return this.output.size + this.socketBytes >= SOCKET_BYTES_MAX;
   }
 
-  #hasRoom(to: Outgoing, size: number): boolean {
+  #hasSpace(to: Outgoing, size: number): boolean {
     return to.unsent === undefined && size <= to.sendWindow && size <= this.#window && !this.#isSocketFull;
   }
 

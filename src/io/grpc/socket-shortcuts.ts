@@ -8,7 +8,7 @@ import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 
 /** Larger writes often have to wait, so they do not benefit from the fast path. */
-const AT_ONCE_BYTES_MAX = 16_384;
+const DIRECT_WRITE_BYTES_MAX = 16_384;
 
 /** Works like `socket.on('data', receive)`, provided that this is the socket's only reader. */
 export function readDirectly(socket: Duplex, receive: (bytes: Buffer) => void): void {
@@ -25,7 +25,7 @@ export function readDirectly(socket: Duplex, receive: (bytes: Buffer) => void): 
 /** Writes as much as the kernel accepts immediately, and returns the rest. */
 export function writeDirectly(socket: Duplex, pieces: readonly Uint8Array[]): readonly Uint8Array[] {
   const bytes = pieces.length === 1 ? pieces[0] : undefined;
-  if (bytes === undefined || bytes.length > AT_ONCE_BYTES_MAX || socket.writableLength > 0) return pieces;
+  if (bytes === undefined || bytes.length > DIRECT_WRITE_BYTES_MAX || socket.writableLength > 0) return pieces;
   const fd = descriptorOf(socket);
   if (fd < 0) return pieces;
   try {

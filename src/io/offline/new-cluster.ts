@@ -39,12 +39,12 @@ export class NotAPeerError extends FunkError {
 /**
  * The ID of the new cluster, and its voters. The voters get new data IDs so that members with old data are rejected.
  */
-export interface NewNames {
+export interface NewClusterIds {
   readonly clusterId: ClusterId;
   readonly voters: ReadonlyMap<NodeId, DataId>;
 }
 
-export function namesAlone(nodeId: NodeId): NewNames {
+export function generateClusterIds(nodeId: NodeId): NewClusterIds {
   const dataId = randomHex(randomBytes) as DataId;
   return { clusterId: mintClusterId(new SystemRandom()), voters: new Map([[nodeId, dataId]]) };
 }
@@ -53,7 +53,7 @@ export function namesAlone(nodeId: NodeId): NewNames {
  * Derives the IDs from a backup and a list of peers. The same backup and peers always give the same result, regardless
  * of the order of the list.
  */
-export function namesTogether({ sha256 }: BackupFile, peers: readonly NodeId[]): NewNames {
+export function deriveClusterIds({ sha256 }: BackupFile, peers: readonly NodeId[]): NewClusterIds {
   const sorted = [...new Set(peers)].sort();
   const draw = (what: string, size: number): Buffer =>
     createHash('sha256')
@@ -90,10 +90,10 @@ export interface RecoveredCluster {
 /** @deprecated Use {@link RecoveredCluster}. */
 export interface BegunCluster extends RecoveredCluster {}
 
-export interface Beginning {
+export interface NewClusterOptions {
   readonly nodeId: NodeId;
   readonly copy: AgreedCopy;
-  readonly names: NewNames;
+  readonly names: NewClusterIds;
   /** Whether the new cluster replaces the backup's cluster, whose nodes then stop serving when they see the new one. */
   readonly replacesOld: boolean;
   /** The current time, in Unix milliseconds. */
@@ -108,10 +108,10 @@ export interface Beginning {
  * Writes this node's initial data for the new cluster, and moves any old data to `quarantine/<aside>`. If it throws
  * `TokenFloorError`, nothing has been changed.
  */
-export function beginAnew(
+export function initializeNewCluster(
   disk: DiskPort,
   folder: string,
-  beginning: Beginning,
+  beginning: NewClusterOptions,
   aside: string | undefined,
 ): RecoveredCluster {
   const { nodeId, copy, names, replacesOld, now, floor, earlierIndex, segmentBytes } = beginning;

@@ -23,7 +23,7 @@ import {
 } from '../storage/data-directory.ts';
 import { DirectoryUnusableError, StorageError } from '../storage/disk-errors.ts';
 import { chooseFloor, highestSnapshotIndex, VALID_DATE } from './floor-time.ts';
-import { beginAnew, type RecoveredCluster, namesAlone, namesTogether } from './new-cluster.ts';
+import { initializeNewCluster, type RecoveredCluster, generateClusterIds, deriveClusterIds } from './new-cluster.ts';
 import { SystemDisk } from '../storage/system-disk.ts';
 
 /**
@@ -181,13 +181,13 @@ export async function forceNewCluster(
     const copy = shared?.backup ?? copyOf(folder);
     const now = Date.now();
     const floor = chooseFloor({ nowMs: now, stated: options.tokenFloor, takenAtMs: copy.takenAt });
-    const names = shared === undefined ? namesAlone(nodeId) : namesTogether(shared.backup, shared.peers);
+    const names = shared === undefined ? generateClusterIds(nodeId) : deriveClusterIds(shared.backup, shared.peers);
     // Reusing the same node ID and data ID would create a member that has forgotten its votes.
-    if (shared !== undefined && isOf(folder, names.clusterId))
+    if (shared !== undefined && belongsToCluster(folder, names.clusterId))
       throw new NothingToRecoverError(`node ${nodeId} already belongs to the new cluster ${names.clusterId}: start it`);
     const earlierIndex = highestSnapshotIndex(folder);
     const beginning = { nodeId, copy, names, replacesOld: true, now, floor, earlierIndex };
-    return { kind: 'begun', ...beginAnew(disk, folder, beginning, quarantineName(now)) };
+    return { kind: 'begun', ...initializeNewCluster(disk, folder, beginning, quarantineName(now)) };
   });
 }
 
@@ -219,18 +219,18 @@ export async function restoreBackup(
   );
   const { nodeId = backup.takenBy, peers, tokenFloor } = options;
   // Check this before creating any file in the directory, even the lock file.
-  if (!isMoveUnderWay(new SystemDisk(), folder)) refuseData(folder);
+  if (!isMoveUnderWay(new SystemDisk(), folder)) requireNoData(folder);
   makeFolder(folder);
   return await holdingLock(folder, () => {
     const disk = new SystemDisk();
     if (finishMovingAside(disk, folder)) return { kind: 'finished', now: inspectDirectory(folder) };
-    refuseData(folder);
+    requireNoData(folder);
     const now = Date.now();
     const floor = chooseFloor({ nowMs: now, stated: tokenFloor, takenAtMs: backup.takenAt });
-    const names = peers === undefined ? namesAlone(nodeId) : namesTogether(backup, peers);
+    const names = peers === undefined ? generateClusterIds(nodeId) : deriveClusterIds(backup, peers);
     const earlierIndex = highestSnapshotIndex(folder);
     const beginning = { nodeId, copy: backup, names, replacesOld: false, now, floor, earlierIndex };
-    return { kind: 'begun', ...beginAnew(disk, folder, beginning, undefined) };
+    return { kind: 'begun', ...initializeNewCluster(disk, folder, beginning, undefined) };
   });
 }
 
@@ -251,7 +251,7 @@ function copyOf(folder: string): Backup {
   return { ...copy, takenBy: identity.nodeId, takenAt: Date.now() };
 }
 
-function isOf(folder: string, clusterId: ClusterId): boolean {
+function belongsToCluster(folder: string, clusterId: ClusterId): boolean {
   try {
     return readDirectory(folder).clusterId === clusterId;
   } catch (error) {
@@ -261,7 +261,7 @@ function isOf(folder: string, clusterId: ClusterId): boolean {
   }
 }
 
-function refuseData(folder: string): void {
+function requireNoData(folder: string): void {
   const isData = (name: string): boolean => !NO_DATA.includes(name) && !name.startsWith('LOCK.');
   const found = existsSync(folder) ? readdirSync(folder).filter(isData) : [];
   // An identity without a log means that the data was set aside.

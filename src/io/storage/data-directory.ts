@@ -217,7 +217,7 @@ export function readDirectory(folder: string, disk: DiskPort = new SystemDisk())
   if (identity === undefined || !isUsed) return { identity, clusterId, log: EMPTY_RECOVERED_LOG };
   const place = { walFolder: `${folder}/wal`, snapFolder: `${folder}/snap` };
   const { log } = recoverWal(disk, { ...place, clusterId, memberHash: memberHash(identity) });
-  refuseLostCluster(folder, clusterId, log);
+  requireClusterFile(folder, clusterId, log);
   return { identity, clusterId, log };
 }
 
@@ -255,14 +255,14 @@ export async function setDirectoryAside(folder: string): Promise<SetAside> {
 
 /** Works like `setDirectoryAside`, but does not take the lock. */
 export function setDataAside(disk: DiskPort, folder: string, name: string, options?: DataDirectoryOptions): SetAside {
-  const nodeId = readableName(disk, folder);
+  const nodeId = tryReadNodeId(disk, folder);
   const path = moveDataAside(disk, folder, name);
   // An identity without a log has never voted, so it keeps its node ID. It gets a new data ID.
   if (nodeId !== undefined) writeIdentity(disk, folder, { ...options, nodeId }, undefined);
   return { path, nodeId };
 }
 
-function readableName(disk: DiskPort, folder: string): NodeId | undefined {
+function tryReadNodeId(disk: DiskPort, folder: string): NodeId | undefined {
   try {
     return readIdentity(disk, folder)?.nodeId;
   } catch (error) {
@@ -339,7 +339,12 @@ function syncParent(disk: DiskPort, folder: string): void {
 }
 
 /** Records the `abandoned` clusters and sets all data aside to make way for a new member. The log must be closed. */
-export function beginAside(disk: DiskPort, folder: string, name: string, abandoned: readonly AbandonedCluster[]): void {
+export function abandonData(
+  disk: DiskPort,
+  folder: string,
+  name: string,
+  abandoned: readonly AbandonedCluster[],
+): void {
   if (abandoned.length > 0) writeAbandonedClusters(disk, folder, abandoned);
   moveDataAside(disk, folder, name);
 }
@@ -374,7 +379,7 @@ async function openLocked(folder: string, lock: DirectoryLock, options: DataDire
     startOver: async (nodeId = identity.nodeId, abandoned) => {
       await log.close();
       const name = quarantineName((options.now ?? Date.now)());
-      beginAside(disk, folder, name, abandoned === undefined ? [] : [...abandonedClusters, abandoned]);
+      abandonData(disk, folder, name, abandoned === undefined ? [] : [...abandonedClusters, abandoned]);
       return openLocked(folder, lock, { ...options, nodeId });
     },
   };
@@ -396,7 +401,7 @@ function examine(
 }
 
 /** Throws if the log has content but there is no CLUSTER file, which means that the file was lost. */
-function refuseLostCluster(folder: string, clusterId: ClusterId | undefined, log: RecoveredLog): void {
+function requireClusterFile(folder: string, clusterId: ClusterId | undefined, log: RecoveredLog): void {
   const { hardState, entries, snapshot } = log;
   if (clusterId !== undefined || (hardState.term === 0 && entries.length === 0 && snapshot === undefined)) return;
   throw new DamagedLogError(`${folder}/CLUSTER`, 0, 'it is missing, although the log belongs to a cluster member');

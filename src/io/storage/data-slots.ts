@@ -51,9 +51,9 @@ export async function openDefaultDataDirectory(
 
 /** Chooses and locks a directory. If `nodeId` is given, only that node's directories and unused ones are considered. */
 export async function chooseSlot(base: string, clusterName: string, nodeId?: NodeId): Promise<SlotChoice> {
-  const folder = join(base, 'funknode', folderNameOf(clusterName));
+  const folder = join(base, 'funknode', toDirectoryName(clusterName));
   makeFolder(folder);
-  const choosing = await takeTurn(folder);
+  const choosing = await acquireChoosingLock(folder);
   try {
     return await choose(folder, nodeId);
   } finally {
@@ -65,7 +65,7 @@ export async function chooseSlot(base: string, clusterName: string, nodeId?: Nod
  * Acquires the lock for choosing a directory. Keeps waiting as long as the lock changes hands, because many workers may
  * start at the same time.
  */
-export async function takeTurn(folder: string): Promise<DirectoryLock> {
+export async function acquireChoosingLock(folder: string): Promise<DirectoryLock> {
   const path = join(folder, CHOOSING_LOCK);
   let [holder, heldSince] = ['', performance.now()];
   for (let retries = 0; ; retries++) {
@@ -103,7 +103,7 @@ async function choose(folder: string, nodeId: NodeId | undefined): Promise<SlotC
         break;
       }
       fallback ??= choice;
-      if (mayVote && (chosen === undefined || isFurther(lastLog, furthest))) {
+      if (mayVote && (chosen === undefined || isMoreUpToDate(lastLog, furthest))) {
         chosen = choice;
         furthest = lastLog;
       }
@@ -116,7 +116,7 @@ async function choose(folder: string, nodeId: NodeId | undefined): Promise<SlotC
 }
 
 /** Returns true if `log` is more up to date than `than`. Unreadable logs rank last. */
-function isFurther(log: LogId | undefined, than: LogId | undefined): boolean {
+function isMoreUpToDate(log: LogId | undefined, than: LogId | undefined): boolean {
   if (log === undefined || than === undefined) return log !== undefined;
   return log.term === than.term ? log.index > than.index : log.term > than.term;
 }
@@ -158,7 +158,7 @@ export function existingSlots(folder: string): number[] {
  * Returns the directory name for a cluster name. Special characters are escaped so that names cannot collide or point
  * outside `base`.
  */
-function folderNameOf(clusterName: string): string {
+function toDirectoryName(clusterName: string): string {
   const escaped = encodeURIComponent(clusterName);
   if (escaped === '') return '%';
   return escaped.startsWith('.') ? `%2E${escaped.slice(1)}` : escaped;

@@ -25,10 +25,10 @@ export function describeEntry(entry: Entry): object | string | undefined {
     if (kind === 'noop') return undefined;
     if (kind === 'config') return decodeConfiguration(data);
     const command = decodeCommand(data);
-    if (command.kind === 'kv') return keyMeaning(command.bytes);
+    if (command.kind === 'kv') return describeKvBatch(command.bytes);
     if (command.kind === 'feature') return { kind: 'feature', ...FEATURES[command.number - 1] };
     if (command.kind === 'harmless') return `command type ${command.type} is unknown, and may be skipped`;
-    return command.kind === 'shard' ? shardMeaning(decodeShardCommand(command.bytes)) : command;
+    return command.kind === 'shard' ? describeShardCommand(decodeShardCommand(command.bytes)) : command;
   } catch (error) {
     if (error instanceof DecodeError) return error.message;
     throw error;
@@ -40,7 +40,7 @@ export function meaningOf(entry: Entry): object | string | undefined {
   return describeEntry(entry);
 }
 
-function shardMeaning(command: ShardCommand | DecodeError): object | string {
+function describeShardCommand(command: ShardCommand | DecodeError): object | string {
   if (command instanceof DecodeError) return command.message;
   if (command.kind === 'shardStale')
     return { kind: 'shardPropose', term: command.term, as: 'a change to the previous map' };
@@ -50,39 +50,39 @@ function shardMeaning(command: ShardCommand | DecodeError): object | string {
   return { ...rest, owners: owners.map((owner, index) => ({ ...owner, shards: shards[index] })) };
 }
 
-function keyMeaning(bytes: Uint8Array): object {
+function describeKvBatch(bytes: Uint8Array): object {
   const { timeMs, items } = decodeKvBatch(bytes);
   const at = timeMs <= DATE_MS_MAX ? new Date(timeMs).toISOString() : `${timeMs} ms`;
-  return { kind: 'kv', at, items: items.map(itemMeaning) };
+  return { kind: 'kv', at, items: items.map(describeKvItem) };
 }
 
-function itemMeaning(item: KvItem): object {
+function describeKvItem(item: KvItem): object {
   if (item.kind !== 'mutate') return item;
   const { mutation, session } = item;
-  const what = mutation.kind === 'txn' ? transactionMeaning(mutation) : operationMeaning(mutation);
+  const what = mutation.kind === 'txn' ? describeTransaction(mutation) : describeOperation(mutation);
   return session === undefined ? what : { ...what, session };
 }
 
-function transactionMeaning({ compares, success, failure }: KvTransaction): object {
+function describeTransaction({ compares, success, failure }: KvTransaction): object {
   return {
     txn: compares.map((compare) => {
-      const operand = compare.target === 'value' ? textOf(compare.operand) : compare.operand;
-      return `${compare.target} of ${textOf(compare.key)} ${compare.relation} ${operand}`;
+      const operand = compare.target === 'value' ? formatTextOrHex(compare.operand) : compare.operand;
+      return `${compare.target} of ${formatTextOrHex(compare.key)} ${compare.relation} ${operand}`;
     }),
-    success: success.map(operationMeaning),
-    failure: failure.map(operationMeaning),
+    success: success.map(describeOperation),
+    failure: failure.map(describeOperation),
   };
 }
 
-function operationMeaning(operation: KvOperation): object {
-  const key = textOf(operation.key);
-  if (operation.kind === 'put') return { put: key, value: textOf(operation.value) };
-  const end = operation.rangeEnd.length === 0 ? {} : { to: textOf(operation.rangeEnd) };
+function describeOperation(operation: KvOperation): object {
+  const key = formatTextOrHex(operation.key);
+  if (operation.kind === 'put') return { put: key, value: formatTextOrHex(operation.value) };
+  const end = operation.rangeEnd.length === 0 ? {} : { to: formatTextOrHex(operation.rangeEnd) };
   return operation.kind === 'delete' ? { delete: key, ...end } : { range: key, ...end };
 }
 
 /** Formats bytes as text if they are printable, and as hexadecimal otherwise. */
-function textOf(bytes: Uint8Array): string {
+function formatTextOrHex(bytes: Uint8Array): string {
   const head = bytes.subarray(0, VALUE_SHOWN);
   const isText = head.every((byte) => byte >= 0x20 && byte < 0x7f);
   const shown = Buffer.from(head).toString(isText ? 'latin1' : 'hex');

@@ -12,10 +12,10 @@ import type { DiskPort } from '../../model/ports/disk-port.ts';
 import { encodeClusterFile } from '../../wire/raft/identity.ts';
 import { StorageFullError, StoreRefusedError } from './disk-errors.ts';
 import { writeFileDurably } from './disk-files.ts';
-import { failureOf } from './disk-log-messages.ts';
+import { toLogFailure } from './disk-log-messages.ts';
 import type { LogFailure, LogOpening, LogReply, LogRequest } from './disk-log-messages.ts';
 import { Wal } from './disk-log-wal.ts';
-import { RarerTries } from './rarer-tries.ts';
+import { DiskSpaceBackoff } from './rarer-tries.ts';
 
 /** The maximum size of a merged write. It is large enough to be efficient and small enough to complete quickly. */
 const MERGED_BYTES_MAX: number = 4 * 1024 * 1024;
@@ -50,10 +50,10 @@ export class LogActor {
   #closed = false;
   /** Whether the last check found no space for the first queued batch. */
   #isHeld = false;
-  #toldRoom: DiskSpace = 'enough';
+  #reportedDiskSpace: DiskSpace = 'enough';
   /** The size of a local snapshot that was rejected for lack of space. */
   #refusedBytes: number | undefined;
-  readonly #tries: RarerTries = new RarerTries();
+  readonly #tries: DiskSpaceBackoff = new DiskSpaceBackoff();
 
   /** Recovers the log, and throws if it is damaged. The directories must exist. */
   constructor(disk: DiskPort, opening: LogOpening, host: LogHost) {
@@ -83,19 +83,19 @@ export class LogActor {
   }
 
   get room(): DiskSpace {
-    return this.#toldRoom;
+    return this.#reportedDiskSpace;
   }
 
   /** Checks for free space. Call this about once per second while `room` is not `enough`. */
-  lookForRoom(): void {
+  checkFreeSpace(): void {
     if (this.#failure !== undefined || this.#closed) return;
-    this.#wal.lookForRoom();
+    this.#wal.pollFreeSpace();
     this.#isHeld = false;
-    if (this.#toldRoom === 'enough' || this.#refusedBytes === undefined) return;
+    if (this.#reportedDiskSpace === 'enough' || this.#refusedBytes === undefined) return;
     if (!this.#wal.hasRoomForSnapshot(this.#refusedBytes) || !this.#tries.isDue()) return;
     // Reporting the disk space again prompts the node to take another snapshot.
     this.#refusedBytes = undefined;
-    this.#host.reply({ kind: 'room', room: this.#toldRoom });
+    this.#host.reply({ kind: 'room', room: this.#reportedDiskSpace });
   }
 
   submit(request: LogRequest): void {
@@ -134,18 +134,18 @@ export class LogActor {
   #guard(work: () => void): boolean {
     try {
       work();
-      this.#tellRoom();
+      this.#reportDiskSpace();
       return true;
     } catch (error) {
-      this.#fail(failureOf(error));
+      this.#fail(toLogFailure(error));
       return false;
     }
   }
 
-  #tellRoom(): void {
+  #reportDiskSpace(): void {
     const { room } = this.#wal;
-    if (room === this.#toldRoom) return;
-    this.#toldRoom = room;
+    if (room === this.#reportedDiskSpace) return;
+    this.#reportedDiskSpace = room;
     this.#host.reply({ kind: 'room', room });
   }
 
@@ -156,12 +156,12 @@ export class LogActor {
     }
     const head = this.#queue[0];
     if (head === undefined) return this.#advanceSaves();
-    if (this.#isHeld) return this.#workBesideHeld();
+    if (this.#isHeld) return this.#workWhileHeld();
     switch (head.kind) {
       case 'persist':
         if (!this.#persist()) {
           this.#isHeld = true;
-          return this.#workBesideHeld();
+          return this.#workWhileHeld();
         }
         // Background work that frees space must run even if batches keep arriving.
         if (this.#wal.needsSpare) this.#wal.workOnSpare();
@@ -180,7 +180,7 @@ export class LogActor {
    * Does the work that is possible while batches wait for space. Snapshots may free space for them, and closing the
    * store does not wait for space.
    */
-  #workBesideHeld(): boolean {
+  #workWhileHeld(): boolean {
     const closing = this.#queue.find(({ kind }) => kind === 'close');
     if (closing !== undefined) {
       this.#isHeld = false;
@@ -288,7 +288,7 @@ export class LogActor {
   }
 
   #refuse(id: number, error: StoreRefusedError | StorageFullError): void {
-    this.#host.reply({ kind: 'refused', id, failure: failureOf(error) });
+    this.#host.reply({ kind: 'refused', id, failure: toLogFailure(error) });
   }
 
   #refuseLate(request: LogRequest): void {

@@ -66,7 +66,7 @@ export type LogFailure =
   | { readonly kind: 'identity'; readonly message: string }
   | { readonly kind: 'broken'; readonly message: string };
 
-export function failureOf(error: unknown): LogFailure {
+export function toLogFailure(error: unknown): LogFailure {
   if (error instanceof DamagedLogError)
     return { kind: 'damaged', file: error.file, offset: error.offset, what: error.what };
   if (error instanceof StorageFullError) return { kind: 'full', path: error.path };
@@ -77,7 +77,7 @@ export function failureOf(error: unknown): LogFailure {
   return { kind: 'broken', message: errorStack(error) };
 }
 
-export function errorOf(failure: LogFailure): StorageError {
+export function toStorageError(failure: LogFailure): StorageError {
   switch (failure.kind) {
     case 'damaged':
       return new DamagedLogError(failure.file, failure.offset, failure.what);

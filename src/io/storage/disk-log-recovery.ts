@@ -19,7 +19,7 @@ import { DiskLogIndex } from './disk-log-index.ts';
 import { chooseSnapshot } from './disk-snapshots.ts';
 
 /** The log's directories, and the identity of the member that it belongs to. */
-export interface WalPlace {
+export interface WalLocation {
   readonly walFolder: string;
   readonly snapFolder: string;
   readonly clusterId: ClusterId | undefined;
@@ -56,7 +56,7 @@ const PACK_BYTES: number = 256 * 1024;
 const NO_RETENTION: Retention = { snapshots: [], keepFrom: 1 as LogIndex, oldestSegment: 1 };
 
 /** Reads the log without modifying it. Throws {@link DamagedLogError} or {@link IdentityMismatchError}. */
-export function recoverWal(disk: DiskPort, place: WalPlace): RecoveredWal {
+export function recoverWal(disk: DiskPort, place: WalLocation): RecoveredWal {
   const names = listSegments(disk, place);
   const newest = names[names.length - 1];
   if (newest === undefined) return emptyWal();
@@ -64,9 +64,9 @@ export function recoverWal(disk: DiskPort, place: WalPlace): RecoveredWal {
   const oldestSegment = retentionOf(last).oldestSegment;
   const leftovers = names.filter(({ segment }) => segment < oldestSegment);
   const kept = names.slice(leftovers.length);
-  refuseGaps(disk, place, kept, oldestSegment, last);
+  checkNoGaps(disk, place, kept, oldestSegment, last);
   const segments = [...kept.slice(0, -1).map((name) => readSegment(disk, place, name, 'inner')), last];
-  refuseBreaks(segments);
+  checkSegmentChain(segments);
   const replay = replaySegments(segments);
   return { ...finish(disk, place, replay, last), segments, leftovers };
 }
@@ -92,7 +92,7 @@ function emptyWal(): RecoveredWal {
   return { log, segments: [], leftovers: [], retention: NO_RETENTION, shape: new DiskLogIndex(1) };
 }
 
-function listSegments(disk: DiskPort, place: WalPlace): SegmentName[] {
+function listSegments(disk: DiskPort, place: WalLocation): SegmentName[] {
   return disk
     .list(place.walFolder)
     .flatMap((name) => {
@@ -102,7 +102,7 @@ function listSegments(disk: DiskPort, place: WalPlace): SegmentName[] {
     .sort((a, b) => a.segment - b.segment);
 }
 
-function readSegment(disk: DiskPort, place: WalPlace, name: SegmentName, position: 'last' | 'inner'): ReadSegment {
+function readSegment(disk: DiskPort, place: WalLocation, name: SegmentName, position: 'last' | 'inner'): ReadSegment {
   const path = `${place.walFolder}/${name.name}`;
   const bytes = readOrDamage(disk, path);
   if (bytes instanceof DamagedLogError) throw bytes;
@@ -130,9 +130,9 @@ function retentionOf(last: ReadSegment): Retention {
   return retention;
 }
 
-function refuseGaps(
+function checkNoGaps(
   disk: DiskPort,
-  place: WalPlace,
+  place: WalLocation,
   kept: readonly SegmentName[],
   oldestSegment: number,
   last: ReadSegment,
@@ -151,7 +151,7 @@ function refuseGaps(
   }
 }
 
-function refuseBreaks(segments: readonly ReadSegment[]): void {
+function checkSegmentChain(segments: readonly ReadSegment[]): void {
   for (let i = 1; i < segments.length; i++) {
     const before = segments[i - 1] as ReadSegment;
     const { header, path } = segments[i] as ReadSegment;
@@ -228,7 +228,7 @@ function truncateReplay(replay: Replay, from: number): void {
 
 function finish(
   disk: DiskPort,
-  place: WalPlace,
+  place: WalLocation,
   replay: Replay,
   last: ReadSegment,
 ): Pick<RecoveredWal, 'log' | 'retention' | 'shape'> {
@@ -245,7 +245,7 @@ function finish(
   if (next <= snapshotIndex) throw damage(`the log ends at ${next - 1}, before the snapshot at ${snapshotIndex}`);
   if (replay.commitHint >= next)
     throw damage(`entry ${replay.commitHint} was committed, but the log ends at ${next - 1}`);
-  const shape = shapeOf(entries, next, snapshot?.meta.lastLog);
+  const shape = buildLogIndex(entries, next, snapshot?.meta.lastLog);
   if (shape.tail.term > replay.hardState.term)
     throw damage("the last entry has a later term than the node's current term");
   const retention: Retention =
@@ -255,7 +255,7 @@ function finish(
     snapshot: snapshot === undefined ? undefined : { meta: snapshot.meta, bytes: snapshot.bytes },
     entries,
     commitHint: replay.commitHint,
-    tornTail: tornTailOf(last, shape.tail, replay.hardState),
+    tornTail: findTornTail(last, shape.tail, replay.hardState),
   };
   return { log, retention, shape };
 }
@@ -278,7 +278,7 @@ function packed(entries: readonly Entry[]): Entry[] {
   return result;
 }
 
-function shapeOf(entries: readonly Entry[], next: number, snapshot: LogId | undefined): DiskLogIndex {
+function buildLogIndex(entries: readonly Entry[], next: number, snapshot: LogId | undefined): DiskLogIndex {
   const first = entries[0]?.index ?? next;
   const shape =
     snapshot !== undefined && snapshot.index === first - 1
@@ -292,7 +292,7 @@ function shapeOf(entries: readonly Entry[], next: number, snapshot: LogId | unde
  * Returns the last entry that the discarded write would have contained, if that entry is beyond the remaining log. If
  * the write's header is unreadable, it assumes one more entry in the current term.
  */
-function tornTailOf({ scan, header }: ReadSegment, tail: LogId, hardState: HardState): LogId | undefined {
+function findTornTail({ scan, header }: ReadSegment, tail: LogId, hardState: HardState): LogId | undefined {
   const claims: LogId[] = header.tornTail === undefined ? [] : [header.tornTail];
   if (scan.torn !== undefined)
     claims.push(scan.torn.claim ?? { term: hardState.term, index: (tail.index + 1) as LogIndex });

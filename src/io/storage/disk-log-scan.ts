@@ -80,7 +80,7 @@ function readBatch(
   expected: Expected,
 ): ScannedBatch | 'none' | { readonly claim: LogId | undefined } {
   const header = readBatchHeader(bytes, at);
-  if (header instanceof FormatFault) return judgeUnreadable(path, bytes, at, expected, header);
+  if (header instanceof FormatFault) return classifyUnreadable(path, bytes, at, expected, header);
   if (
     header.segment !== expected.segment ||
     header.sequence !== expected.sequence ||
@@ -94,7 +94,7 @@ function readBatch(
   }
   const payload = readBatchPayload(bytes, at, header);
   if (payload instanceof FormatFault) {
-    refuseWhenLaterBatch(path, bytes, at, at + batchSize(header.payloadSize), expected, payload.reason);
+    checkNoLaterBatch(path, bytes, at, at + batchSize(header.payloadSize), expected, payload.reason);
     return { claim: header.tail };
   }
   const records = decodeRecords(payload, header.recordCount);
@@ -108,14 +108,14 @@ function readBatch(
   return { offset: at, header, records };
 }
 
-function judgeUnreadable(
+function classifyUnreadable(
   path: string,
   bytes: Uint8Array,
   at: number,
   expected: Expected,
   fault: FormatFault,
 ): 'none' | { readonly claim: undefined } {
-  refuseWhenLaterBatch(path, bytes, at, at + ALIGN_BYTES, expected, fault.reason);
+  checkNoLaterBatch(path, bytes, at, at + ALIGN_BYTES, expected, fault.reason);
   const sectorIsZero = isZero(bytes, at, at + 512);
   if (sectorIsZero && isZero(bytes, at, bytes.length)) return 'none';
   // The first sector was not written but later ones were, so this is a torn write without a header.
@@ -127,7 +127,7 @@ function judgeUnreadable(
 }
 
 /** Throws if the segment contains a later valid batch, which proves that the bad batch was durable. */
-function refuseWhenLaterBatch(
+function checkNoLaterBatch(
   path: string,
   bytes: Uint8Array,
   bad: number,

@@ -15,7 +15,7 @@ import type { SegmentHeader } from '../../wire/raft/segment.ts';
 import { DiskFailedError, isDiskFull } from './disk-errors.ts';
 import { writeDraft, writeFully } from './disk-files.ts';
 import type { ReadSegment, SegmentName } from './disk-log-recovery.ts';
-import { RarerTries } from './rarer-tries.ts';
+import { DiskSpaceBackoff } from './rarer-tries.ts';
 
 /**
  * The size of a slice that is written and synced while batches may be waiting. It takes well under a millisecond on a
@@ -27,9 +27,9 @@ const ZEROS: Uint8Array = new Uint8Array(SLICE_BYTES);
  * The fraction of a segment that is reserved for terms and votes when the disk is full: 1 MiB out of 16 MiB (raft.md
  * 11.6). Smaller segments reserve a larger fraction, because their reserve may have to last just as long.
  */
-const RESERVE_PART: number = 1 / 16;
+const RESERVE_FRACTION: number = 1 / 16;
 const RESERVE_BYTES_MIN: number = 128 * 1024;
-const RESERVE_PART_MAX: number = 1 / 4;
+const RESERVE_FRACTION_MAX: number = 1 / 4;
 /**
  * When the remaining space drops to this multiple of the reserve, the core rejects new entries. Entries that are in
  * flight still fit without using the reserve.
@@ -38,7 +38,7 @@ const FULL_RESERVES = 2;
 /** The segment size that is used when there is no space for a full-size segment. */
 const SMALL_SEGMENT_BYTES: number = 1024 * 1024;
 /** The free space that is left for other programs, as a fraction of the amount to be written. */
-const LEFT_FREE_PART: number = 1 / 16;
+const LEFT_FREE_FRACTION: number = 1 / 16;
 /** A short log consists of the active segment and one that ends with a snapshot's last entry. */
 const SHORT_LOG_SEGMENTS = 2;
 /** The minimum free space in a segment after startup on a small device. */
@@ -74,10 +74,10 @@ export class SegmentFiles {
   #spare: SegmentDraft | undefined;
   #spareJob: Generator<void, SegmentDraft | undefined> | undefined;
   /** Whether creating a spare segment failed for lack of space. */
-  #isShort = false;
+  #isLowOnSpace = false;
   /** Whether space appears to be available again. */
   #mayTry = false;
-  readonly #tries: RarerTries = new RarerTries();
+  readonly #tries: DiskSpaceBackoff = new DiskSpaceBackoff();
 
   constructor(
     disk: DiskPort,
@@ -97,16 +97,16 @@ export class SegmentFiles {
 
   /** Whether the active segment is filling up and there is no spare segment. */
   get wantsSpare(): boolean {
-    return this.#spare === undefined && (this.#isShort ? this.#mayTry : this.#isFilledTo(1 / 4));
+    return this.#spare === undefined && (this.#isLowOnSpace ? this.#mayTry : this.#isFilledTo(1 / 4));
   }
 
   /** Whether space is so low that the spare segment must be created even while batches are waiting. */
   get needsSpare(): boolean {
-    return this.#spare === undefined && (this.#isShort ? this.#mayTry : this.#isFilledTo(1 / 2));
+    return this.#spare === undefined && (this.#isLowOnSpace ? this.#mayTry : this.#isFilledTo(1 / 2));
   }
 
   get room(): DiskSpace {
-    if (!this.#isShort) return 'enough';
+    if (!this.#isLowOnSpace) return 'enough';
     return this.#left <= FULL_RESERVES * this.#reserve ? 'full' : 'low';
   }
 
@@ -123,22 +123,22 @@ export class SegmentFiles {
    * batch allows older segments to be removed. Throws only fatal errors.
    */
   admits(size: number, importance: 'freeing' | 'essential' | 'other'): boolean {
-    const kept = this.#isShort && importance === 'other' ? this.#reserve : 0;
-    return this.hasRoomFor(size + kept) || this.tryReadySpare(size, importance === 'freeing');
+    const kept = this.#isLowOnSpace && importance === 'other' ? this.#reserve : 0;
+    return this.hasRoomFor(size + kept) || this.tryPrepareSpare(size, importance === 'freeing');
   }
 
   /**
    * Returns false if the device has no space, or had none at the last check. If `isFreeing` is true, all remaining
    * space may be used.
    */
-  tryReadySpare(size: number, isFreeing: boolean): boolean {
-    if (this.#isShort && !this.#mayTry && !isFreeing) return false;
+  tryPrepareSpare(size: number, isFreeing: boolean): boolean {
+    if (this.#isLowOnSpace && !this.#mayTry && !isFreeing) return false;
     try {
-      this.readySpare(size, this.#fittingBytes, !isFreeing);
+      this.prepareSpare(size, this.#fittingBytes, !isFreeing);
       return true;
     } catch (error) {
       if (!isDiskFull(error)) throw error;
-      this.#fallShort();
+      this.#markLowOnSpace();
       return false;
     }
   }
@@ -147,20 +147,20 @@ export class SegmentFiles {
    * Checks whether there is space for a spare segment. It is called about once per second while space is low, and with
    * `freed` when the log has freed some.
    */
-  lookForRoom(cause: 'time' | 'freed'): void {
+  recheckFreeSpace(cause: 'time' | 'freed'): void {
     if (cause === 'freed') this.#tries.reset();
-    if (this.#isShort && this.#mayGrowBy(this.#smallBytes) && this.#tries.isDue()) this.#mayTry = true;
+    if (this.#isLowOnSpace && this.#mayGrowBy(this.#smallBytes) && this.#tries.isDue()) this.#mayTry = true;
   }
 
   /** Whether there is space for optional data that only makes the log safer. */
   get mayKeepMore(): boolean {
-    return !this.#isShort && this.#hasFreeBeside(this.#smallBytes);
+    return !this.#isLowOnSpace && this.#fitsWithHeadroom(this.#smallBytes);
   }
 
   /** Returns true if the device appears to have space for `size` bytes. */
   hasFree(size: number): boolean {
     const free = this.#disk.freeBytes(this.#folder);
-    return free === undefined || free >= size * (1 + LEFT_FREE_PART);
+    return free === undefined || free >= size * (1 + LEFT_FREE_FRACTION);
   }
 
   /** Appends the bytes with one write and one sync. */
@@ -173,7 +173,7 @@ export class SegmentFiles {
   }
 
   /** Creates a spare segment that can hold a batch of `size` bytes. The batch waits until the segment is ready. */
-  readySpare(size: number, spareBytes: number = this.#fittingBytes, isGrowth = false): void {
+  prepareSpare(size: number, spareBytes: number = this.#fittingBytes, isGrowth = false): void {
     if (this.#spareJob !== undefined) this.#keepSpare(finishJob(this.#spareJob));
     const wanted = roundUp(SEGMENT_HEADER_BYTES + size + 2 * ALIGN_BYTES);
     if (this.#spare !== undefined && this.#spare.size < wanted) {
@@ -182,7 +182,7 @@ export class SegmentFiles {
     }
     if (this.#spare !== undefined) return;
     const fileSize = Math.max(roundUp(spareBytes), wanted);
-    this.#refuseWithoutRoom(fileSize, isGrowth);
+    this.#requireFreeSpace(fileSize, isGrowth);
     // A batch is waiting for the segment, so all slices run back to back.
     const wholly = { size: fileSize, sync: 'once' } as const;
     this.#keepSpare(finishJob(draftSegment(this.#disk, this.#folder, this.segment + 1, wholly)));
@@ -201,7 +201,7 @@ export class SegmentFiles {
       this.#keepSpare(step.value);
     } catch (error) {
       if (!isDiskFull(error)) throw error;
-      this.#fallShort();
+      this.#markLowOnSpace();
     }
   }
 
@@ -248,7 +248,7 @@ export class SegmentFiles {
 
   get #reserve(): number {
     const size = this.#active?.size ?? 0;
-    return Math.min(Math.max(size * RESERVE_PART, RESERVE_BYTES_MIN), size * RESERVE_PART_MAX);
+    return Math.min(Math.max(size * RESERVE_FRACTION, RESERVE_BYTES_MIN), size * RESERVE_FRACTION_MAX);
   }
 
   #isFilledTo(part: number): boolean {
@@ -257,21 +257,21 @@ export class SegmentFiles {
 
   #draftSlices(): Generator<void, SegmentDraft> {
     const size = this.#fittingBytes;
-    this.#refuseWithoutRoom(size, true);
+    this.#requireFreeSpace(size, true);
     return draftSegment(this.#disk, this.#folder, this.segment + 1, { size, sync: 'slices' });
   }
 
   #keepSpare(spare: SegmentDraft | undefined): void {
     this.#spare = spare;
     this.#spareJob = undefined;
-    this.#isShort = false;
+    this.#isLowOnSpace = false;
     this.#mayTry = false;
     this.#tries.reset();
   }
 
   /** Records that space is low, and removes the incomplete spare segment. */
-  #fallShort(): void {
-    this.#isShort = true;
+  #markLowOnSpace(): void {
+    this.#isLowOnSpace = true;
     this.#mayTry = false;
     this.#spareJob = undefined;
     const draft = `${this.#folder}/${segmentDraftName(this.segment + 1)}`;
@@ -282,7 +282,7 @@ export class SegmentFiles {
    * Throws if there is not enough space. This is checked before writing, because filling the device completely would
    * only harm other programs.
    */
-  #refuseWithoutRoom(size: number, isGrowth: boolean): void {
+  #requireFreeSpace(size: number, isGrowth: boolean): void {
     if (!(isGrowth ? this.#mayGrowBy(size) : this.hasFree(size)))
       throw new DiskFailedError('creating a segment', this.#folder, 'ENOSPC');
   }
@@ -292,7 +292,7 @@ export class SegmentFiles {
   }
 
   get #fittingBytes(): number {
-    return this.#hasFreeBeside(this.#segmentBytes) ? this.#segmentBytes : this.#smallBytes;
+    return this.#fitsWithHeadroom(this.#segmentBytes) ? this.#segmentBytes : this.#smallBytes;
   }
 
   /**
@@ -300,14 +300,14 @@ export class SegmentFiles {
    * it frees itself.
    */
   #mayGrowBy(size: number): boolean {
-    return this.count <= SHORT_LOG_SEGMENTS ? this.hasFree(size) : this.#hasFreeBeside(size);
+    return this.count <= SHORT_LOG_SEGMENTS ? this.hasFree(size) : this.#fitsWithHeadroom(size);
   }
 
   /**
    * Returns true if a segment fits in addition to the space that must stay free. That space is needed for the next
    * snapshot, without which the log could never be compacted, and for a restart, which rewrites the last segment.
    */
-  #hasFreeBeside(size: number): boolean {
+  #fitsWithHeadroom(size: number): boolean {
     const last = Math.max(size, this.#active?.size ?? 0);
     return this.hasFree(size + last + this.#startBytes + this.nextSnapshotBytes);
   }
@@ -318,7 +318,7 @@ export class SegmentFiles {
    */
   #reopenedBytes({ scan, bytes }: ReadSegment): number {
     const wanted = roundUp(scan.end + this.#startBytes);
-    if (this.#hasFreeBeside(wanted)) return wanted;
+    if (this.#fitsWithHeadroom(wanted)) return wanted;
     return Math.min(wanted, Math.max(roundUp(bytes.length), roundUp(scan.end + START_BYTES_MIN)));
   }
 }

@@ -12,23 +12,23 @@ import type { HardState, PersistBatch, RecoveredLog, SnapshotMeta } from '../../
 import type { DiskSpace } from '../../model/disk-space.ts';
 import type { DiskPort } from '../../model/ports/disk-port.ts';
 import { ALIGN_BYTES, batchSize, encodeBatch } from '../../wire/raft/batch.ts';
-import { encodeRecords, recordsOf } from '../../wire/raft/record.ts';
+import { encodeRecords, toLogRecords } from '../../wire/raft/record.ts';
 import type { LogRecord, Retention, SnapshotReference } from '../../wire/raft/record.ts';
 import type { SegmentHeader } from '../../wire/raft/segment.ts';
 import { snapshotFileName } from '../../wire/raft/snapshot-file.ts';
 import { StorageFullError, StoreRefusedError } from './disk-errors.ts';
 import { removeDrafts } from './disk-files.ts';
 import { recoverWal } from './disk-log-recovery.ts';
-import type { ReadSegment, RecoveredWal, SegmentName, WalPlace } from './disk-log-recovery.ts';
+import type { ReadSegment, RecoveredWal, SegmentName, WalLocation } from './disk-log-recovery.ts';
 import type { ScannedBatch } from './disk-log-scan.ts';
 import { SegmentFiles } from './disk-log-segments.ts';
 import { DiskLogIndex } from './disk-log-index.ts';
 import { listSnapshots, writeSnapshot } from './disk-snapshots.ts';
 
 /** The size of a snapshot file relative to its data, allowing for checksums. */
-const SNAPSHOT_FILE_PART: number = 17 / 16;
+const SNAPSHOT_FILE_RATIO: number = 17 / 16;
 
-export interface WalSettings extends WalPlace {
+export interface WalSettings extends WalLocation {
   /** The size of every segment except the first. */
   readonly segmentBytes: number;
   /**
@@ -52,7 +52,7 @@ export interface EncodedBatch {
 
 /** Encodes a batch, writing the payload into `memory` if it fits. */
 export function encodePersistBatch(batch: PersistBatch, memory?: Uint8Array): EncodedBatch {
-  const records = recordsOf(batch);
+  const records = toLogRecords(batch);
   const runs: { first: LogIndex; count: number; term: Term }[] = [];
   for (const { index, term } of batch.entries ?? []) {
     const run = runs[runs.length - 1];
@@ -78,7 +78,7 @@ export class Wal {
   #segments: SegmentName[] = [];
   readonly #files: SegmentFiles;
   /** Whether snapshots are on the same device as the log, which `--wal-dir` may have moved elsewhere. */
-  readonly #hasSnapshotsBeside: boolean;
+  readonly #hasSnapshotsOnSameDevice: boolean;
   /** The estimated size of a snapshot taken now: the size of the newest snapshot plus everything written since. */
   #stateBytes = 0;
   #sequence: number;
@@ -104,7 +104,7 @@ export class Wal {
     this.#shape = found.shape;
     this.#segments = found.segments.map(({ name, segment, firstIndex }) => ({ name, segment, firstIndex }));
     this.#files = new SegmentFiles(disk, settings.walFolder, settings);
-    this.#hasSnapshotsBeside = disk.isOneDevice(settings.walFolder, settings.snapFolder);
+    this.#hasSnapshotsOnSameDevice = disk.isOneDevice(settings.walFolder, settings.snapFolder);
     this.#expectSnapshot(sizeOfState(found.log));
     this.#files.count = this.#segments.length;
     const last = found.segments[found.segments.length - 1];
@@ -114,7 +114,7 @@ export class Wal {
     this.#removeDrafts(last);
     if (last !== undefined) this.#files.reopen(last, found.log.tornTail);
     if (last === undefined || last.scan.ended) {
-      this.#files.readySpare(0, settings.firstSegmentBytes);
+      this.#files.prepareSpare(0, settings.firstSegmentBytes);
       this.#publishSpare();
     }
     this.#clean(found);
@@ -139,12 +139,12 @@ export class Wal {
   /** Returns true if there appears to be space for a snapshot. */
   hasRoomForSnapshot(bytes: number): boolean {
     const free = this.#disk.freeBytes(this.#settings.snapFolder);
-    return free === undefined || free >= bytes * SNAPSHOT_FILE_PART + ALIGN_BYTES;
+    return free === undefined || free >= bytes * SNAPSHOT_FILE_RATIO + ALIGN_BYTES;
   }
 
   /** Checks whether there is space for the next batch or segment. */
-  lookForRoom(): void {
-    this.#files.lookForRoom('time');
+  pollFreeSpace(): void {
+    this.#files.recheckFreeSpace('time');
   }
 
   /**
@@ -175,7 +175,7 @@ export class Wal {
     for (const batch of batches) {
       if (batch.truncateFrom !== undefined)
         truncatedFrom = Math.min(truncatedFrom || batch.truncateFrom, batch.truncateFrom);
-      this.#take(batch);
+      this.#applyBatch(batch);
     }
     const recordCount = batches.reduce((sum, batch) => sum + batch.recordCount, 0);
     const payloads = batches.map(({ payload }) => payload);
@@ -218,7 +218,7 @@ export class Wal {
     this.#shape.forgetBefore(kept);
     this.#writeRetention();
     this.#expectSnapshot(bytes.length + this.#stateBytes - stateBytes);
-    this.#removeForgotten();
+    this.#removeObsoleteFiles();
   }
 
   /**
@@ -235,7 +235,7 @@ export class Wal {
     if (newest !== undefined && newest.lastLog.index === lastLog.index && newest.lastLog.term === lastLog.term)
       reference = newest;
     else reference = yield* writeSnapshot(this.#disk, this.#settings.snapFolder, meta, bytes);
-    if (!this.#files.tryReadySpare(0, true)) throw this.#giveUpSnapshot(meta);
+    if (!this.#files.tryPrepareSpare(0, true)) throw this.#giveUpSnapshot(meta);
     this.#writeRecord({ kind: 'segmentEnd' });
     const keepFrom = (lastLog.index + 1) as LogIndex;
     this.#shape = new DiskLogIndex(keepFrom, lastLog);
@@ -245,7 +245,7 @@ export class Wal {
     this.#retention = { snapshots: [reference], keepFrom, oldestSegment: this.#files.segment + 1 };
     this.#expectSnapshot(bytes.length);
     this.#publishSpare();
-    this.#removeForgotten();
+    this.#removeObsoleteFiles();
   }
 
   /** Seals the log and closes the files. */
@@ -276,7 +276,7 @@ export class Wal {
 
   #expectSnapshot(bytes: number): void {
     this.#stateBytes = bytes;
-    if (this.#hasSnapshotsBeside) this.#files.nextSnapshotBytes = bytes;
+    if (this.#hasSnapshotsOnSameDevice) this.#files.nextSnapshotBytes = bytes;
   }
 
   /** Removes a snapshot that the log does not reference yet, because its space is needed. */
@@ -285,7 +285,7 @@ export class Wal {
     return new StorageFullError(`${this.#settings.snapFolder}/${snapshotFileName(lastLog)}`);
   }
 
-  #take(batch: EncodedBatch): void {
+  #applyBatch(batch: EncodedBatch): void {
     if (batch.hardState !== undefined) {
       const { term, vote } = this.#hardState;
       assert(batch.hardState.term >= term, 'the term must not decrease');
@@ -331,7 +331,7 @@ export class Wal {
 
   #makeRoom(size: number): void {
     if (this.#files.hasRoomFor(size)) return;
-    this.#files.readySpare(size);
+    this.#files.prepareSpare(size);
     this.#writeRecord({ kind: 'segmentEnd' });
     this.#publishSpare();
   }
@@ -361,7 +361,7 @@ export class Wal {
     return oldest.segment;
   }
 
-  #removeForgotten(): void {
+  #removeObsoleteFiles(): void {
     const { oldestSegment } = this.#retention;
     const { walFolder } = this.#settings;
     const gone = this.#segments.filter(({ segment }) => segment < oldestSegment);
@@ -370,7 +370,7 @@ export class Wal {
     for (const { name } of gone) this.#disk.remove(`${walFolder}/${name}`);
     if (gone.length > 0) this.#disk.syncFolder(walFolder);
     this.#removeUnreferenced();
-    this.#files.lookForRoom('freed');
+    this.#files.recheckFreeSpace('freed');
   }
 
   #removeUnreferenced(): void {

@@ -13,7 +13,7 @@ import type { StorageStats } from '../../model/node-stats.ts';
 import type { DiskSpace } from '../../model/disk-space.ts';
 import type { LogStore } from '../../model/ports/log-store.ts';
 import { StoreBrokenError, StoreClosedError } from './disk-errors.ts';
-import { errorOf } from './disk-log-messages.ts';
+import { toStorageError } from './disk-log-messages.ts';
 import type { LogOpening, LogReply, LogRequest } from './disk-log-messages.ts';
 import { encodePersistBatch } from './disk-log-wal.ts';
 import { LogMailbox, PAYLOAD_BYTES_MAX, type PackedReply } from './log-mailbox.ts';
@@ -34,20 +34,20 @@ export interface LogLink {
   end(): Promise<void>;
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
 }
 
 /** Snapshots of at least this size are transferred instead of copied (ports/log-store.ts). */
-const GIVEN_AWAY_BYTES_MIN: number = 1024 * 1024;
+const TRANSFER_BYTES_MIN: number = 1024 * 1024;
 
 export class DiskLog implements LogStore {
   readonly recovered: RecoveredLog;
   readonly #link: LogLink;
   readonly #stats: OwnStorageStats = emptyStorageStats();
   /** The pending requests by ID, oldest first. Their number is bounded by the core's limit on uncommitted entries. */
-  readonly #waiting: InFlightMap<number, Waiting> = new InFlightMap();
+  readonly #waiting: InFlightMap<number, PendingRequest> = new InFlightMap();
   /**
    * A buffer that is reused for every batch, because V8 counts short-lived buffers toward its next full garbage
    * collection.
@@ -84,7 +84,7 @@ export class DiskLog implements LogStore {
           else if (reply.kind === 'opened') {
             store = new DiskLog(link, reply.recovered, clusterId);
             resolve(store);
-          } else if (reply.kind === 'failed') reject(errorOf(reply.failure));
+          } else if (reply.kind === 'failed') reject(toStorageError(reply.failure));
         });
       });
     } catch (error) {
@@ -195,15 +195,15 @@ export class DiskLog implements LogStore {
         this.#onDiskSpace?.(reply.room);
         return;
       case 'refused':
-        this.#take(reply.id).reject(errorOf(reply.failure));
+        this.#take(reply.id).reject(toStorageError(reply.failure));
         return;
       case 'failed':
-        this.#fail(errorOf(reply.failure));
+        this.#fail(toStorageError(reply.failure));
         return;
     }
   }
 
-  #take(id: number): Waiting {
+  #take(id: number): PendingRequest {
     const waiting = present(this.#waiting.get(id), 'a reply must belong to a request');
     this.#waiting.delete(id);
     return waiting;
@@ -260,5 +260,5 @@ function workerLink(opening: LogOpening): LogLink {
  */
 function ownedBytes(bytes: Uint8Array): Uint8Array {
   // Avoid `slice`, which shares the underlying memory when called on a Buffer.
-  return bytes.length < GIVEN_AWAY_BYTES_MIN ? new Uint8Array(bytes) : bytes;
+  return bytes.length < TRANSFER_BYTES_MIN ? new Uint8Array(bytes) : bytes;
 }

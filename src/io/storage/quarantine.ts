@@ -70,18 +70,18 @@ export function finishMovingAside(disk: DiskPort, folder: string): boolean {
   if (text !== PLACE) {
     const name = NOTE_FORMAT.exec(text)?.[1];
     if (name === undefined) throw new DamagedLogError(note, 0, 'it does not name a directory');
-    takeAway(disk, folder, `${folder}/quarantine/${name}`);
+    moveToQuarantine(disk, folder, `${folder}/quarantine/${name}`);
     // From here on, the directory holds the new data, which must not be moved away if this function runs again after a
     // crash.
     if (isReplaced) writeNote(disk, folder, PLACE);
   }
-  if (isReplaced) putInPlace(disk, folder);
+  if (isReplaced) activateIncoming(disk, folder);
   disk.remove(note);
   disk.syncFolder(folder);
   return isReplaced;
 }
 
-function takeAway(disk: DiskPort, folder: string, aside: string): void {
+function moveToQuarantine(disk: DiskPort, folder: string, aside: string): void {
   disk.makeFolder(`${folder}/quarantine`);
   disk.makeFolder(aside);
   // The target directory's name must be durable first. Otherwise, the data could be lost along with it.
@@ -93,7 +93,7 @@ function takeAway(disk: DiskPort, folder: string, aside: string): void {
   disk.syncFolder(folder);
 }
 
-function putInPlace(disk: DiskPort, folder: string): void {
+function activateIncoming(disk: DiskPort, folder: string): void {
   const incoming = `${folder}/${INCOMING}`;
   if (!disk.exists(incoming)) return;
   for (const moved of MOVED)

@@ -2,7 +2,7 @@
 const PAUSE_MAX = 64;
 
 /** Backs off exponentially when attempts fail even though there appears to be space, as happens with a quota. */
-export class RarerTries {
+export class DiskSpaceBackoff {
   #checks = 0;
   #pause = 1;
 

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import type { ClusterId, MemberId } from '../../model/ids.ts';
 import { markBorrowed, unmarkBorrowed } from './borrowed-directory.ts';
 import { readMembership, tryLockFolder } from './data-directory.ts';
-import { CHOOSING_LOCK, existingSlots, type SlotChoice, takeTurn } from './data-slots.ts';
+import { CHOOSING_LOCK, existingSlots, type SlotChoice, acquireChoosingLock } from './data-slots.ts';
 import { DirectoryLock } from './directory-lock.ts';
 
 export interface SiblingSlot {
@@ -33,7 +33,7 @@ export async function decideAmongSiblings<T>(
   decide: (siblings: readonly string[]) => Promise<T>,
 ): Promise<T> {
   const folder = dirname(own);
-  const choosing = await takeTurn(folder);
+  const choosing = await acquireChoosingLock(folder);
   try {
     const paths = existingSlots(folder).map((slot) => join(folder, String(slot)));
     return await decide(paths.filter((path) => path !== own));

@@ -45,7 +45,7 @@ export class SystemDisk implements DiskPort {
       } catch (error) {
         // With `--wal-dir`, the log may be on a different disk than the quarantine directory.
         if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
-        moveAcross(from, to);
+        moveAcrossDevices(from, to);
       }
     });
   }
@@ -125,7 +125,7 @@ class SystemFile implements DiskFile {
   }
 }
 
-function moveAcross(from: string, to: string): void {
+function moveAcrossDevices(from: string, to: string): void {
   fs.copyFileSync(from, to);
   const fd = fs.openSync(to, 'r+');
   try {

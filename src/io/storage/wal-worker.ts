@@ -7,7 +7,7 @@ import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_thread
 import type { MessagePort } from 'node:worker_threads';
 import { present } from '../../base/assert.ts';
 import { LogActor } from './disk-log-actor.ts';
-import { failureOf } from './disk-log-messages.ts';
+import { toLogFailure } from './disk-log-messages.ts';
 import type { LogOpening, LogReply, LogRequest } from './disk-log-messages.ts';
 import { LogMailbox } from './log-mailbox.ts';
 import { SystemDisk } from './system-disk.ts';
@@ -18,7 +18,7 @@ import { SystemDisk } from './system-disk.ts';
  */
 const SEAL_AFTER_MS = 20;
 /** The interval between checks for free space on a full device. */
-const LOOK_FOR_ROOM_MS = 1_000;
+const SPACE_CHECK_INTERVAL_MS = 1_000;
 
 /**
  * The thread blocks while it waits for requests. At this interval it yields to its event loop, so that V8 can free
@@ -40,7 +40,7 @@ async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
   try {
     actor = new LogActor(new SystemDisk(), opening, host);
   } catch (error) {
-    host.reply({ kind: 'failed', failure: failureOf(error) });
+    host.reply({ kind: 'failed', failure: toLogFailure(error) });
     return;
   }
   const fromPort = (): LogRequest =>
@@ -54,7 +54,7 @@ async function run(port: MessagePort, mailbox: LogMailbox): Promise<void> {
 async function serve(actor: LogActor, mailbox: LogMailbox, fromPort: () => LogRequest): Promise<void> {
   let isQuiet = true;
   let isMakingSpare = false;
-  let lookAt = 0;
+  let spaceCheckAt = 0;
   let yieldAt = 0;
   /** Reads all pending requests first, so that they are written together. */
   const work = (): void => {
@@ -68,13 +68,13 @@ async function serve(actor: LogActor, mailbox: LogMailbox, fromPort: () => LogRe
   for (work(); !actor.isClosed; work()) {
     const at = now();
     const isShort = actor.room !== 'enough';
-    if (!isShort) lookAt = at + LOOK_FOR_ROOM_MS;
+    if (!isShort) spaceCheckAt = at + SPACE_CHECK_INTERVAL_MS;
     if (at >= yieldAt) {
       yieldAt = at + YIELD_MS;
       await new Promise((resolve) => setImmediate(resolve));
-    } else if (at >= lookAt) {
-      lookAt = at + LOOK_FOR_ROOM_MS;
-      actor.lookForRoom();
+    } else if (at >= spaceCheckAt) {
+      spaceCheckAt = at + SPACE_CHECK_INTERVAL_MS;
+      actor.checkFreeSpace();
       isMakingSpare = true;
       isQuiet = false;
     } else if (isMakingSpare) isMakingSpare = actor.stepSpare();
@@ -83,7 +83,7 @@ async function serve(actor: LogActor, mailbox: LogMailbox, fromPort: () => LogRe
       actor.seal();
       isQuiet = true;
       isMakingSpare = true;
-    } else if (isShort) mailbox.wait(lookAt - at);
+    } else if (isShort) mailbox.wait(spaceCheckAt - at);
     else if (!mailbox.wait(YIELD_MS)) await mailbox.posted();
   }
 }

@@ -5,7 +5,7 @@ import type { NodeId } from '../../model/ids.ts';
 import { TAG_AUTHORITY, TAG_ROLE } from '../../model/tags.ts';
 import { fingerprintOf } from './token-text.ts';
 
-const MARK_LETTERS = 8;
+const MARK_FINGERPRINT_LENGTH = 8;
 
 interface Member {
   readonly name: string;
@@ -15,7 +15,7 @@ interface Member {
 
 /** Returns the tag value of a node that has completed this phase. */
 export function doneMark({ phase, next }: AuthorityExchange): string {
-  return `${phase}-${fingerprintOf(next).slice(0, MARK_LETTERS)}`;
+  return `${phase}-${fingerprintOf(next).slice(0, MARK_FINGERPRINT_LENGTH)}`;
 }
 
 export interface ExchangeProgress {

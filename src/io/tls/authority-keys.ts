@@ -25,13 +25,13 @@ export class AuthorityKeys {
 
   /** Stores the next CA. Throws `IdentityFolderError`. */
   prepare(next: Authority): void {
-    this.#folder?.keepNextAuthority(next);
+    this.#folder?.saveNextAuthority(next);
     this.#next = next;
   }
 
   /** Makes `authority` the signing CA. Throws `IdentityFolderError`. */
   signBy(authority: Authority): void {
-    this.#folder?.keepAuthority(authority);
+    this.#folder?.saveAuthority(authority);
     this.#signing = authority;
     this.#next = undefined;
   }

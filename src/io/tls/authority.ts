@@ -14,8 +14,21 @@ import {
 import { utf8 } from '../../base/bytes.ts';
 import { FunkError } from '../../base/errors.ts';
 import { identityUri, type Identity } from '../../model/identity.ts';
-import { addressOfHost } from '../../wire/memberlist/address.ts';
-import { bitString, integer, octets, oid, pem, sequence, setOf, tagged, taggedBytes, text, time, yes } from './der.ts';
+import { parseIpAddress } from '../../wire/memberlist/address.ts';
+import {
+  bitString,
+  integer,
+  octets,
+  oid,
+  pem,
+  sequence,
+  setOf,
+  tagged,
+  taggedBytes,
+  text,
+  time,
+  booleanTrue,
+} from './der.ts';
 import { CLIENT_AUTH, SERVER_AUTH } from './trust-anchors.ts';
 
 const DAY_MS = 86_400_000;
@@ -23,13 +36,13 @@ const DAY_MS = 86_400_000;
 export const CERTIFICATE_LIFE_MS: number = 90 * DAY_MS;
 const AUTHORITY_LIFE_MS = 20 * 365 * DAY_MS;
 /** Certificates are backdated by this amount, so that machines whose clocks are behind accept them immediately. */
-export const EARLY_START_MS: number = DAY_MS;
+export const BACKDATE_MS: number = DAY_MS;
 /**
  * The CA certificate is backdated further. If the clock is ahead when a CA is created, voters can replace their own
  * certificates once it is corrected, but they cannot replace the CA. The value is less than a certificate's lifetime,
  * so that a voter whose clock is behind by this much still issues valid certificates.
  */
-const AUTHORITY_EARLY_START_MS = 60 * DAY_MS;
+const AUTHORITY_BACKDATE_MS = 60 * DAY_MS;
 const HOSTS_MAX = 64;
 const DNS_NAME = /^(?=.{1,253}$)[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,62})(?:\.[A-Za-z0-9_-]{1,63})*$/;
 /** The hosts that clients on the same machine connect to. */
@@ -103,22 +116,22 @@ export function createAuthority(domain: string, now: number, former?: Authority)
     issuer: name,
     subject: name,
     publicKey,
-    startsAt: now - AUTHORITY_EARLY_START_MS,
+    startsAt: now - AUTHORITY_BACKDATE_MS,
     endsAt: now + AUTHORITY_LIFE_MS,
     extensions: [
       // There is no path length constraint, because this CA also signs the next one.
-      extension(EXTENSION.basicConstraints, sequence(yes()), true),
+      extension(EXTENSION.basicConstraints, sequence(booleanTrue()), true),
       // Bits 5 and 6 are keyCertSign and cRLSign.
       extension(EXTENSION.keyUsage, bitString(Uint8Array.of(0b0000_0110), 1), true),
-      extension(EXTENSION.subjectKeyId, octets(keyIdOf(publicKey))),
+      extension(EXTENSION.subjectKeyId, octets(computeKeyId(publicKey))),
     ],
   };
-  const authority = { certificate: signed(privateKey, content), key: privateKey };
+  const authority = { certificate: signCertificate(privateKey, content), key: privateKey };
   if (former === undefined) return authority;
   const signer = new X509Certificate(former.certificate);
   const issuer = commonName(commonNameOf(signer));
   const extensions = [...content.extensions, authorityKeyId(signer)];
-  return { ...authority, bridge: signed(former.key, { ...content, issuer, extensions }) + former.certificate };
+  return { ...authority, bridge: signCertificate(former.key, { ...content, issuer, extensions }) + former.certificate };
 }
 
 /**
@@ -138,11 +151,11 @@ export function issueCertificate(authority: Authority, request: CertificateReque
   const names = isNode ? [...new Set([...LOCAL_HOSTS, ...hosts])].map(hostName) : [];
   // GeneralName tag 6 is a URI.
   const uri = taggedBytes(6, utf8(identityUri(identity)));
-  const certificate = signed(authority.key, {
+  const certificate = signCertificate(authority.key, {
     issuer: commonName(commonNameOf(issuer)),
     subject: commonName(isNode ? identity.nodeId : identity.user),
     publicKey,
-    startsAt: now - EARLY_START_MS,
+    startsAt: now - BACKDATE_MS,
     endsAt: now + lifeMs,
     extensions: [
       extension(EXTENSION.basicConstraints, sequence(), true),
@@ -152,7 +165,7 @@ export function issueCertificate(authority: Authority, request: CertificateReque
         EXTENSION.extendedKeyUsage,
         sequence(...(isNode ? [SERVER_AUTH, CLIENT_AUTH] : [CLIENT_AUTH]).map(oid)),
       ),
-      extension(EXTENSION.subjectKeyId, octets(keyIdOf(publicKey))),
+      extension(EXTENSION.subjectKeyId, octets(computeKeyId(publicKey))),
       authorityKeyId(issuer),
       extension(EXTENSION.alternativeNames, sequence(uri, ...names)),
     ],
@@ -170,7 +183,7 @@ interface Content {
 }
 
 /** Encodes and signs a certificate (RFC 5280 §4.1). */
-function signed(key: string, { issuer, subject, publicKey, startsAt, endsAt, extensions }: Content): string {
+function signCertificate(key: string, { issuer, subject, publicKey, startsAt, endsAt, extensions }: Content): string {
   const algorithm = sequence(oid(ECDSA_WITH_SHA256));
   const serial = randomBytes(16);
   // The serial number must not be negative or have a leading zero byte.
@@ -190,7 +203,7 @@ function signed(key: string, { issuer, subject, publicKey, startsAt, endsAt, ext
 }
 
 function extension(id: string, content: Uint8Array, isCritical = false): Uint8Array {
-  return sequence(oid(id), ...(isCritical ? [yes()] : []), octets(content));
+  return sequence(oid(id), ...(isCritical ? [booleanTrue()] : []), octets(content));
 }
 
 /**
@@ -198,7 +211,7 @@ function extension(id: string, content: Uint8Array, isCritical = false): Uint8Ar
  * that.
  */
 function authorityKeyId(issuer: X509Certificate): Uint8Array {
-  return extension(EXTENSION.authorityKeyId, sequence(taggedBytes(0, keyIdOf(publicKeyOf(issuer)))));
+  return extension(EXTENSION.authorityKeyId, sequence(taggedBytes(0, computeKeyId(publicKeyOf(issuer)))));
 }
 
 function commonName(name: string): Uint8Array {
@@ -210,7 +223,7 @@ function commonNameOf(certificate: X509Certificate): string {
 }
 
 /** Computes a key identifier. RFC 5280 §4.2.1.2 lets each CA choose its own method. */
-function keyIdOf(publicKey: Uint8Array): Uint8Array {
+function computeKeyId(publicKey: Uint8Array): Uint8Array {
   return new Uint8Array(createHash('sha256').update(publicKey).digest().subarray(0, 20));
 }
 
@@ -220,7 +233,7 @@ function publicKeyOf(certificate: X509Certificate): Uint8Array {
 
 /** Encodes a host as a GeneralName. Tag 2 is a DNS name, and tag 7 is an IP address. */
 function hostName(host: string): Uint8Array {
-  const address = addressOfHost(host);
+  const address = parseIpAddress(host);
   if (address !== undefined) return taggedBytes(7, address);
   if (!DNS_NAME.test(host)) throw new BadCertificateRequestError(`"${host}" is neither an address nor a host name`);
   return taggedBytes(2, utf8(host));

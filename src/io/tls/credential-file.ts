@@ -76,7 +76,7 @@ export function readCredential(path: string): StoredCredential {
   checkCall({ path: text }, path);
   const content = readUserFile(path, { bytesMax: BYTES_MAX });
   if (typeof content !== 'string') throw new CredentialFileError(`${path} ${content.problem}`);
-  const found = credentialIn(content);
+  const found = parseCredentialJson(content);
   if (found === undefined) throw new CredentialFileError(`${path} does not contain a funkctl credential`);
   return { ...found, path };
 }
@@ -122,7 +122,7 @@ function filesIn(folder: string): readonly string[] {
   }
 }
 
-function credentialIn(content: string): Credential | undefined {
+function parseCredentialJson(content: string): Credential | undefined {
   let found: unknown;
   try {
     found = JSON.parse(content);
@@ -132,8 +132,9 @@ function credentialIn(content: string): Credential | undefined {
   if (typeof found !== 'object' || found === null) return undefined;
   const fields = found as Readonly<Record<string, unknown>>;
   const { clusterName, user, domain, endpoints, certificate, key, authorities } = fields;
-  if (!isText(clusterName) || !isText(user) || !isText(certificate) || !isText(key)) return undefined;
-  if (!areTexts(endpoints) || !areTexts(authorities) || !(domain === undefined || isText(domain))) return undefined;
+  if (!isString(clusterName) || !isString(user) || !isString(certificate) || !isString(key)) return undefined;
+  if (!isStringArray(endpoints) || !isStringArray(authorities) || !(domain === undefined || isString(domain)))
+    return undefined;
   return {
     clusterName,
     user,
@@ -145,10 +146,10 @@ function credentialIn(content: string): Credential | undefined {
   };
 }
 
-function isText(value: unknown): value is string {
+function isString(value: unknown): value is string {
   return typeof value === 'string';
 }
 
-function areTexts(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.every(isText);
+function isStringArray(value: unknown): value is readonly string[] {
+  return Array.isArray(value) && value.every(isString);
 }

@@ -15,7 +15,7 @@ const TAG = {
   set: 0x31,
 };
 const CONSTRUCTED_CONTEXT = 0xa0;
-const PLAIN_CONTEXT = 0x80;
+const PRIMITIVE_CONTEXT = 0x80;
 /** X.509 encodes years from 2050 onward with four digits. */
 const FOUR_DIGIT_YEAR = 2050;
 
@@ -47,7 +47,7 @@ export function text(content: string): Uint8Array {
   return value(TAG.text, utf8(content));
 }
 
-export function yes(): Uint8Array {
+export function booleanTrue(): Uint8Array {
   return value(TAG.boolean, Uint8Array.of(0xff));
 }
 
@@ -76,14 +76,14 @@ export function time(atMs: number): Uint8Array {
   return at.getUTCFullYear() < FOUR_DIGIT_YEAR ? value(0x17, utf8(digits.slice(2))) : value(0x18, utf8(digits));
 }
 
-/** Encodes a constructed value with the context-specific tag number `place`. */
-export function tagged(place: number, ...content: readonly Uint8Array[]): Uint8Array {
-  return value(CONSTRUCTED_CONTEXT + place, ...content);
+/** Encodes a constructed value with the context-specific tag number `tagNumber`. */
+export function tagged(tagNumber: number, ...content: readonly Uint8Array[]): Uint8Array {
+  return value(CONSTRUCTED_CONTEXT + tagNumber, ...content);
 }
 
-/** Encodes a primitive value with the context-specific tag number `place`. */
-export function taggedBytes(place: number, bytes: Uint8Array): Uint8Array {
-  return value(PLAIN_CONTEXT + place, bytes);
+/** Encodes a primitive value with the context-specific tag number `tagNumber`. */
+export function taggedBytes(tagNumber: number, bytes: Uint8Array): Uint8Array {
+  return value(PRIMITIVE_CONTEXT + tagNumber, bytes);
 }
 
 /** Converts DER to the textual encoding of RFC 7468. */

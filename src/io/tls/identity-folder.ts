@@ -38,7 +38,7 @@ const FILE_MODE = 0o600;
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g;
 const KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]+-----END [A-Z ]*PRIVATE KEY-----\n?/;
 
-export interface KeptIdentity {
+export interface StoredIdentity {
   readonly identity: Identity;
   readonly material: TlsMaterial;
   /** The signing CA. Only voters have it. */
@@ -74,13 +74,13 @@ export class IdentityFolder {
    * Returns undefined if the node has no identity yet.
    * @throws {IdentityFolderError}
    */
-  read(): KeptIdentity | undefined {
+  read(): StoredIdentity | undefined {
     this.#completeCreation();
     if (!existsSync(this.path)) return undefined;
     const node = this.#text(NODE);
     const key = KEY.exec(node)?.[0];
     const certificate = node.match(CERTIFICATE)?.join('') ?? '';
-    const identity = identityOf(certificate);
+    const identity = parseCertificateIdentity(certificate);
     if (key === undefined || identity === undefined) throw this.#damaged(NODE);
     const authorities = this.#text(AUTHORITIES).match(CERTIFICATE);
     if (authorities === null) throw this.#damaged(AUTHORITIES);
@@ -103,7 +103,7 @@ export class IdentityFolder {
    * @throws {IdentityFolderError}
    */
   create(
-    { material, authority }: Omit<KeptIdentity, 'identity'>,
+    { material, authority }: Omit<StoredIdentity, 'identity'>,
     gossipKeys: readonly Uint8Array[],
     { isUnfinished = false }: { readonly isUnfinished?: boolean } = {},
   ): void {
@@ -113,7 +113,7 @@ export class IdentityFolder {
       makeDirectoryDurablySync(draft);
       const write = (name: string, text: string): void => writeDurablySync(join(draft, name), text);
       write(AUTHORITIES, material.authorities.join(''));
-      if (authority !== undefined) write(AUTHORITY, authorityText(authority));
+      if (authority !== undefined) write(AUTHORITY, serializeAuthority(authority));
       if (gossipKeys.length > 0) write(GOSSIP_KEYS, keyringText(gossipKeys));
       if (isUnfinished) write(UNFINISHED, '');
       // Write this file last, so that a draft that contains it is known to be complete.
@@ -144,7 +144,7 @@ export class IdentityFolder {
    * Replaces the trusted CA certificates.
    * @throws {IdentityFolderError}
    */
-  believe(authorities: readonly string[]): void {
+  saveTrustedAuthorities(authorities: readonly string[]): void {
     this.#replace(AUTHORITIES, authorities.join(''));
   }
 
@@ -152,7 +152,7 @@ export class IdentityFolder {
    * Saves the gossip keys. The primary key must be first.
    * @throws {IdentityFolderError}
    */
-  keepGossipKeys(keys: readonly Uint8Array[]): void {
+  saveGossipKeys(keys: readonly Uint8Array[]): void {
     this.#replace(GOSSIP_KEYS, keyringText(keys));
   }
 
@@ -160,8 +160,8 @@ export class IdentityFolder {
    * Saves the CA with which this voter signs certificates.
    * @throws {IdentityFolderError}
    */
-  keepAuthority(authority: Authority): void {
-    this.#replace(AUTHORITY, authorityText(authority));
+  saveAuthority(authority: Authority): void {
+    this.#replace(AUTHORITY, serializeAuthority(authority));
     removeDurablySync(join(this.path, NEXT_AUTHORITY));
   }
 
@@ -169,15 +169,15 @@ export class IdentityFolder {
    * Saves the CA that will replace the signing CA.
    * @throws {IdentityFolderError}
    */
-  keepNextAuthority(authority: Authority): void {
-    this.#replace(NEXT_AUTHORITY, authorityText(authority));
+  saveNextAuthority(authority: Authority): void {
+    this.#replace(NEXT_AUTHORITY, serializeAuthority(authority));
   }
 
   /**
    * Revokes other users' access to the files that contain secrets. Returns a warning for each file that was accessible
    * to them.
    */
-  closeToOthers(): string[] {
+  restrictPermissions(): string[] {
     return [NODE, AUTHORITY, NEXT_AUTHORITY, GOSSIP_KEYS].flatMap((name) => {
       const path = join(this.path, name);
       if (!existsSync(path) || !isAccessibleToOthers(path)) return [];
@@ -211,7 +211,7 @@ export class IdentityFolder {
 
   #authority(name: string): Authority | undefined {
     if (!existsSync(join(this.path, name))) return undefined;
-    const authority = authorityIn(this.#text(name));
+    const authority = parseAuthority(this.#text(name));
     if (authority === undefined) throw this.#damaged(name);
     return authority;
   }
@@ -247,12 +247,12 @@ export class IdentityFolder {
 }
 
 /** Serializes a CA for storage, and for sending it to another voter. */
-export function authorityText({ certificate, bridge = '', key }: Authority): string {
+export function serializeAuthority({ certificate, bridge = '', key }: Authority): string {
   return bridge + certificate + key;
 }
 
 /** Parses a serialized CA. Returns undefined if the text does not contain one. */
-export function authorityIn(text: string): Authority | undefined {
+export function parseAuthority(text: string): Authority | undefined {
   const [certificates, key] = [certificatesIn(text), KEY.exec(text)?.[0]];
   const certificate = certificates.at(-1);
   if (certificate === undefined || key === undefined) return undefined;
@@ -266,7 +266,7 @@ export function certificatesIn(text: string): readonly string[] {
 }
 
 /** Returns the identity in a PEM certificate, or undefined if it is not a cluster certificate. */
-export function identityOf(certificate: string): Identity | undefined {
+export function parseCertificateIdentity(certificate: string): Identity | undefined {
   try {
     const [, uri = ''] = /URI:([^,]+)/.exec(new X509Certificate(certificate).subjectAltName ?? '') ?? [];
     return parseIdentityUri(uri);

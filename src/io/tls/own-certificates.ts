@@ -9,14 +9,14 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { certificateProblem } from './certificate-problems.ts';
 import { CurrentIdentity } from './current-identity.ts';
-import { OwnCertificateError, type PemReading, readCertificates, readPem } from './pem-files.ts';
+import { OwnCertificateError, type PemReadOptions, readCertificates, readPem } from './pem-files.ts';
 import type { TlsMaterial } from './tls-identity.ts';
 
 export { OwnCertificateError };
 
-const LOOK_EVERY_MS = 5_000;
+const POLL_INTERVAL_MS = 5_000;
 /** The debounce delay after a change, because the certificate and the key are not written at the same time. */
-const CALM_MS = 300;
+const DEBOUNCE_MS = 300;
 
 export interface OwnCertificateFiles {
   readonly caFile: string;
@@ -38,18 +38,18 @@ export class OwnCertificates implements Disposable {
   readonly identity: CurrentIdentity;
   readonly #files: OwnCertificateFiles;
   readonly #options: OwnCertificatesOptions;
-  #calm: NodeJS.Timeout | undefined;
+  #debounceTimer: NodeJS.Timeout | undefined;
   #reading: Promise<string | undefined> = Promise.resolve(undefined);
   readonly #onTouched = (): void => {
-    clearTimeout(this.#calm);
-    this.#calm = setTimeout(() => void this.#onChanged(), CALM_MS).unref();
+    clearTimeout(this.#debounceTimer);
+    this.#debounceTimer = setTimeout(() => void this.#onChanged(), DEBOUNCE_MS).unref();
   };
 
   private constructor(files: OwnCertificateFiles, material: TlsMaterial, options: OwnCertificatesOptions) {
     this.#files = files;
     this.#options = options;
     this.identity = new CurrentIdentity(material);
-    const interval = options.lookEveryMs ?? LOOK_EVERY_MS;
+    const interval = options.lookEveryMs ?? POLL_INTERVAL_MS;
     for (const path of Object.values(files)) watchFile(path, { interval, persistent: false }, this.#onTouched);
     // The watcher misses changes that occur between reading the files and its first poll.
     this.#onTouched();
@@ -61,14 +61,14 @@ export class OwnCertificates implements Disposable {
    */
   static async open(files: OwnCertificateFiles, options: OwnCertificatesOptions): Promise<OwnCertificates> {
     const material = load(files, options.now(), { isReload: false });
-    const problem = await whyRefused(material, files, options.now());
+    const problem = await findRejectionReason(material, files, options.now());
     if (problem !== undefined)
       options.logger.log('error', 'security', { text: `other nodes will reject this node, because ${problem}` });
     return new OwnCertificates(files, material, options);
   }
 
   [Symbol.dispose](): void {
-    clearTimeout(this.#calm);
+    clearTimeout(this.#debounceTimer);
     for (const path of Object.values(this.#files)) unwatchFile(path, this.#onTouched);
   }
 
@@ -99,8 +99,11 @@ export class OwnCertificates implements Disposable {
       if (now() < Date.parse(validFrom)) this.#retryLater();
       // If the current certificate also fails the check, the other nodes may trust CAs that this node does not know
       // about.
-      const problem = await whyRefused(material, this.#files, now());
-      if (problem !== undefined && (await whyRefused(this.identity.material, this.#files, now())) === undefined)
+      const problem = await findRejectionReason(material, this.#files, now());
+      if (
+        problem !== undefined &&
+        (await findRejectionReason(this.identity.material, this.#files, now())) === undefined
+      )
         throw new OwnCertificateError(problem);
       this.identity.replace(material);
       logger.log('info', 'security', {
@@ -120,18 +123,18 @@ export class OwnCertificates implements Disposable {
   }
 
   #retryLater(): void {
-    clearTimeout(this.#calm);
-    this.#calm = setTimeout(this.#onTouched, this.#options.lookEveryMs ?? LOOK_EVERY_MS).unref();
+    clearTimeout(this.#debounceTimer);
+    this.#debounceTimer = setTimeout(this.#onTouched, this.#options.lookEveryMs ?? POLL_INTERVAL_MS).unref();
   }
 }
 
-function load({ caFile, certFile, keyFile }: OwnCertificateFiles, now: number, reading: PemReading): TlsMaterial {
+function load({ caFile, certFile, keyFile }: OwnCertificateFiles, now: number, reading: PemReadOptions): TlsMaterial {
   const authorities = readCertificates(caFile, reading);
   // A pipe can be read only once.
   const certificate = (certFile === caFile ? authorities : readCertificates(certFile, reading)).join('');
   const key = readPem(keyFile, reading);
   const own = new X509Certificate(certificate);
-  if (!fits(own, key, keyFile))
+  if (!matchesPrivateKey(own, key, keyFile))
     throw new OwnCertificateError(`the key in ${keyFile} does not match the certificate in ${certFile}`);
   if (now > Date.parse(own.validTo))
     throw new OwnCertificateError(`the certificate in ${certFile} expired on ${own.validTo}: renew it`);
@@ -147,12 +150,16 @@ function load({ caFile, certFile, keyFile }: OwnCertificateFiles, now: number, r
   return { certificate, key, authorities, domain: undefined };
 }
 
-async function whyRefused(material: TlsMaterial, files: OwnCertificateFiles, now: number): Promise<string | undefined> {
+async function findRejectionReason(
+  material: TlsMaterial,
+  files: OwnCertificateFiles,
+  now: number,
+): Promise<string | undefined> {
   // With `--tls`, only the management port presents the certificate, and no CA is specified.
   return files.caFile === files.certFile ? undefined : await certificateProblem(material, files, now);
 }
 
-function fits(certificate: X509Certificate, key: string, path: string): boolean {
+function matchesPrivateKey(certificate: X509Certificate, key: string, path: string): boolean {
   try {
     return certificate.checkPrivateKey(createPrivateKey(key));
   } catch (cause) {

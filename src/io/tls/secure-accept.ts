@@ -28,7 +28,7 @@ const LAST_ANSWER_MS = 500;
 /** Limiting the timer's duration also detects changes to the system clock. */
 const TIMER_MS_MAX = 3_600_000;
 /** The response to browsers and `curl` when they use `http://`. */
-const ANSWER: string = [
+const PLAINTEXT_HTTP_RESPONSE: string = [
   'HTTP/1.1 400 Bad Request',
   'Content-Type: text/plain; charset=utf-8',
   'Connection: close',
@@ -66,7 +66,7 @@ export class SecureAccept implements Disposable {
   /** The plaintext connections that were accepted while they were allowed. */
   readonly #plain: Set<Socket> = new Set();
   /** The open connections that presented a valid certificate. */
-  readonly #proven: Set<TLSSocket> = new Set();
+  readonly #authenticated: Set<TLSSocket> = new Set();
   #authorities: readonly string[] = [];
   readonly #unsubscribe: (() => void) | undefined;
 
@@ -85,10 +85,10 @@ export class SecureAccept implements Disposable {
       handshakeTimeout: HANDSHAKE_MS,
     });
     this.#server.on('secureConnection', (socket) => {
-      this.#waiting.delete(endsOf(socket));
+      this.#waiting.delete(connectionKey(socket));
       if (socket.authorized) {
-        this.#proven.add(socket);
-        socket.once('close', () => this.#proven.delete(socket));
+        this.#authenticated.add(socket);
+        socket.once('close', () => this.#authenticated.delete(socket));
       }
       if (socket.authorized && options.outlastsCertificates !== true)
         closeAt(socket, Date.parse(socket.getPeerCertificate().valid_to));
@@ -103,7 +103,7 @@ export class SecureAccept implements Disposable {
     this.#unsubscribe = identity.onChange(() => {
       this.#server?.setSecureContext(contextOptions(identity.material));
       if (identity.plain === 'refused') for (const socket of this.#plain) socket.destroy();
-      this.#endDisproven(identity);
+      this.#closeUntrusted(identity);
     });
   }
 
@@ -111,12 +111,12 @@ export class SecureAccept implements Disposable {
    * Closes the connections of nodes that have been removed, and of peers that authenticated through a CA that is no
    * longer trusted.
    */
-  #endDisproven(identity: TlsIdentity): void {
+  #closeUntrusted(identity: TlsIdentity): void {
     const { authorities, domain } = identity.material;
-    const isFewer = domain !== undefined && this.#authorities.some((one) => !authorities.includes(one));
+    const hasDroppedAuthority = domain !== undefined && this.#authorities.some((one) => !authorities.includes(one));
     this.#authorities = authorities;
-    for (const socket of this.#proven) {
-      const certificate = isFewer ? socket.getPeerX509Certificate() : undefined;
+    for (const socket of this.#authenticated) {
+      const certificate = hasDroppedAuthority ? socket.getPeerX509Certificate() : undefined;
       if (certificate !== undefined && signerOf(certificate, authorities) === undefined) socket.destroy();
       else if (peerOf(socket, identity).removed !== undefined) {
         const timer = setTimeout(() => socket.destroy(), LAST_ANSWER_MS).unref();
@@ -132,7 +132,7 @@ export class SecureAccept implements Disposable {
       acceptPlain(socket);
       return;
     }
-    const ends = endsOf(socket);
+    const ends = connectionKey(socket);
     const onError = (): void => void socket.destroy();
     const timer = setTimeout(onError, HANDSHAKE_MS);
     const onClose = (): void => {
@@ -169,7 +169,8 @@ export class SecureAccept implements Disposable {
   #refuse(socket: Socket, bytes: Buffer): void {
     this.#options.onRefused?.(peerOf(socket, undefined).address, 'it does not use TLS');
     socket.on('error', () => socket.destroy());
-    if (/^[A-Z]+ \S+ HTTP\/1/.test(bytes.toString('latin1', 0, 1_024))) socket.end(ANSWER, () => socket.destroy());
+    if (/^[A-Z]+ \S+ HTTP\/1/.test(bytes.toString('latin1', 0, 1_024)))
+      socket.end(PLAINTEXT_HTTP_RESPONSE, () => socket.destroy());
     else socket.destroy();
   }
 }
@@ -197,7 +198,7 @@ function closeAt(socket: Socket, endsAt: number): void {
   socket.once('close', () => clearTimeout(timer));
 }
 
-function endsOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
+function connectionKey({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
   return [remoteAddress, remotePort, localAddress, localPort].join(' ');
 }
 

@@ -10,7 +10,7 @@ import type { TlsIdentity } from './tls-identity.ts';
 
 export class SecureConnect {
   readonly #identity: (Pick<TlsIdentity, 'plain'> & { readonly material: ClientMaterial }) | undefined;
-  #made: { readonly of: ClientMaterial; readonly context: SecureContext } | undefined;
+  #cachedContext: { readonly of: ClientMaterial; readonly context: SecureContext } | undefined;
 
   constructor(identity: (Pick<TlsIdentity, 'plain'> & { readonly material: ClientMaterial }) | undefined) {
     this.#identity = identity;
@@ -34,8 +34,9 @@ export class SecureConnect {
     const material = this.isSecured ? this.#identity?.material : undefined;
     if (material === undefined) return undefined;
     const { servername, checkServerIdentity, ...context } = clusterTls(material);
-    if (this.#made?.of !== material) this.#made = { of: material, context: createSecureContext(context) };
-    return { secureContext: this.#made.context, servername, checkServerIdentity };
+    if (this.#cachedContext?.of !== material)
+      this.#cachedContext = { of: material, context: createSecureContext(context) };
+    return { secureContext: this.#cachedContext.context, servername, checkServerIdentity };
   }
 
   /**

@@ -29,7 +29,7 @@ export class SecureDatagrams {
     if (this.#identity.plain === 'sent' || key === undefined) return bytes;
     const sealed = new Uint8Array(bytes.length + CHECKSUM_BYTES);
     sealed.set(bytes);
-    sealed.set(checksumOf(key, bytes), bytes.length);
+    sealed.set(computeChecksum(key, bytes), bytes.length);
     return sealed;
   }
 
@@ -38,12 +38,12 @@ export class SecureDatagrams {
     const end = received.length - CHECKSUM_BYTES;
     if (end > 0) {
       const [bytes, checksum] = [received.slice(0, end), received.subarray(end)];
-      if (this.#keys().some((key) => timingSafeEqual(checksumOf(key, bytes), checksum))) return bytes;
+      if (this.#keys().some((key) => timingSafeEqual(computeChecksum(key, bytes), checksum))) return bytes;
     }
     return this.#identity.plain === 'refused' ? NOTHING : received;
   }
 }
 
-function checksumOf(key: Uint8Array, bytes: Uint8Array): Uint8Array {
+function computeChecksum(key: Uint8Array, bytes: Uint8Array): Uint8Array {
   return createHmac('sha256', key).update(PURPOSE).update(bytes).digest().subarray(0, CHECKSUM_BYTES);
 }

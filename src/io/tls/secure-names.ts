@@ -19,14 +19,14 @@ const ALT_NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/y;
 /** The domain of identities that are issued by the user's own CA. */
 const NO_DOMAIN = '';
 
-type Named = Pick<PeerCertificate, 'subject' | 'subjectaltname' | 'ext_key_usage'>;
+type CertificateNames = Pick<PeerCertificate, 'subject' | 'subjectaltname' | 'ext_key_usage'>;
 
 /**
  * Returns the cluster identity in a certificate, or undefined if there is none or more than one. `domain` is the
  * cluster's trust domain. With the user's own CA there is no domain. In that case, a server certificate identifies a
  * node, and a client-only certificate identifies the user in its common name.
  */
-export function identityIn(certificate: Named, domain: string | undefined): Identity | undefined {
+export function identityIn(certificate: CertificateNames, domain: string | undefined): Identity | undefined {
   if (domain === undefined) return ownIdentity(certificate);
   const named = uris(certificate.subjectaltname ?? '')
     .map(parseIdentityUri)
@@ -40,15 +40,19 @@ export function peerOf(socket: Socket, identity: TlsIdentity | undefined): Peer 
   const { remoteAddress = '?', remotePort = 0 } = socket;
   const address = formatEndpoint({ host: remoteAddress.replace(/^::ffff:(?=\d+\.)/i, ''), port: remotePort });
   // A destroyed socket has no certificate.
-  const isProven = identity !== undefined && socket instanceof TLSSocket && socket.authorized && !socket.destroyed;
-  return { address, ...(isProven ? provenBy(socket.getPeerCertificate(), identity) : { identity: undefined }) };
+  const isAuthenticated =
+    identity !== undefined && socket instanceof TLSSocket && socket.authorized && !socket.destroyed;
+  return {
+    address,
+    ...(isAuthenticated ? identifyPeer(socket.getPeerCertificate(), identity) : { identity: undefined }),
+  };
 }
 
 /**
  * Returns the peer identity that a valid certificate establishes, from the perspective of the node with this
  * `identity`.
  */
-export function provenBy(certificate: Named, identity: TlsIdentity): Omit<Peer, 'address'> {
+export function identifyPeer(certificate: CertificateNames, identity: TlsIdentity): Omit<Peer, 'address'> {
   const named = identityIn(certificate, identity.material.domain);
   const removed = named && identity.removalOf?.(named);
   return removed === undefined ? { identity: named } : { identity: undefined, removed };
@@ -63,7 +67,7 @@ export function nodeProof({ identity }: Peer): NodeProof | undefined {
   return { role: identity.role, nodeId: identity.domain === NO_DOMAIN ? undefined : identity.nodeId };
 }
 
-function ownIdentity({ subject, ext_key_usage: usages }: Named): Identity | undefined {
+function ownIdentity({ subject, ext_key_usage: usages }: CertificateNames): Identity | undefined {
   // A certificate may have several common names, although the declared type allows only one.
   const name: string | readonly string[] | undefined = subject.CN;
   const commonName = typeof name === 'string' ? name : '';

@@ -35,11 +35,11 @@ export function clusterTls({ certificate: cert, key, authorities, domain }: Clie
     ca: trustAnchors(authorities),
     minVersion: 'TLSv1.3',
     servername: SERVER_NAME,
-    checkServerIdentity: (_host, certificate) => problemOf(certificate, domain),
+    checkServerIdentity: (_host, certificate) => checkNodeCertificate(certificate, domain),
   };
 }
 
-function problemOf(certificate: PeerCertificate, domain: string | undefined): Error | undefined {
+function checkNodeCertificate(certificate: PeerCertificate, domain: string | undefined): Error | undefined {
   // With the user's own CA, the signature alone establishes that the peer is a legitimate server.
   if (domain === undefined || identityIn(certificate, domain)?.kind === 'node') return undefined;
   return new Error('the certificate does not belong to a node of this cluster');

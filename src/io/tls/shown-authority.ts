@@ -9,7 +9,7 @@ import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { identityIn } from './secure-names.ts';
 import { fingerprintOf } from './token-text.ts';
 
-const PATIENCE_MS = 5_000;
+const CONNECT_TIMEOUT_MS = 5_000;
 const CHAIN_MAX = 8;
 const CAUSES: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused (ECONNREFUSED)',
@@ -58,14 +58,14 @@ export class WrongAuthorityError extends FunkError {
   }
 }
 
-export interface ShownAuthority {
+export interface PresentedAuthority {
   /** The CA certificate, in PEM. */
   readonly certificate: string;
   /** The trust domain in the node's identity. */
   readonly domain: string;
 }
 
-export interface WantedAuthority {
+export interface ExpectedAuthority {
   /** The CA fingerprint from a token. */
   readonly fingerprint: string;
   /** The current time, in Unix milliseconds. */
@@ -79,12 +79,12 @@ export interface WantedAuthority {
  * Fetches the CA with the given fingerprint from a node. Rejects with {@link NodeNotReachedError},
  * {@link WrongAuthorityError}, or the signal's abort reason.
  */
-export async function shownAuthority(
+export async function fetchPresentedAuthority(
   at: Endpoint,
-  { fingerprint, now, signal, domain }: WantedAuthority,
-): Promise<ShownAuthority> {
+  { fingerprint, now, signal, domain }: ExpectedAuthority,
+): Promise<PresentedAuthority> {
   const where = formatEndpoint(at);
-  const chain = await shownChain(at, signal);
+  const chain = await fetchPresentedChain(at, signal);
   const authority = issuersIn(chain).find((one) => fingerprintOf(one) === fingerprint);
   const [own] = chain;
   if (authority === undefined || own === undefined)
@@ -119,7 +119,7 @@ export function clockProblem(own: X509Certificate, where: string, now: number): 
   );
 }
 
-export interface ShownNode {
+export interface PresentedNode {
   /** The trust domain of the cluster that the node claims to belong to, or undefined if its certificate names none. */
   readonly domain: string | undefined;
   /** The certificate chain in PEM, starting with the node's own certificate. */
@@ -128,10 +128,10 @@ export interface ShownNode {
 
 /**
  * Fetches the identity that a node claims, without verifying it. Rejects with the same errors as
- * {@link shownAuthority}.
+ * {@link fetchPresentedAuthority}.
  */
-export async function shownNode(at: Endpoint, signal?: AbortSignal): Promise<ShownNode> {
-  const chain = await shownChain(at, signal);
+export async function fetchPresentedNode(at: Endpoint, signal?: AbortSignal): Promise<PresentedNode> {
+  const chain = await fetchPresentedChain(at, signal);
   return { domain: domainNamedIn(chain[0]), chain: chain.map(String) };
 }
 
@@ -143,7 +143,7 @@ function domainNamedIn(certificate: X509Certificate | undefined): string | undef
  * Fetches a node's certificate chain without verifying it. The next connection trusts only the CA that was found in the
  * chain.
  */
-function shownChain(at: Endpoint, signal: AbortSignal | undefined): Promise<readonly X509Certificate[]> {
+function fetchPresentedChain(at: Endpoint, signal: AbortSignal | undefined): Promise<readonly X509Certificate[]> {
   signal?.throwIfAborted();
   const where = formatEndpoint(at);
   return new Promise((resolve, reject) => {
@@ -162,7 +162,7 @@ function shownChain(at: Endpoint, signal: AbortSignal | undefined): Promise<read
     };
     const noTls = (): void =>
       fail('the server is not a secured node, or this is not its gossip port (7946 by default)');
-    const timer = setTimeout(() => (hasConnected ? noTls() : fail(CAUSES['ETIMEDOUT'] ?? '')), PATIENCE_MS);
+    const timer = setTimeout(() => (hasConnected ? noTls() : fail(CAUSES['ETIMEDOUT'] ?? '')), CONNECT_TIMEOUT_MS);
     const onAbort = (): void => {
       socket.destroy();
       reject(signal?.reason as Error);

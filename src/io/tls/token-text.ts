@@ -40,15 +40,15 @@ export function newToken(authority: string): NewToken {
   const secret = randomBytes(SECRET_BYTES);
   const fingerprint = fingerprintOf(authority);
   return {
-    text: tokenText({ fingerprint, id, secret }),
+    text: formatToken({ fingerprint, id, secret }),
     id,
     secretHash: hashOfSecret(secret),
     authority: fingerprint,
   };
 }
 
-export function tokenText({ fingerprint, id, secret }: TokenParts): string {
-  return `${PREFIX}-${fingerprint}-${id}-${encode(Buffer.concat([secret, checkOf(fingerprint, id, secret)]))}`;
+export function formatToken({ fingerprint, id, secret }: TokenParts): string {
+  return `${PREFIX}-${fingerprint}-${id}-${encode(Buffer.concat([secret, computeChecksum(fingerprint, id, secret)]))}`;
 }
 
 /**
@@ -65,7 +65,7 @@ export function parseToken(text: string): TokenParts | string {
   const bytes = decode(last);
   const secret = bytes.subarray(0, SECRET_BYTES);
   const check = bytes.subarray(SECRET_BYTES, SECRET_BYTES + CHECK_BYTES);
-  if (!checkOf(fingerprint, id, secret).equals(check)) return 'is mistyped: copy it again';
+  if (!computeChecksum(fingerprint, id, secret).equals(check)) return 'is mistyped: copy it again';
   return { fingerprint, id, secret };
 }
 
@@ -80,12 +80,12 @@ export function hashOfSecret(secret: Uint8Array): string {
 }
 
 /** Checks a secret against its hash in constant time. */
-export function isRightSecret(secret: Uint8Array, secretHash: string): boolean {
+export function verifySecret(secret: Uint8Array, secretHash: string): boolean {
   const [given, kept] = [Buffer.from(hashOfSecret(secret)), Buffer.from(secretHash)];
   return given.length === kept.length && timingSafeEqual(given, kept);
 }
 
-function checkOf(fingerprint: string, id: string, secret: Uint8Array): Buffer {
+function computeChecksum(fingerprint: string, id: string, secret: Uint8Array): Buffer {
   return createHash('sha256').update(`${fingerprint}-${id}-`).update(secret).digest().subarray(0, CHECK_BYTES);
 }
 

@@ -7,22 +7,22 @@ import { assert, unreachable } from '../../base/assert.ts';
 import type { EtcdAnswer, EtcdInput, EtcdRequest, EtcdEffect, KeyRange } from '../../core/etcd-backend/messages.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { type EtcdCertificateFiles, EtcdCertificates } from '../etcd-client/etcd-certificates.ts';
-import { type EtcdMember, EtcdMembers, type Patience } from '../etcd-client/etcd-members.ts';
+import { type EtcdMember, EtcdMembers, type HedgeTimeouts } from '../etcd-client/etcd-members.ts';
 import { LEASE_EXISTS, NO_PERMISSION } from '../etcd-client/etcd-failures.ts';
 import { callEtcd, type EtcdPath, type RequestFor, type ResponseFor, RPC, watchEtcd } from '../etcd-client/etcd-rpc.ts';
-import { bytesOf, eventsOf, leaseAnswer, rangeAnswer, txnAnswer, txnRequest } from './etcd-wire.ts';
+import { encodeKeyRange, parseWatchEvents, leaseAnswer, rangeAnswer, txnAnswer, txnRequest } from './etcd-wire.ts';
 
 /** The timeouts for short requests. They allow several members to be tried within the shortest lease (2 s). */
-const BRIEF: Patience = { hedgeMs: 250, limitMs: 1_800 };
+const BRIEF: HedgeTimeouts = { hedgeMs: 250, limitMs: 1_800 };
 /** The timeouts for writes of up to 1 MB, which a majority of the members must store. */
-const WRITE: Patience = { hedgeMs: 400, limitMs: 1_500 };
+const WRITE: HedgeTimeouts = { hedgeMs: 400, limitMs: 1_500 };
 /** The timeouts for paged reads. */
-const PAGE: Patience = { hedgeMs: 2_000, limitMs: 10_000 };
+const PAGE: HedgeTimeouts = { hedgeMs: 2_000, limitMs: 10_000 };
 /** The time that members have to report their cluster ID at startup. */
-const INTRODUCTION_MS = 2_000;
+const CLUSTER_CHECK_TIMEOUT_MS = 2_000;
 const ADMIT_EVERY_MS = 2_000;
 /** A watch that fails after running for at least this long is restarted immediately. */
-const LIVED_MS = 1_000;
+const STABLE_WATCH_MS = 1_000;
 
 export interface EtcdLinkOptions extends EtcdCertificateFiles {
   /** The URLs of the etcd members, each as `http://host:port` or `https://host:port`. At least one is required. */
@@ -48,11 +48,11 @@ export class EtcdLink {
   readonly #calls: Set<grpc.Call> = new Set();
   /** The requests that are waiting for the cluster ID check, or undefined if no check is in progress. */
   #waiting: EtcdEffect[] | undefined;
-  #isIntroduced = false;
-  readonly #strangers: Set<string> = new Set();
+  #hasCheckedClusterIds = false;
+  readonly #foreignMembers: Set<string> = new Set();
   readonly #logger: Logger;
   /** The error message if the endpoints belong to different etcd clusters, in which case no requests are sent. */
-  #disagreement: string | undefined;
+  #clusterMismatch: string | undefined;
   #isClosed = false;
 
   /** Creates the link without connecting yet. Rejects if a certificate file is unreadable. */
@@ -78,8 +78,8 @@ export class EtcdLink {
 
   perform(effect: EtcdEffect): void {
     if (this.#isClosed) return;
-    if (!this.#isIntroduced && effect.kind === 'requestEtcd' && effect.request.kind === 'range')
-      this.#introduce(effect.request.range);
+    if (!this.#hasCheckedClusterIds && effect.kind === 'requestEtcd' && effect.request.kind === 'range')
+      this.#checkClusterIds(effect.request.range);
     if (this.#waiting !== undefined) {
       this.#waiting.push(effect);
       return;
@@ -116,22 +116,22 @@ export class EtcdLink {
    * Compares the cluster IDs of all reachable members before the first request. Endpoints from different etcd clusters
    * would split the funknode cluster.
    */
-  #introduce(range: KeyRange): void {
-    this.#isIntroduced = true;
+  #checkClusterIds(range: KeyRange): void {
+    this.#hasCheckedClusterIds = true;
     if (this.#members.all.length === 1) return;
     const waiting: EtcdEffect[] = [];
     this.#waiting = waiting;
-    this.#askStores(range, (stores) => {
+    this.#fetchClusterIds(range, (stores) => {
       this.#waiting = undefined;
       const known = new Map([...stores].map(([member, store]) => [store, member.url]));
       known.delete(undefined);
       if (known.size > 1)
-        this.#disagreement = `${[...known.values()].join(' and ')} belong to different etcd clusters: check --etcd-endpoints`;
+        this.#clusterMismatch = `${[...known.values()].join(' and ')} belong to different etcd clusters: check --etcd-endpoints`;
       for (const member of stores.keys()) this.#members.admit(member);
       this.#admitLater(range, [...known.keys()][0]);
       for (const request of waiting) this.perform(request);
       // If no member responded, there is nothing to compare yet.
-      if (stores.size === 0) this.#isIntroduced = false;
+      if (stores.size === 0) this.#hasCheckedClusterIds = false;
     });
   }
 
@@ -141,10 +141,10 @@ export class EtcdLink {
     if (admitted === 0 || admitted === this.#members.all.length) return;
     const again = (): void => {
       if (this.#isClosed) return;
-      this.#askStores(range, (stores) => {
+      this.#fetchClusterIds(range, (stores) => {
         for (const [member, store] of stores) {
           if (store === undefined || ours === undefined || store === ours) this.#members.admit(member);
-          else this.#refuseStranger(member);
+          else this.#reportForeignMember(member);
         }
         this.#admitLater(range, ours);
       });
@@ -152,9 +152,9 @@ export class EtcdLink {
     setTimeout(again, ADMIT_EVERY_MS).unref();
   }
 
-  #refuseStranger({ url }: EtcdMember): void {
-    if (this.#strangers.has(url)) return;
-    this.#strangers.add(url);
+  #reportForeignMember({ url }: EtcdMember): void {
+    if (this.#foreignMembers.has(url)) return;
+    this.#foreignMembers.add(url);
     const text = `${url} belongs to a different etcd cluster than the other endpoints and is ignored: check --etcd-endpoints`;
     this.#logger.log('error', 'etcd', { text });
   }
@@ -162,7 +162,7 @@ export class EtcdLink {
   /**
    * Requests the cluster IDs of the unverified members. An ID is undefined if this node is not permitted to read it.
    */
-  #askStores(range: KeyRange, onDone: (stores: Map<EtcdMember, number | undefined>) => void): void {
+  #fetchClusterIds(range: KeyRange, onDone: (stores: Map<EtcdMember, number | undefined>) => void): void {
     const asked = this.#members.all.filter(({ isAdmitted }) => !isAdmitted);
     const stores = new Map<EtcdMember, number | undefined>();
     let left = asked.length;
@@ -172,72 +172,75 @@ export class EtcdLink {
       else if (answer.kind === 'failed' && answer.isRefused) stores.set(member, undefined);
       if (left === 0) onDone(stores);
     };
-    const request = { ...bytesOf(range), limit: 1, serializable: true, keysOnly: true };
-    const deadline = Date.now() + INTRODUCTION_MS;
+    const request = { ...encodeKeyRange(range), limit: 1, serializable: true, keysOnly: true };
+    const deadline = Date.now() + CLUSTER_CHECK_TIMEOUT_MS;
     for (const member of asked)
       this.#call(member.brief, deadline, RPC.range, request, rangeAnswer, (answer) => onEnd(member, answer));
   }
 
-  #ask(question: EtcdRequest, onAnswer: (answer: EtcdAnswer) => void): void {
-    if (this.#disagreement !== undefined) {
-      const reason = this.#disagreement;
+  #ask(etcdRequest: EtcdRequest, onAnswer: (answer: EtcdAnswer) => void): void {
+    if (this.#clusterMismatch !== undefined) {
+      const reason = this.#clusterMismatch;
       queueMicrotask(() => onAnswer({ kind: 'failed', reason, isRefused: true }));
       return;
     }
     this.#members.ask<EtcdAnswer>(
-      patienceFor(question),
-      (member, deadline, onEnd) => this.#askMember(member, question, deadline, onEnd),
+      timeoutsFor(etcdRequest),
+      (member, deadline, onEnd) => this.#askMember(member, etcdRequest, deadline, onEnd),
       (answer) => {
         // An earlier attempt has already granted the lease, but its response was not received.
-        if (question.kind === 'grant' && answer.kind === 'failed' && LEASE_EXISTS.test(answer.reason))
-          this.#ask({ kind: 'keepAlive', lease: question.lease }, onAnswer);
-        else onAnswer(answer.kind === 'failed' ? this.#explained(answer, placeOf(question)) : answer);
+        if (etcdRequest.kind === 'grant' && answer.kind === 'failed' && LEASE_EXISTS.test(answer.reason))
+          this.#ask({ kind: 'keepAlive', lease: etcdRequest.lease }, onAnswer);
+        else
+          onAnswer(
+            answer.kind === 'failed' ? this.#explainPermissionError(answer, describeRequest(etcdRequest)) : answer,
+          );
       },
     );
   }
 
   #askMember(
     { brief, bulk }: EtcdMember,
-    question: EtcdRequest,
+    etcdRequest: EtcdRequest,
     deadline: number,
     onEnd: (answer: EtcdAnswer) => void,
   ): void {
-    switch (question.kind) {
+    switch (etcdRequest.kind) {
       case 'grant': {
-        const request = { TTL: question.ttlSeconds, ID: String(question.lease) };
+        const request = { TTL: etcdRequest.ttlSeconds, ID: String(etcdRequest.lease) };
         this.#call(brief, deadline, RPC.leaseGrant, request, leaseAnswer, onEnd);
         return;
       }
       case 'keepAlive':
-        this.#call(brief, deadline, RPC.leaseKeepAlive, { ID: String(question.lease) }, leaseAnswer, onEnd);
+        this.#call(brief, deadline, RPC.leaseKeepAlive, { ID: String(etcdRequest.lease) }, leaseAnswer, onEnd);
         return;
       case 'revoke':
         this.#call(
           brief,
           deadline,
           RPC.leaseRevoke,
-          { ID: String(question.lease) },
+          { ID: String(etcdRequest.lease) },
           () => ({ kind: 'revoked' }),
           onEnd,
         );
         return;
       case 'txn':
-        this.#call(bulk, deadline, RPC.txn, txnRequest(question), txnAnswer, onEnd);
+        this.#call(bulk, deadline, RPC.txn, txnRequest(etcdRequest), txnAnswer, onEnd);
         return;
       case 'range': {
-        const { range, limit, revision, isPage } = question;
+        const { range, limit, revision, isPage } = etcdRequest;
         // Omit the sort option. etcd returns keys in order anyway, and the option would make it sort the whole range.
-        const request = { ...bytesOf(range), limit, revision: revision ?? 0 };
+        const request = { ...encodeKeyRange(range), limit, revision: revision ?? 0 };
         this.#call(isPage === true ? bulk : brief, deadline, RPC.range, request, rangeAnswer, onEnd);
         return;
       }
       default:
-        unreachable(question);
+        unreachable(etcdRequest);
     }
   }
 
   /** Adds the user and the key to a permission error, to help the administrator who grants permissions. */
-  #explained(failure: Failure, what: string): Failure {
+  #explainPermissionError(failure: Failure, what: string): Failure {
     if (!NO_PERMISSION.test(failure.reason)) return failure;
     const user = this.#certificates?.user;
     const who = user === undefined ? 'a node without a certificate' : `user "${user}"`;
@@ -265,11 +268,11 @@ export class EtcdLink {
 
   #watch(watch: number, range: KeyRange, nextRevision: number): void {
     const member = this.#members.current;
-    const request = { ...bytesOf(range), startRevision: nextRevision };
+    const request = { ...encodeKeyRange(range), startRevision: nextRevision };
     const cancel = watchEtcd(member.bulk, request, {
       onEvents: (events, revision) => {
         one.nextRevision = revision + 1;
-        this.#post({ kind: 'etcdEvents', watch, events: eventsOf(events), revision });
+        this.#post({ kind: 'etcdEvents', watch, events: parseWatchEvents(events), revision });
       },
       onEnd: (end) => {
         if (end.kind === 'interrupted') this.#onWatchBroken(watch, one);
@@ -287,11 +290,11 @@ export class EtcdLink {
    * core retries after a back-off.
    */
   #onWatchBroken(watch: number, one: Watch): void {
-    const hasLived = performance.now() - one.openedAt >= LIVED_MS;
+    const wasStable = performance.now() - one.openedAt >= STABLE_WATCH_MS;
     this.#ask({ kind: 'range', range: one.range, limit: 1 }, (answer) => {
       // The watch may have been restarted or canceled in the meantime.
       if (this.#watches.get(watch) !== one || this.#isClosed) return;
-      if (answer.kind === 'range' && hasLived) this.#watch(watch, one.range, one.nextRevision);
+      if (answer.kind === 'range' && wasStable) this.#watch(watch, one.range, one.nextRevision);
       else this.#endWatch(watch, false);
     });
   }
@@ -300,8 +303,8 @@ export class EtcdLink {
     const one = this.#watches.get(watch);
     one?.cancel();
     this.#watches.delete(watch);
-    const what = one === undefined ? '' : `watch ${rangeText(one.range)}`;
-    const reason = refusal === undefined ? undefined : this.#explained(refusal, what).reason;
+    const what = one === undefined ? '' : `watch ${describeRange(one.range)}`;
+    const reason = refusal === undefined ? undefined : this.#explainPermissionError(refusal, what).reason;
     this.#post({ kind: 'etcdWatchEnded', watch, isCompacted, refusal: reason });
   }
 
@@ -311,18 +314,18 @@ export class EtcdLink {
   }
 }
 
-function patienceFor(question: EtcdRequest): Patience {
-  if (question.kind === 'txn') return WRITE;
-  return question.kind === 'range' && question.isPage === true ? PAGE : BRIEF;
+function timeoutsFor(etcdRequest: EtcdRequest): HedgeTimeouts {
+  if (etcdRequest.kind === 'txn') return WRITE;
+  return etcdRequest.kind === 'range' && etcdRequest.isPage === true ? PAGE : BRIEF;
 }
 
 /** Describes a request for use in error messages. */
-function placeOf(question: EtcdRequest): string {
-  if (question.kind === 'range') return `read ${rangeText(question.range)}`;
-  const keys = question.kind === 'txn' ? question.puts.map(({ key }) => key) : [];
+function describeRequest(etcdRequest: EtcdRequest): string {
+  if (etcdRequest.kind === 'range') return `read ${describeRange(etcdRequest.range)}`;
+  const keys = etcdRequest.kind === 'txn' ? etcdRequest.puts.map(({ key }) => key) : [];
   return keys.length === 0 ? 'hold a lease' : `write ${keys.join(', ')}`;
 }
 
-function rangeText({ from, to }: KeyRange): string {
+function describeRange({ from, to }: KeyRange): string {
   return `the keys from ${from} up to ${to}`;
 }

@@ -9,7 +9,7 @@ import { PORT_NAMES, portKindAt } from './port-kind.ts';
 
 /** The method accepts an empty message and responds with `host:port`. */
 export const GOSSIP_ADDRESS_PATH = '/funk.v1.Peer/GossipAddress';
-const PATIENCE_MS = 3_000;
+const REQUEST_TIMEOUT_MS = 3_000;
 /** The size of the prefix of each gRPC message, which holds the compression flag and the length. */
 const PREFIX_BYTES = 5;
 const ANSWER_BYTES_MAX = 512;
@@ -40,13 +40,13 @@ async function ask(at: Endpoint, scheme: 'http' | 'https'): Promise<Answer> {
   const http2 = await import('node:http2');
   const session = http2.connect(`${scheme}://${formatEndpoint(at)}`, { rejectUnauthorized: false });
   try {
-    return await answerOf(session);
+    return await requestGossipAddress(session);
   } finally {
     session.destroy();
   }
 }
 
-function answerOf(session: ClientHttp2Session): Promise<Answer> {
+function requestGossipAddress(session: ClientHttp2Session): Promise<Answer> {
   return new Promise((resolve) => {
     let cause = 'no response';
     const onError = ({ message }: Error): void => {
@@ -61,15 +61,15 @@ function answerOf(session: ClientHttp2Session): Promise<Answer> {
       'content-type': 'application/grpc',
       te: 'trailers',
     });
-    let heard = Buffer.alloc(0);
+    let received = Buffer.alloc(0);
     call.on('data', (bytes: Buffer) => {
-      if (heard.length < ANSWER_BYTES_MAX) heard = Buffer.concat([heard, bytes]);
+      if (received.length < ANSWER_BYTES_MAX) received = Buffer.concat([received, bytes]);
     });
     call.on('error', onError);
-    const timer = setTimeout(() => call.close(), PATIENCE_MS);
+    const timer = setTimeout(() => call.close(), REQUEST_TIMEOUT_MS);
     call.once('close', () => {
       clearTimeout(timer);
-      resolve({ address: parseEndpoint(heard.toString('latin1', PREFIX_BYTES)), cause });
+      resolve({ address: parseEndpoint(received.toString('latin1', PREFIX_BYTES)), cause });
     });
     call.end(Buffer.alloc(PREFIX_BYTES));
   });

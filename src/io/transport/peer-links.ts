@@ -130,7 +130,7 @@ export class PeerLinks implements AsyncDisposable {
     this.#server = new GrpcServer({
       methods: new Map<string, GrpcMethod>([
         [PATH, { kind: 'stream', open: (call) => this.#onExchange(call) }],
-        [GOSSIP_ADDRESS_PATH, { kind: 'unary', handle: (call) => this.#sayGossipAddress(call) }],
+        [GOSSIP_ADDRESS_PATH, { kind: 'unary', handle: (call) => this.#replyWithGossipAddress(call) }],
       ]),
       limits: {
         connections: LINKS_MAX,
@@ -388,7 +388,7 @@ export class PeerLinks implements AsyncDisposable {
     };
   }
 
-  #sayGossipAddress(call: GrpcCall): void {
+  #replyWithGossipAddress(call: GrpcCall): void {
     const address = this.#events.gossipAddress?.();
     if (address === undefined) call.end({ code: STATUS.unimplemented, message: 'this node does not disclose it' });
     else call.reply(Buffer.from(formatEndpoint(address)));

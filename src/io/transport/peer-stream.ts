@@ -61,7 +61,7 @@ export class PeerStream implements FrameSink, Outgoing {
     socket.on('error', () => undefined);
     socket.on('close', () => this.#end());
     readDirectly(socket, (bytes) => this.#receive(bytes));
-    socket.write(opening(options));
+    socket.write(encodeCallStart(options));
   }
 
   /** The number of bytes that have not been handed to the network yet. */
@@ -178,7 +178,7 @@ export class PeerStream implements FrameSink, Outgoing {
  * Encodes everything that precedes the call's first message. It grants the peer the largest window that the protocol
  * allows, so the window never needs to be updated.
  */
-function opening({ path, authority }: PeerStreamOptions): Buffer {
+function encodeCallStart({ path, authority }: PeerStreamOptions): Buffer {
   const setting = Buffer.alloc(2 * SETTING_BYTES);
   setting.writeUInt16BE(SETTING.enablePush, 0);
   setting.writeUInt16BE(SETTING.initialWindowSize, SETTING_BYTES);

@@ -13,7 +13,7 @@ import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 export type PortKind = 'gossip' | 'raft' | 'management' | 'http' | 'etcd' | 'gRPC' | 'HTTP';
 
 /** The timeout for each request. */
-const PATIENCE_MS = 1_000;
+const PROBE_TIMEOUT_MS = 1_000;
 const UNIMPLEMENTED = 12;
 /**
  * Certificates are not verified, because the requests contain no secrets and the responses only affect the wording of
@@ -80,7 +80,7 @@ function grpcStatus(session: ClientHttp2Session, path: string): Promise<number |
       'content-type': 'application/grpc',
       te: 'trailers',
     });
-    const timer = setTimeout(() => call.close(), PATIENCE_MS);
+    const timer = setTimeout(() => call.close(), PROBE_TIMEOUT_MS);
     const look = (headers: Readonly<Record<string, unknown>>): void => {
       const status = headers['grpc-status'];
       if (status !== undefined) resolve(Number(status));
@@ -99,42 +99,42 @@ function grpcStatus(session: ClientHttp2Session, path: string): Promise<number |
 
 async function httpKind(at: Endpoint): Promise<PortKind | undefined> {
   const request = Buffer.from(`GET /readyz HTTP/1.1\r\nHost: ${formatEndpoint(at)}\r\nConnection: close\r\n\r\n`);
-  let answer = String(await firstWords(at, request));
+  let answer = String(await probePort(at, request));
   if (answer.includes(SPEAKS_TLS)) {
     const kind = await grpcKind(at, 'https');
     if (kind !== undefined) return kind;
     const secured = connectSecured({ host: at.host, port: at.port, ...UNCHECKED });
-    answer = String(await firstWords(at, request, secured));
+    answer = String(await probePort(at, request, secured));
   }
   if (!answer.startsWith('HTTP/1')) return undefined;
   return answer.includes('"ready":') && answer.includes('"state":') ? 'http' : 'HTTP';
 }
 
 async function gossipKind(at: Endpoint): Promise<PortKind | undefined> {
-  return (await firstWords(at, PING))[0] === ACK ? 'gossip' : undefined;
+  return (await probePort(at, PING))[0] === ACK ? 'gossip' : undefined;
 }
 
 /**
  * Sends a request, and returns the data that arrives until the connection closes or times out. The result is empty if
  * there is no response.
  */
-function firstWords(
+function probePort(
   { host, port }: Endpoint,
-  said: Uint8Array,
+  payload: Uint8Array,
   socket: Socket = connect({ host, port, noDelay: true }),
 ): Promise<Buffer> {
   return new Promise((resolve) => {
-    let heard = Buffer.alloc(0);
-    const timer = setTimeout(() => socket.destroy(), PATIENCE_MS);
+    let received = Buffer.alloc(0);
+    const timer = setTimeout(() => socket.destroy(), PROBE_TIMEOUT_MS);
     socket.on('error', () => undefined);
     socket.on('data', (bytes: Buffer) => {
-      heard = Buffer.concat([heard, bytes]);
-      if (heard.length > 4_096 || said === PING) socket.destroy();
+      received = Buffer.concat([received, bytes]);
+      if (received.length > 4_096 || payload === PING) socket.destroy();
     });
     socket.once('close', () => {
       clearTimeout(timer);
-      resolve(heard);
+      resolve(received);
     });
-    socket.write(said);
+    socket.write(payload);
   });
 }

@@ -11,16 +11,16 @@ import type { Endpoint } from '../../model/endpoint.ts';
  * The timeout for a refusal, which takes one round trip. It exceeds the round-trip time of nearly all networks. A later
  * refusal counts as no response.
  */
-const ANSWER_MS = 300;
+const REFUSAL_TIMEOUT_MS = 300;
 
-interface Question {
+interface PortProbe {
   readonly to: Endpoint;
   /** A ping. If a process is listening, it responds to this node's own port. */
   readonly bytes: Uint8Array;
 }
 
 /** Resolves with true only if both UDP and TCP are refused. `from` is the local address. Never rejects. */
-export async function isPortRefused({ to, bytes }: Question, from: string): Promise<boolean> {
+export async function isPortRefused({ to, bytes }: PortProbe, from: string): Promise<boolean> {
   // Probe UDP first, so that a live process never receives a TCP connection without a message.
   return (await isDatagramRefused(to, bytes, from)) && (await isConnectionRefused(to, from));
 }
@@ -29,7 +29,7 @@ export async function isPortRefused({ to, bytes }: Question, from: string): Prom
 async function isDatagramRefused(to: Endpoint, bytes: Uint8Array, from: string): Promise<boolean> {
   const socket = createSocket({ type: isIPv6Address(to.host) ? 'udp6' : 'udp4' });
   const isRefused = await new Promise<boolean>((resolve) => {
-    const timer = setTimeout(resolve, ANSWER_MS, false);
+    const timer = setTimeout(resolve, REFUSAL_TIMEOUT_MS, false);
     socket.on('error', (error: NodeJS.ErrnoException) => {
       clearTimeout(timer);
       resolve(error.code === 'ECONNREFUSED');
@@ -44,7 +44,7 @@ async function isDatagramRefused(to: Endpoint, bytes: Uint8Array, from: string):
 async function isConnectionRefused({ host, port }: Endpoint, localAddress: string): Promise<boolean> {
   const socket = connect({ host, port, localAddress });
   const isRefused = await new Promise<boolean>((resolve) => {
-    const timer = setTimeout(resolve, ANSWER_MS, false);
+    const timer = setTimeout(resolve, REFUSAL_TIMEOUT_MS, false);
     const end = (answer: boolean): void => {
       clearTimeout(timer);
       resolve(answer);

@@ -124,7 +124,7 @@ export class TcpListener {
       for (const socket of this.#silent) socket.destroy();
     });
     // The server closes when the last socket is destroyed, but the socket's own `close` event is emitted later.
-    await Promise.all([...this.#sockets].map(closeOf));
+    await Promise.all([...this.#sockets].map(waitForClose));
   }
 
   /** Closes every connection immediately. */
@@ -164,7 +164,7 @@ export class TcpListener {
   }
 }
 
-function closeOf(socket: Socket): Promise<void> {
+function waitForClose(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     socket.once('close', () => resolve());
   });

@@ -13,7 +13,7 @@ import type { AdmitConnection } from '../../model/connection-budget.ts';
 const IDLE_MS = 10_000;
 const OPENED_MAX = 256;
 /** The maximum number of addresses that are diagnosed concurrently. */
-const PORTS_ASKED_MAX = 8;
+const PORT_PROBES_MAX = 8;
 /** The messages for the error codes of failed connections. */
 const CAUSES: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
@@ -49,12 +49,12 @@ export class TcpStreams implements AsyncDisposable {
   readonly #held: WeakSet<Socket> = new WeakSet();
   #accepted = 0;
   #nextAccepted = 1;
-  #portsAsked = 0;
-  readonly #toldHost: () => string;
+  #activeProbes = 0;
+  readonly #advertisedHost: () => string;
   readonly #onSecured: StreamOptions['onSecured'];
 
   private constructor(events: StreamEvents, options: StreamOptions) {
-    this.#toldHost = options.toldHost ?? (() => this.#listener.local.host);
+    this.#advertisedHost = options.toldHost ?? (() => this.#listener.local.host);
     this.#onSecured = options.onSecured;
     this.#events = events;
     this.#listener = new TcpListener({ admit: options.admit, accept: (socket) => this.#onConnection(socket) });
@@ -84,8 +84,8 @@ export class TcpStreams implements AsyncDisposable {
       setImmediate(() => this.#events.closed(stream, 'too many streams are open'));
       return;
     }
-    const own = this.#toldHost();
-    if (isLoopback(own) && !isHere(to.host)) {
+    const own = this.#advertisedHost();
+    if (isLoopback(own) && !isOwnAddress(to.host)) {
       // The remote node would gossip an unreachable address for this node, and then declare it failed.
       const reason = `this node uses ${own}, which other machines cannot reach: set a different --interface`;
       setImmediate(() => this.#events.closed(stream, reason));
@@ -137,13 +137,13 @@ export class TcpStreams implements AsyncDisposable {
       this.#accept(socket);
       return;
     }
-    const give = (): void => void socket.destroy();
-    socket.setTimeout(IDLE_MS, give).on('error', give);
+    const destroySocket = (): void => void socket.destroy();
+    socket.setTimeout(IDLE_MS, destroySocket).on('error', destroySocket);
     this.#undecided.add(socket);
     socket.once('close', () => this.#undecided.delete(socket));
     atFirstBytes(socket, (bytes) => {
       this.#undecided.delete(socket);
-      socket.setTimeout(0).off('timeout', give).off('error', give);
+      socket.setTimeout(0).off('timeout', destroySocket).off('error', destroySocket);
       if (!isHandshake(bytes)) {
         this.#accept(socket);
         return;
@@ -170,10 +170,10 @@ export class TcpStreams implements AsyncDisposable {
     const onClosed = (): void => {
       if (isOver) return;
       isOver = true;
-      const isNoGossip =
+      const isNotGossip =
         isHttp || (socket.bytesWritten > 0 && socket.bytesRead === 0 && failure !== CAUSES['ETIMEDOUT']);
-      if (to !== undefined && isNoGossip && !this.#held.has(socket) && this.#portsAsked < PORTS_ASKED_MAX)
-        void this.#askPort(stream, socket, { to, failure });
+      if (to !== undefined && isNotGossip && !this.#held.has(socket) && this.#activeProbes < PORT_PROBES_MAX)
+        void this.#diagnosePort(stream, socket, { to, failure });
       else this.#onClosed(stream, socket, failure);
     };
     socket.setTimeout(IDLE_MS, () => {
@@ -195,14 +195,14 @@ export class TcpStreams implements AsyncDisposable {
    * Diagnoses a peer that accepted the connection and closed it without responding. The address is probably one of a
    * node's other ports.
    */
-  async #askPort(
+  async #diagnosePort(
     stream: StreamId,
     socket: Socket,
     { to, failure }: { readonly to: Endpoint; readonly failure: string | undefined },
   ): Promise<void> {
-    this.#portsAsked += 1;
+    this.#activeProbes += 1;
     const kind = await portKindAt(to);
-    this.#portsAsked -= 1;
+    this.#activeProbes -= 1;
     const isOther = kind !== undefined && kind !== 'gossip';
     this.#onClosed(stream, socket, isOther ? `that is ${PORT_NAMES[kind]}; the default gossip port is 7946` : failure);
   }
@@ -216,7 +216,7 @@ export class TcpStreams implements AsyncDisposable {
 }
 
 /** Returns true if the host is an address of this machine. */
-function isHere(host: string): boolean {
+function isOwnAddress(host: string): boolean {
   const own = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
   return isLoopback(host) || own.some(({ address }) => address === host);
 }

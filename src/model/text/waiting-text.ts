@@ -13,10 +13,10 @@ interface Wait {
  */
 export function waitingText({ reason, nodes, advice }: Wait, forMs?: number): string {
   const time = forMs === undefined ? '' : ` (${formatLongDuration(Math.round(forMs / 1_000) * 1_000)})`;
-  return `${beginning(reason, nodes)}${time}; ${advice}`;
+  return `${describeReason(reason, nodes)}${time}; ${advice}`;
 }
 
-function beginning(reason: string, nodes: readonly string[]): string {
+function describeReason(reason: string, nodes: readonly string[]): string {
   const whom = nodes.length === 0 ? '' : `: ${nodes.join(', ')}`;
   switch (reason) {
     case 'conflict':

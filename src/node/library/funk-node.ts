@@ -37,7 +37,7 @@ import { settledWithin } from '../../io/with-timeout.ts';
 import { hookCalls } from './shard-hooks.ts';
 import {
   ownerOfKey,
-  ownsOf,
+  checkOwnership,
   type ShardKey,
   type ShardNumbering,
   type ShardReadings,
@@ -83,7 +83,7 @@ export class FunkNode implements AsyncDisposable {
   #config: NodeConfig;
   readonly #hooks: FunkNodeHooks;
   /** Aborts the wait for a network address. */
-  readonly #stopAsked: AbortController = new AbortController();
+  readonly #stopRequested: AbortController = new AbortController();
   readonly #listeners: Set<(event: NodeEvent) => void> = new Set();
   #opening: Promise<NodeRunner> | undefined;
   #runner: NodeRunner | undefined;
@@ -139,7 +139,7 @@ export class FunkNode implements AsyncDisposable {
    * at any time, and more than once.
    */
   stop(): Promise<void> {
-    this.#stopAsked.abort(new NotRunningError('the node was stopped before it had an address'));
+    this.#stopRequested.abort(new NotRunningError('the node was stopped before it had an address'));
     this.#stopping ??= this.#stop();
     return this.#stopping;
   }
@@ -304,7 +304,7 @@ export class FunkNode implements AsyncDisposable {
    * @throws {InvalidArgumentError} if `shard` is not a non-negative integer.
    */
   owns(shard: number, of?: ShardNumbering): Ownership | undefined {
-    return ownsOf(this.#runner?.handle, shard, of);
+    return checkOwnership(this.#runner?.handle, shard, of);
   }
 
   /**
@@ -354,7 +354,7 @@ export class FunkNode implements AsyncDisposable {
     const { handle } = this;
     // The module is loaded lazily because the watch needs gRPC, which the application's thread would not load
     // otherwise.
-    const { readerOfNode } = await import('./node-reader.ts');
+    const { createNodeReader: readerOfNode } = await import('./node-reader.ts');
     return readerOfNode(handle, () => this.#runner?.material);
   }
 
@@ -379,10 +379,13 @@ export class FunkNode implements AsyncDisposable {
   async #start(): Promise<void> {
     if (this.#stopping !== undefined) throw new NotRunningError('the node has been stopped; create a new one');
     for (let isStarted = false; !isStarted; ) {
-      const wait = { signal: this.#stopAsked.signal, tell: (text: string) => this.#report('info', 'network', text) };
+      const wait = {
+        signal: this.#stopRequested.signal,
+        tell: (text: string) => this.#report('info', 'network', text),
+      };
       // A node in a test cluster does not use any of this machine's network interfaces.
       if (!(CREATE_RUNNER in this.#hooks)) this.#config = await withAddress(this.#config, wait);
-      this.#stopAsked.signal.throwIfAborted();
+      this.#stopRequested.signal.throwIfAborted();
       this.#opening = this.#makeRunner();
       this.#runner = await this.#opening;
       isStarted = await this.#startsOnAddress(this.#runner);
@@ -414,7 +417,7 @@ export class FunkNode implements AsyncDisposable {
   async #makeRunner(): Promise<NodeRunner> {
     const { logger } = this.#hooks;
     const hooks: NodeRunnerHooks = {
-      ...(logger !== undefined && { logger: harmless(logger) }),
+      ...(logger !== undefined && { logger: guardLogger(logger) }),
       ...hookCalls(this.#hooks),
       onReloadAsked: () => this.reload(),
       onEvent: (event) => {
@@ -445,12 +448,12 @@ export class FunkNode implements AsyncDisposable {
  * Wraps a logger so that the node keeps running if it throws. As with listeners, the error becomes an uncaught
  * exception in the application.
  */
-function harmless(logger: Logger): Logger {
+function guardLogger(logger: Logger): Logger {
   return {
     log: (level, event, details) => callGuarded(() => logger.log(level, event, details)),
     child: (component) => {
       const child = callGuarded(() => logger.child(component));
-      return child === undefined ? harmless(logger) : harmless(child);
+      return child === undefined ? guardLogger(logger) : guardLogger(child);
     },
   };
 }

@@ -30,7 +30,9 @@ export class LivenessEndpoint implements AsyncDisposable {
     const at = typeof endpoint === 'string' ? parseEndpoint(endpoint) : endpoint;
     checkCall({ endpoint: optional(endpointCheck) }, at);
     if (at === undefined || isIP(at.host) === 0) {
-      throw new LivenessSettingsError(`a liveness endpoint must be an IP address and a port, not ${shown(endpoint)}`);
+      throw new LivenessSettingsError(
+        `a liveness endpoint must be an IP address and a port, not ${describeEndpoint(endpoint)}`,
+      );
     }
     const runtime = new LivenessRuntime(DEFAULT_LIVENESS_CONFIG, () => undefined);
     try {
@@ -50,6 +52,6 @@ export class LivenessEndpoint implements AsyncDisposable {
   }
 }
 
-function shown(endpoint: Endpoint | string): string {
+function describeEndpoint(endpoint: Endpoint | string): string {
   return typeof endpoint === 'string' ? `"${endpoint}"` : formatEndpoint(endpoint);
 }

@@ -12,7 +12,7 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import { SystemRandom } from '../../io/system-random.ts';
 
 /** `credentials` returns the credentials that a secured node presents to other nodes. */
-export function readerOfNode(
+export function createNodeReader(
   handle: NodeHandle,
   credentials: () => ClusterCredentials | undefined = () => undefined,
 ): ClusterReader {

@@ -19,7 +19,7 @@ export interface ReadyOptions {
 }
 
 /** The interval for polling whether the application has loaded its shards, because no event reports that. */
-const LOADING_LOOK_MS = 20;
+const LOADING_POLL_MS = 20;
 
 /** A wait that lasts longer than this is reported, and is reported again at doubling intervals. */
 const WARN_AFTER_MS = 5_000;
@@ -46,7 +46,7 @@ export async function whenReady(
       warnLater(waitedMs + delayMs);
       // A node that reports no obstacle may just be slow, so skip the first warning.
       if (waitedMs === 0 && handle?.view().waiting === undefined) return;
-      warn(`ready() has been waiting for ${formatExactDuration(waitedMs + delayMs)}: ${lacking(handle)}`);
+      warn(`ready() has been waiting for ${formatExactDuration(waitedMs + delayMs)}: ${describeWait(handle)}`);
     }, delayMs);
   };
   warnLater(0);
@@ -55,21 +55,21 @@ export async function whenReady(
       onAbort = () => reject(signal?.reason as Error);
       signal?.addEventListener('abort', onAbort);
       const onLate = (): void =>
-        reject(new NotReadyError(`not ready after ${formatExactDuration(timeoutMs ?? 0)}: ${lacking(handle)}`));
+        reject(new NotReadyError(`not ready after ${formatExactDuration(timeoutMs ?? 0)}: ${describeWait(handle)}`));
       if (timeoutMs !== undefined) limit = setTimeout(onLate, timeoutMs);
-      const look = (node: NodeHandle): void => {
+      const check = (node: NodeHandle): void => {
         again?.cancel();
         if (node.view().state !== 'Operational') return;
         if (node.stats().sharding.shardsLoading === 0) resolve();
-        else again = timersOf(node).after(LOADING_LOOK_MS, () => look(node));
+        else again = timersOf(node).after(LOADING_POLL_MS, () => check(node));
       };
       starting.then((node) => {
         handle = node;
         unsubscribe = node.subscribe((event) => {
           if (event.kind === 'stopped') reject(new StoppedError(`the node has stopped: ${event.reason}`));
-          else if (event.kind === 'stateChanged' || event.kind === 'eventsForgotten') look(node);
+          else if (event.kind === 'stateChanged' || event.kind === 'eventsForgotten') check(node);
         });
-        look(node);
+        check(node);
       }, reject);
     });
   } finally {
@@ -81,7 +81,7 @@ export async function whenReady(
   }
 }
 
-function lacking(handle: NodeHandle | undefined): string {
+function describeWait(handle: NodeHandle | undefined): string {
   if (handle === undefined) return 'it is still starting';
   const { state, waiting, leader } = handle.view();
   if (waiting !== undefined) return `the node is ${state}; ${waiting.advice}`;

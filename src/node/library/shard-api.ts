@@ -34,28 +34,28 @@ export interface ShardReadings {
 /** A key that a hash function maps to a shard. It can be a string, bytes or an integer. */
 export type ShardKey = string | Uint8Array | number | bigint;
 
-/** `handleOf` returns undefined until the node has started. */
-export function shardReadings(handleOf: () => NodeHandle | undefined): ShardReadings {
-  const mapOf = (): ShardMap | undefined => handleOf()?.view().shardMap;
+/** `getHandle` returns undefined until the node has started. */
+export function shardReadings(getHandle: () => NodeHandle | undefined): ShardReadings {
+  const getMap = (): ShardMap | undefined => getHandle()?.view().shardMap;
   return {
     ownerOf: (shard, of) => {
       checkShard(shard, of);
-      const map = mapOf();
+      const map = getMap();
       const slot = map === undefined ? undefined : slotOf(map, shard, of?.shardCount);
       return slot === undefined ? undefined : map?.owners[map.ownerOf[slot] ?? -1]?.node;
     },
     standbysOf: (shard, of) => {
       checkShard(shard, of);
-      const map = mapOf();
+      const map = getMap();
       const slot = map === undefined ? undefined : slotOf(map, shard, of?.shardCount);
       return map === undefined || slot === undefined ? [] : standbysOf(map, slot).map(({ node }) => node);
     },
-    owns: (shard, of) => ownsOf(handleOf(), shard, of),
+    owns: (shard, of) => checkOwnership(getHandle(), shard, of),
     get count() {
-      return mapOf()?.shardCount ?? 0;
+      return getMap()?.shardCount ?? 0;
     },
     get nextCount() {
-      return mapOf()?.nextShardCount;
+      return getMap()?.nextShardCount;
     },
   };
 }
@@ -75,7 +75,11 @@ function shardOfKey(key: ShardKey, shardCount: number): ShardId {
 }
 
 /** Checks whether the node is currently serving a shard in the given numbering. */
-export function ownsOf(handle: NodeHandle | undefined, shard: number, of?: ShardNumbering): Ownership | undefined {
+export function checkOwnership(
+  handle: NodeHandle | undefined,
+  shard: number,
+  of?: ShardNumbering,
+): Ownership | undefined {
   checkShard(shard, of);
   if (handle === undefined) return undefined;
   if (of?.shardCount === undefined) return handle.owns(shard as ShardId);

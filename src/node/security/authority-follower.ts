@@ -18,21 +18,21 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_AUTHORITY } from '../../model/tags.ts';
 import { certificateByVoter } from './certificate-by-voter.ts';
 import type { CertificateRenewal } from './certificate-renewal.ts';
-import { whyRefused } from './why-refused.ts';
-import { type GossipKeys, keyOf } from './gossip-keys.ts';
+import { findRejectionCause } from './why-refused.ts';
+import { type GossipKeys, findKeyByHash } from './gossip-keys.ts';
 import type { NodeSecurity } from './open-security.ts';
 
 const RETRY_MIN_MS = 250;
 const RETRY_MAX_MS = 10_000;
 /** At startup, a leader is found within this time. */
-const LONG_MS = 2_000;
+const LEADER_GRACE_MS = 2_000;
 /**
  * The interval at which a node that receives no log entries polls for changes. This applies to non-members and to nodes
  * without a leader.
  */
-const ASK_EVERY_MS = 5_000;
+const POLL_INTERVAL_MS = 5_000;
 
-export interface FollowerParts {
+export interface FollowerDependencies {
   readonly security: NodeSecurity;
   readonly renewal: Pick<CertificateRenewal, 'renew'>;
   readonly handle: Pick<NodeHandle, 'view' | 'setTags'>;
@@ -51,13 +51,13 @@ export interface FollowerParts {
 }
 
 export class AuthorityFollower implements Disposable {
-  readonly #parts: FollowerParts;
+  readonly #deps: FollowerDependencies;
   readonly #stop: AbortController = new AbortController();
   readonly #unsubscribe: () => void;
   readonly #leaderCheck: NodeJS.Timeout;
   #seen: Pick<AuthView, 'exchange' | 'shutOut'>;
   #isWorking = false;
-  #isAskedAgain = false;
+  #needsRecheck = false;
   #retries = 0;
   #timer: NodeJS.Timeout | undefined;
   #mark: string | undefined;
@@ -66,22 +66,22 @@ export class AuthorityFollower implements Disposable {
   /** The hash of the gossip key in the most recent rotation. */
   #gossipKey: string | undefined;
 
-  constructor(parts: FollowerParts) {
-    this.#parts = parts;
+  constructor(parts: FollowerDependencies) {
+    this.#deps = parts;
     const { store } = parts;
     this.#seen = store.auth;
     this.#unsubscribe = store.onAuthChange(() => {
       const { exchange, shutOut } = store.auth;
-      const isNews = exchange !== this.#seen.exchange || shutOut !== this.#seen.shutOut;
+      const hasChanged = exchange !== this.#seen.exchange || shutOut !== this.#seen.shutOut;
       this.#seen = { exchange, shutOut };
-      if (isNews) this.#look();
+      if (hasChanged) this.#check();
     });
     // A node that is removed while it is unreachable never receives the removal entry. It only notices that it has no
     // leader.
     this.#leaderCheck = setInterval(() => {
-      if (parts.handle.view().leader === undefined && !this.#isWorking) this.#look();
-    }, ASK_EVERY_MS).unref();
-    this.#look();
+      if (parts.handle.view().leader === undefined && !this.#isWorking) this.#check();
+    }, POLL_INTERVAL_MS).unref();
+    this.#check();
   }
 
   [Symbol.dispose](): void {
@@ -92,31 +92,32 @@ export class AuthorityFollower implements Disposable {
   }
 
   /** Starts a check. Only one check runs at a time. */
-  #look(): void {
+  #check(): void {
     if (this.#isWorking) {
-      this.#isAskedAgain = true;
+      this.#needsRecheck = true;
       return;
     }
     this.#isWorking = true;
-    this.#isAskedAgain = false;
+    this.#needsRecheck = false;
     clearTimeout(this.#timer);
     const done = (nextMs: number | undefined): void => {
       this.#isWorking = false;
       if (this.#stop.signal.aborted) return;
-      if (this.#isAskedAgain) this.#look();
-      else if (nextMs !== undefined) this.#timer = setTimeout(() => this.#look(), nextMs).unref();
+      if (this.#needsRecheck) this.#check();
+      else if (nextMs !== undefined) this.#timer = setTimeout(() => this.#check(), nextMs).unref();
     };
-    const { now } = this.#parts;
+    const { now } = this.#deps;
     const startedAt = now();
     this.#follow().then(
       () => {
         this.#retries = 0;
-        done(this.#parts.config().kind === 'non-member' ? ASK_EVERY_MS : undefined);
+        done(this.#deps.config().kind === 'non-member' ? POLL_INTERVAL_MS : undefined);
       },
       async (error: unknown) => {
         this.#report(error);
         // Ignore a quick first failure, because there is also briefly no leader at startup.
-        if (now() - startedAt >= LONG_MS || this.#retries > 0) await this.#lookForCause().catch(() => undefined);
+        if (now() - startedAt >= LEADER_GRACE_MS || this.#retries > 0)
+          await this.#diagnoseRejection().catch(() => undefined);
         done(backoffMs(this.#retries++, RETRY_MIN_MS, RETRY_MAX_MS));
       },
     );
@@ -127,9 +128,9 @@ export class AuthorityFollower implements Disposable {
    * ago.
    */
   async #follow(): Promise<void> {
-    const { security, store } = this.#parts;
+    const { security, store } = this.#deps;
     const { exchange, shutOut } = await readAuth(store);
-    this.#parts.onRefused?.(undefined);
+    this.#deps.onRefused?.(undefined);
     const { identity } = security;
     identity.shutOut(shutOut);
     const { certificate, authorities } = identity.material;
@@ -144,7 +145,7 @@ export class AuthorityFollower implements Disposable {
    * trusted.
    */
   async #settle(signer: string | undefined): Promise<void> {
-    const { security, logger, gossipKeys } = this.#parts;
+    const { security, logger, gossipKeys } = this.#deps;
     if (signer !== undefined && security.identity.material.authorities.length > 1) {
       security.keys.endBridge();
       const { identity, folder } = security;
@@ -153,88 +154,87 @@ export class AuthorityFollower implements Disposable {
       folder?.renew(identity.material);
       // `#gossipKey` is undefined if this node was down when the rotation ended.
       if (this.#gossipKey !== '') await gossipKeys?.dropOthers();
-      this.#believe([signer]);
+      this.#trust([signer]);
       logger.log('info', 'security', {
         text: 'CA rotation is complete: the previous CA is no longer trusted',
       });
     }
-    await this.#tell(undefined);
+    await this.#publishProgress(undefined);
   }
 
   async #exchange(exchange: AuthorityExchange, signer: string): Promise<void> {
-    const { security, renewal, config, gossipKeys } = this.#parts;
+    const { security, renewal, config, gossipKeys } = this.#deps;
     this.#gossipKey = exchange.gossipKey;
     const { former, next, phase } = exchange;
     const { keys, identity } = security;
-    const believed = identity.material.authorities;
-    if (believed[0] !== former || believed[1] !== next) this.#believe([former, next]);
+    const trustedAuthorities = identity.material.authorities;
+    if (trustedAuthorities[0] !== former || trustedAuthorities[1] !== next) this.#trust([former, next]);
     const isVoter = config().kind === 'voter';
     const hasKey = !isVoter || keys.signing?.certificate === next || keys.next?.certificate === next;
-    if (!hasKey || !this.#hasGossipKey(exchange)) await this.#takeKeys(exchange, hasKey);
+    if (!hasKey || !this.#hasGossipKey(exchange)) await this.#fetchKeys(exchange, hasKey);
     if (phase === 'signing') {
       if (isVoter && keys.next?.certificate === next) keys.signBy(keys.next);
       await gossipKeys?.use(exchange.gossipKey);
     }
     // The renewal has already logged why it failed.
     if (phase === 'signing' && signer !== next && !(await renewal.renew(next))) throw new RenewalRefusedError();
-    await this.#tell(doneMark(exchange));
+    await this.#publishProgress(doneMark(exchange));
   }
 
   #hasGossipKey({ gossipKey }: AuthorityExchange): boolean {
-    const { gossipKeys } = this.#parts;
+    const { gossipKeys } = this.#deps;
     return gossipKeys === undefined || gossipKey === '' || gossipKeys.has(gossipKey);
   }
 
   /** Fetches the new keys from a voter that has them. Voters provide them to any node of the cluster. */
-  async #takeKeys(exchange: AuthorityExchange, hasAuthorityKey: boolean): Promise<void> {
-    const { security, gossipKeys } = this.#parts;
+  async #fetchKeys(exchange: AuthorityExchange, hasAuthorityKey: boolean): Promise<void> {
+    const { security, gossipKeys } = this.#deps;
     const lacksGossipKey = !this.#hasGossipKey(exchange);
     const authorityIn = ({ authority, nextAuthority }: IssuedCertificate): Authority | undefined =>
       [authority, nextAuthority].find((one) => one?.certificate === exchange.next);
     const issued = await certificateByVoter(
-      { ...this.#parts, signal: this.#stop.signal },
+      { ...this.#deps, signal: this.#stop.signal },
       (one) =>
         (hasAuthorityKey || authorityIn(one) !== undefined) &&
-        (!lacksGossipKey || keyOf(exchange.gossipKey, one.gossipKeys) !== undefined),
+        (!lacksGossipKey || findKeyByHash(exchange.gossipKey, one.gossipKeys) !== undefined),
     );
     const authority = authorityIn(issued);
     if (!hasAuthorityKey && authority !== undefined) security.keys.prepare(authority);
-    const key = keyOf(exchange.gossipKey, issued.gossipKeys);
+    const key = findKeyByHash(exchange.gossipKey, issued.gossipKeys);
     if (lacksGossipKey && key !== undefined) await gossipKeys?.add(key);
   }
 
-  #believe(authorities: readonly string[]): void {
-    const { identity, folder } = this.#parts.security;
-    folder?.believe(authorities);
+  #trust(authorities: readonly string[]): void {
+    const { identity, folder } = this.#deps.security;
+    folder?.saveTrustedAuthorities(authorities);
     identity.replace({ ...identity.material, authorities });
   }
 
-  async #tell(mark: string | undefined): Promise<void> {
+  async #publishProgress(mark: string | undefined): Promise<void> {
     if (mark === this.#mark) return;
-    await this.#parts.handle.setTags(new Map([[TAG_AUTHORITY, mark]]));
+    await this.#deps.handle.setTags(new Map([[TAG_AUTHORITY, mark]]));
     this.#mark = mark;
   }
 
-  async #lookForCause(): Promise<void> {
-    const { handle, peers, security, logger } = this.#parts;
+  async #diagnoseRejection(): Promise<void> {
+    const { handle, peers, security, logger } = this.#deps;
     const { id, members } = handle.view();
-    const gossip = [...gossipOf(members, id), ...peers];
-    const text = await whyRefused(gossip, security.identity.material, this.#stop.signal);
+    const gossip = [...peerGossipAddresses(members, id), ...peers];
+    const text = await findRejectionCause(gossip, security.identity.material, this.#stop.signal);
     if (text !== undefined && text !== this.#cause) logger.log('error', 'security', { text });
     this.#cause = text;
-    if (text !== undefined) this.#parts.onRefused?.(text);
+    if (text !== undefined) this.#deps.onRefused?.(text);
   }
 
   #report(error: unknown): void {
     if (this.#stop.signal.aborted || error instanceof RenewalRefusedError) return;
     const text = `this node cannot take part in the CA rotation yet: ${String(error)}`;
-    if (text !== this.#logged && this.#seen.exchange !== undefined)
-      this.#parts.logger.log('warn', 'security', { text });
+    if (text !== this.#logged && this.#seen.exchange !== undefined) this.#deps.logger.log('warn', 'security', { text });
     this.#logged = text;
   }
 }
 
-function gossipOf(members: NodeView['members'], self: string): Endpoint[] {
+function peerGossipAddresses(members: NodeView['members'], self: string): Endpoint[] {
   return members.flatMap(({ name, address }) => (name === self ? [] : [address]));
 }
 

@@ -7,7 +7,7 @@ import { TAG_EP_MANAGEMENT, TAG_ROLE } from '../../model/tags.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import { hostsOf, type NodeSecurity } from './open-security.ts';
 
-export interface VoterQuestion {
+export interface VoterRequestOptions {
   readonly security: NodeSecurity;
   readonly handle: Pick<NodeHandle, 'view'>;
   /** Returns the configuration, including the node's current addresses. */
@@ -22,12 +22,12 @@ export interface VoterQuestion {
  * with the signal's abort reason.
  */
 export async function certificateByVoter(
-  { security, handle, config, now, signal }: VoterQuestion,
+  { security, handle, config, now, signal }: VoterRequestOptions,
   isWanted: (issued: IssuedCertificate) => boolean,
 ): Promise<IssuedCertificate> {
   const { id, members } = handle.view();
   const subject = { nodeId: id, hosts: hostsOf(config()), clusterName: config().clusterName };
-  const { renewedCertificate } = await import('../../client/certificate-request.ts');
+  const { requestRenewedCertificate: renewedCertificate } = await import('../../client/certificate-request.ts');
   const reasons: string[] = [];
   for (const { name, status, tags } of members) {
     const at = parseEndpoint(tags.get(TAG_EP_MANAGEMENT) ?? '');

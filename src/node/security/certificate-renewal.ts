@@ -6,19 +6,19 @@ import { X509Certificate } from 'node:crypto';
 import type { IssuedCertificate } from '../../client/certificate-request.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { CERTIFICATE_LIFE_MS, EARLY_START_MS } from '../../io/tls/authority.ts';
+import { CERTIFICATE_LIFE_MS, BACKDATE_MS } from '../../io/tls/authority.ts';
 import { signerOf } from '../../io/tls/authority-exchange.ts';
-import { identityOf } from '../../io/tls/identity-folder.ts';
+import { parseCertificateIdentity } from '../../io/tls/identity-folder.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { certificateByVoter } from './certificate-by-voter.ts';
 import { type NodeSecurity, ownCertificate } from './open-security.ts';
 
 /** Limiting the timer's duration also detects changes to the system clock. */
-const LOOK_MS_MAX = 300_000;
+const CHECK_INTERVAL_MS_MAX = 300_000;
 const RETRY_MS_MIN = 100;
 
-export interface RenewalParts {
+export interface RenewalDependencies {
   readonly security: NodeSecurity;
   readonly handle: Pick<NodeHandle, 'view'>;
   /** Returns the configuration, including the node's current addresses. */
@@ -34,7 +34,7 @@ export interface RenewalParts {
 }
 
 export class CertificateRenewal implements Disposable {
-  readonly #parts: RenewalParts;
+  readonly #deps: RenewalDependencies;
   readonly #stop: AbortController = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #logged = '';
@@ -42,8 +42,8 @@ export class CertificateRenewal implements Disposable {
   #signer: string | undefined;
   #underWay: Promise<boolean> = Promise.resolve(true);
 
-  constructor(parts: RenewalParts) {
-    this.#parts = parts;
+  constructor(parts: RenewalDependencies) {
+    this.#deps = parts;
     this.#schedule();
   }
 
@@ -65,9 +65,9 @@ export class CertificateRenewal implements Disposable {
 
   async #renew(): Promise<boolean> {
     clearTimeout(this.#timer);
-    const { security, logger } = this.#parts;
+    const { security, logger } = this.#deps;
     try {
-      const { certificate, key } = await this.#renewed();
+      const { certificate, key } = await this.#obtainCertificate();
       if (this.#stop.signal.aborted) return false;
       // The trusted CAs may have changed in the meantime.
       const material = { ...security.identity.material, certificate, key };
@@ -90,10 +90,10 @@ export class CertificateRenewal implements Disposable {
   }
 
   #schedule(): void {
-    const { security, now, lifeMs = CERTIFICATE_LIFE_MS } = this.#parts;
+    const { security, now, lifeMs = CERTIFICATE_LIFE_MS } = this.#deps;
     const { certificate } = security.identity.material;
     const { validFrom, validTo } = new X509Certificate(certificate);
-    const [issuedAt, endsAt] = [Date.parse(validFrom) + EARLY_START_MS, Date.parse(validTo)];
+    const [issuedAt, endsAt] = [Date.parse(validFrom) + BACKDATE_MS, Date.parse(validTo)];
     // A certificate that is not valid yet was issued while the clock was ahead, and other nodes reject it. If the CA is
     // not valid yet either, it is the current clock that is wrong.
     const { signing } = security.keys;
@@ -106,20 +106,23 @@ export class CertificateRenewal implements Disposable {
     // immediately.
     const laterMs = this.#logged === '' ? 0 : (endsAt - now()) / 10;
     const waitMs = inMs > 0 ? inMs : Math.max(RETRY_MS_MIN, laterMs);
-    const isDue = waitMs <= LOOK_MS_MAX;
-    this.#timer = setTimeout(() => (isDue ? void this.renew() : this.#schedule()), Math.min(waitMs, LOOK_MS_MAX));
+    const isDue = waitMs <= CHECK_INTERVAL_MS_MAX;
+    this.#timer = setTimeout(
+      () => (isDue ? void this.renew() : this.#schedule()),
+      Math.min(waitMs, CHECK_INTERVAL_MS_MAX),
+    );
     this.#timer.unref();
   }
 
-  async #renewed(): Promise<Pick<TlsMaterial, 'certificate' | 'key'>> {
-    const { security, config, now, lifeMs = CERTIFICATE_LIFE_MS } = this.#parts;
-    const identity = identityOf(security.identity.material.certificate);
+  async #obtainCertificate(): Promise<Pick<TlsMaterial, 'certificate' | 'key'>> {
+    const { security, config, now, lifeMs = CERTIFICATE_LIFE_MS } = this.#deps;
+    const identity = parseCertificateIdentity(security.identity.material.certificate);
     const [authority, signer] = [security.keys.signing, this.#signer];
     if (authority !== undefined && identity !== undefined)
       return ownCertificate(authority, identity, { config: config(), now: now(), lifeMs });
     const isWanted = ({ material }: IssuedCertificate): boolean =>
       signer === undefined || signerOf(material.certificate, [signer]) !== undefined;
-    const { material } = await certificateByVoter({ ...this.#parts, signal: this.#stop.signal }, isWanted);
+    const { material } = await certificateByVoter({ ...this.#deps, signal: this.#stop.signal }, isWanted);
     return material;
   }
 }

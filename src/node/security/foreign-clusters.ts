@@ -4,7 +4,7 @@
  * would silently drop the packets that it cannot decrypt.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { NodeNotReachedError, shownAuthority, WrongAuthorityError } from '../../io/tls/shown-authority.ts';
+import { NodeNotReachedError, fetchPresentedAuthority, WrongAuthorityError } from '../../io/tls/shown-authority.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { fingerprintOf } from '../../io/tls/token-text.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
@@ -12,8 +12,8 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_EP_SERF } from '../../model/tags.ts';
 
 /** The time to wait before investigating a node. Joining normally takes a second or two. */
-const PATIENCE_MS = 10_000;
-const LOOKED_AT_MAX = 64;
+const JOIN_GRACE_MS = 10_000;
+const INVESTIGATED_MAX = 64;
 const ADVICE =
   'Keep one of the two clusters: stop each node of the other, and start it with an ' +
   'empty --data-dir and a --token from "funkctl token create"';
@@ -50,20 +50,20 @@ export class ForeignClusters implements Disposable {
   heard(endpoints: readonly Endpoint[]): void {
     for (const endpoint of endpoints) {
       const text = formatEndpoint(endpoint);
-      if (this.#seen.has(text) || this.#seen.size >= LOOKED_AT_MAX) continue;
+      if (this.#seen.has(text) || this.#seen.size >= INVESTIGATED_MAX) continue;
       this.#seen.add(text);
-      setTimeout(() => void this.#look(endpoint), this.#options.patienceMs ?? PATIENCE_MS).unref();
+      setTimeout(() => void this.#investigate(endpoint), this.#options.patienceMs ?? JOIN_GRACE_MS).unref();
     }
   }
 
-  async #look(at: Endpoint): Promise<void> {
+  async #investigate(at: Endpoint): Promise<void> {
     const { handle, identity, logger, now } = this.#options;
     const { signal } = this.#stop;
     const { clusterName, members } = handle.view();
     if (signal.aborted || members.some(({ tags }) => tags.get(TAG_EP_SERF) === formatEndpoint(at))) return;
     const [authority = ''] = identity.material.authorities;
     try {
-      await shownAuthority(at, { fingerprint: fingerprintOf(authority), now: now(), signal });
+      await fetchPresentedAuthority(at, { fingerprint: fingerprintOf(authority), now: now(), signal });
     } catch (error) {
       const what = error instanceof WrongAuthorityError ? 'was secured separately' : 'is not secured';
       const isAnswer =

@@ -23,39 +23,39 @@ export class GossipKeys {
    * gossip is not encrypted.
    */
   async create(): Promise<string> {
-    if (this.#present.length === 0) return '';
+    if (this.#currentKeys.length === 0) return '';
     const key = new Uint8Array(randomBytes(KEY_BYTES));
     await this.add(key);
     return hashOfKey(key);
   }
 
   has(hash: string): boolean {
-    return keyOf(hash, this.#present) !== undefined;
+    return findKeyByHash(hash, this.#currentKeys) !== undefined;
   }
 
   /** Adds a key, so that this node can decrypt messages that use it. */
   async add(key: Uint8Array): Promise<void> {
-    await this.#change([...this.#present, key]);
+    await this.#change([...this.#currentKeys, key]);
   }
 
   /** Makes the key with this hash the primary key, which this node encrypts with. */
   async use(hash: string): Promise<void> {
-    const key = keyOf(hash, this.#present);
-    if (key === undefined || key === this.#present[0]) return;
-    await this.#change([key, ...this.#present.filter((other) => other !== key)]);
+    const key = findKeyByHash(hash, this.#currentKeys);
+    if (key === undefined || key === this.#currentKeys[0]) return;
+    await this.#change([key, ...this.#currentKeys.filter((other) => other !== key)]);
   }
 
   /** Removes all keys except the primary key. */
   async dropOthers(): Promise<void> {
-    if (this.#present.length > 1) await this.#change(this.#present.slice(0, 1));
+    if (this.#currentKeys.length > 1) await this.#change(this.#currentKeys.slice(0, 1));
   }
 
-  get #present(): readonly Uint8Array[] {
+  get #currentKeys(): readonly Uint8Array[] {
     return this.#loop.cluster.gossipKeys;
   }
 
   async #change(keys: readonly Uint8Array[]): Promise<void> {
-    this.#folder?.keepGossipKeys(keys);
+    this.#folder?.saveGossipKeys(keys);
     await new Promise<void>((resolve, reject) => {
       this.#loop.request({ kind: 'setKeys', keys }, (outcome) => {
         if (outcome.kind === 'refused') reject(new Error(`failed to change the gossip keys: ${outcome.reason}`));
@@ -65,7 +65,7 @@ export class GossipKeys {
   }
 }
 
-export function keyOf(hash: string, keys: readonly Uint8Array[]): Uint8Array | undefined {
+export function findKeyByHash(hash: string, keys: readonly Uint8Array[]): Uint8Array | undefined {
   return keys.find((key) => hashOfKey(key) === hash);
 }
 

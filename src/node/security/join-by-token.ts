@@ -42,7 +42,7 @@ export async function joinByToken(wanted: TokenJoin): Promise<IssuedCertificate>
   let logged = '';
   let isThorough = false;
   for (let retries = 0; ; retries++) {
-    const { endpoints, failures } = await addressesOf(config, isThorough, signal);
+    const { endpoints, failures } = await findJoinAddresses(config, isThorough, signal);
     const outcome = await askAll([...endpoints, ...wanted.peers], wanted);
     if ('issued' in outcome) return outcome.issued;
     const reasons = [...failures, ...outcome.reasons.map(({ message }) => message)];
@@ -90,13 +90,13 @@ async function askAll(
  * Returns the addresses to try. `isThorough` waits for all mDNS results, and is set once the first node that mDNS found
  * did not help.
  */
-export async function addressesOf(
+export async function findJoinAddresses(
   config: NodeConfig,
   isThorough: boolean,
   signal: AbortSignal,
 ): Promise<{ readonly endpoints: readonly Endpoint[]; readonly failures: readonly string[] }> {
   const { endpoints, failures } = await resolveAddresses(config.join);
-  const found = config.zeroconf ? await nodesInSight(config, { isThorough, signal }) : [];
+  const found = config.zeroconf ? await discoverNodesByMdns(config, { isThorough, signal }) : [];
   return { endpoints: [...endpoints, ...found], failures };
 }
 
@@ -104,7 +104,7 @@ export async function addressesOf(
  * Returns the gossip addresses of the nodes that mDNS advertises under the cluster's name. Rejects with
  * `DiscoveryError` if mDNS cannot be used.
  */
-export async function nodesInSight(
+export async function discoverNodesByMdns(
   { interface: on, clusterName }: NodeConfig,
   { isThorough, signal }: { readonly isThorough: boolean; readonly signal: AbortSignal },
 ): Promise<readonly Endpoint[]> {

@@ -14,32 +14,32 @@ import { decideAmongSiblings } from '../../io/storage/sibling-slots.ts';
 import { type Authority, createAuthority, issueCertificate, newDomain, newKeyPair } from '../../io/tls/authority.ts';
 import { AuthorityKeys } from '../../io/tls/authority-keys.ts';
 import { CurrentIdentity } from '../../io/tls/current-identity.ts';
-import { IdentityFolder, identityOf, type KeptIdentity } from '../../io/tls/identity-folder.ts';
+import { IdentityFolder, parseCertificateIdentity, type StoredIdentity } from '../../io/tls/identity-folder.ts';
 import { OwnCertificateError, type OwnCertificateFiles, OwnCertificates } from '../../io/tls/own-certificates.ts';
 import type { PlainConnections, TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { fingerprintOf, parseToken } from '../../io/tls/token-text.ts';
 import { readUserFile, SECRET_BYTES_MAX } from '../../io/user-file.ts';
 import type { GossipChecks } from '../../core/swim/swim.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
-import { type Identity, mayBe } from '../../model/identity.ts';
+import { type Identity, allowsRole } from '../../model/identity.ts';
 import type { ClusterId, NodeId } from '../../model/ids.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { clockText } from '../clock-check.ts';
-import { keepRound, keptRound, laterRound } from './secure-rounds.ts';
+import { saveRound, readSavedRound, laterRound } from './secure-rounds.ts';
 
 const GOSSIP_KEY_BYTES = 32;
 /** A clock that is off by more than this causes a warning. */
 const CLOCK_TOLERANCE_MS = 60_000;
 /** The interval at which a clock that has not been set yet is polled. */
-const CLOCK_LOOK_MS = 500;
+const CLOCK_POLL_MS = 500;
 /** A clock that shows an earlier time is certainly wrong, so the certificate is not to blame. */
 const CLOCK_UNSET_BEFORE = Date.UTC(2025, 0);
 /**
  * The maximum number of other nodes that are asked for the progress of securing a running cluster, and the timeout for
  * those requests.
  */
-const ASKED_MAX = 16;
-const ASKED_MS = 3_000;
+const QUERIED_NODES_MAX = 16;
+const QUERY_TIMEOUT_MS = 3_000;
 
 export interface SecurityStart {
   readonly config: NodeConfig;
@@ -100,18 +100,18 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
   if (caFile !== undefined && certFile !== undefined && keyFile !== undefined)
     return await own({ caFile, certFile, keyFile }, start);
   const folder = dataDir === undefined ? undefined : new IdentityFolder(dataDir);
-  const token = config.token === undefined ? undefined : tokenIn(config.token);
+  const token = config.token === undefined ? undefined : readTokenOption(config.token);
   const kept = folder?.read();
   if (folder !== undefined && kept !== undefined) {
-    for (const text of folder.closeToOthers()) logger.log('warn', 'security', { text });
-    refuseOther(folder, kept, start);
-    await untilBegun(folder, kept, start);
+    for (const text of folder.restrictPermissions()) logger.log('warn', 'security', { text });
+    checkIdentityOwner(folder, kept, start);
+    await waitUntilValid(folder, kept, start);
     // Either the cluster rotated its CA while this node was down, or the token is for a different cluster.
-    if (token !== undefined && !isByAuthorityOf(token, kept)) return await rejoin(start, folder, token, kept);
+    if (token !== undefined && !matchesTrustedAuthority(token, kept)) return await rejoin(start, folder, token, kept);
     const ended = useProblem(kept, start);
     const usable = ended === undefined ? kept : kept.authority && renewed(kept.authority, folder, kept, start);
     if (usable !== undefined)
-      return secured({ ...start, plain: await roundOf(start, usable.material) }, folder, usable, undefined);
+      return secured({ ...start, plain: await fetchSecuringRound(start, usable.material) }, folder, usable, undefined);
     if (token === undefined)
       throw new ConfigError([`${ended}: start the node once with a --token from "funkctl token create"`]);
   }
@@ -133,20 +133,20 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
         'secure: cannot be combined with --bootstrap-expect: the first node creates ' +
           'the cluster immediately, and the others join it with --token',
       ]);
-    if (config.zeroconf) await refuseSecond(start);
+    if (config.zeroconf) await checkNoExistingCluster(start);
   }
   // In a running cluster, the other nodes have no certificates yet.
   const isRunning = clusterId !== undefined && (!isOnlyVoter || start.peers.length > 0);
   const plain = isRunning ? 'sent' : 'refused';
   const create = (): NodeSecurity => {
-    keepRound(dataDir, plain);
-    return found({ ...start, plain }, folder);
+    saveRound(dataDir, plain);
+    return createSecuredCluster({ ...start, plain }, folder);
   };
   if (clusterId !== undefined || !config.zeroconf || dataDir === undefined || config.dataDir !== undefined)
     return create();
   // Workers that start at the same time do not see each other through mDNS.
   return await decideAmongSiblings(dataDir, async (siblings) => {
-    await refuseBesideSecured(config, siblings);
+    await checkNoSecuredSibling(config, siblings);
     return create();
   });
 }
@@ -155,7 +155,7 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
  * Throws if a sibling directory already has a secured cluster. A node with an explicit ID may start a new cluster next
  * to the directory of a stopped one.
  */
-async function refuseBesideSecured({ clusterName, nodeId }: NodeConfig, siblings: readonly string[]): Promise<void> {
+async function checkNoSecuredSibling({ clusterName, nodeId }: NodeConfig, siblings: readonly string[]): Promise<void> {
   for (const path of siblings.filter((one) => existsSync(new IdentityFolder(one).path))) {
     if (nodeId !== undefined && (await runningProcess(path)) === undefined) continue;
     throw new ConfigError([
@@ -170,23 +170,28 @@ async function refuseBesideSecured({ clusterName, nodeId }: NodeConfig, siblings
  * Determines the current round of securing a running cluster. A node that was down during the process learns it from
  * the other nodes.
  */
-async function roundOf(start: SecurityStart, material: TlsMaterial): Promise<PlainConnections> {
+async function fetchSecuringRound(start: SecurityStart, material: TlsMaterial): Promise<PlainConnections> {
   const { config, dataDir } = start;
-  const begun = keptRound(dataDir) ?? config.plainConnections;
+  const begun = readSavedRound(dataDir) ?? config.plainConnections;
   if (begun === 'refused') return begun;
-  const [{ addressesOf }, { connectManagement }, { plainConnectionsOf }] = await Promise.all([
-    import('./join-by-token.ts'),
-    import('../../client/client.ts'),
-    import('../../client/certificate-request.ts'),
-  ]);
-  const told = (await addressesOf(config, false, start.signal)).endpoints;
-  const asked = [...told, ...start.peers].slice(0, ASKED_MAX).map(async (at) => {
-    const client = await connectManagement(at, { credentials: material, timeoutMs: ASKED_MS, signal: start.signal });
+  const [{ findJoinAddresses: addressesOf }, { connectManagement }, { parsePlainConnections: plainConnectionsOf }] =
+    await Promise.all([
+      import('./join-by-token.ts'),
+      import('../../client/client.ts'),
+      import('../../client/certificate-request.ts'),
+    ]);
+  const configured = (await addressesOf(config, false, start.signal)).endpoints;
+  const asked = [...configured, ...start.peers].slice(0, QUERIED_NODES_MAX).map(async (at) => {
+    const client = await connectManagement(at, {
+      credentials: material,
+      timeoutMs: QUERY_TIMEOUT_MS,
+      signal: start.signal,
+    });
     return plainConnectionsOf(await client.whoAmI().finally(() => client.close()));
   });
   const answers = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
   const plain = answers.reduce(laterRound, begun);
-  keepRound(dataDir, plain);
+  saveRound(dataDir, plain);
   return plain;
 }
 
@@ -199,7 +204,7 @@ export function identityHome({ kind, inMemory, dataDir }: NodeConfig): string | 
 }
 
 /** Returns the ID in the stored certificate of a node without a log, because such a node must use that name. */
-export function keptNodeId(config: NodeConfig): NodeId | undefined {
+export function storedNodeId(config: NodeConfig): NodeId | undefined {
   const home = identityHome(config);
   const kept = home === undefined ? undefined : new IdentityFolder(home).read();
   return kept?.identity.kind === 'node' ? kept.identity.nodeId : undefined;
@@ -227,7 +232,7 @@ async function own(files: OwnCertificateFiles, start: SecurityStart): Promise<No
   try {
     const certificates = await OwnCertificates.open(files, { logger, now, onReloadFailed });
     const { identity } = certificates;
-    identity.treatPlain(await roundOf(start, identity.material));
+    identity.treatPlain(await fetchSecuringRound(start, identity.material));
     const parts = {
       identity,
       keys: new AuthorityKeys(undefined, undefined),
@@ -242,7 +247,7 @@ async function own(files: OwnCertificateFiles, start: SecurityStart): Promise<No
   }
 }
 
-function tokenIn(given: string): string {
+function readTokenOption(given: string): string {
   if (/^\s*fnk\d/i.test(given) && !existsSync(given)) return checkedToken(given);
   const text = readUserFile(given, { bytesMax: SECRET_BYTES_MAX });
   if (typeof text === 'string') return checkedToken(text);
@@ -261,13 +266,13 @@ function checkedToken(text: string): string {
   return text.trim();
 }
 
-function isByAuthorityOf(token: string, { material }: KeptIdentity): boolean {
+function matchesTrustedAuthority(token: string, { material }: StoredIdentity): boolean {
   const parts = parseToken(token);
   return typeof parts === 'string' || material.authorities.some((one) => fingerprintOf(one) === parts.fingerprint);
 }
 
 /** @throws {ConfigError} if the stored identity belongs to another node. */
-function refuseOther({ path }: IdentityFolder, { identity }: KeptIdentity, { nodeId }: SecurityStart): void {
+function checkIdentityOwner({ path }: IdentityFolder, { identity }: StoredIdentity, { nodeId }: SecurityStart): void {
   if (identity.kind !== 'node' || identity.nodeId !== nodeId)
     throw new ConfigError([
       `${path} contains the certificate of ${identity.kind === 'node' ? identity.nodeId : 'a user'}, ` +
@@ -279,9 +284,9 @@ function refuseOther({ path }: IdentityFolder, { identity }: KeptIdentity, { nod
  * Waits until the certificate is valid. Machines without a battery-backed clock start in 1970, and get the time from
  * the network later. Rejects with the signal's abort reason.
  */
-async function untilBegun(
+async function waitUntilValid(
   { path }: IdentityFolder,
-  { authority, material }: KeptIdentity,
+  { authority, material }: StoredIdentity,
   { now, logger, signal }: SecurityStart,
 ): Promise<void> {
   // A voter can replace its own certificate, but not the CA.
@@ -301,13 +306,13 @@ async function untilBegun(
     logger.log('warn', 'security', {
       text: `if the clock is correct, the certificate in ${path} was issued while a clock was ahead: wait until ${new Date(startsAt).toISOString()}, or ${remedy}`,
     });
-  while (now() < startsAt) await sleep(CLOCK_LOOK_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
+  while (now() < startsAt) await sleep(CLOCK_POLL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
 }
 
 /** Returns the reason why this node's certificate can no longer be used, if there is one. */
-function useProblem({ material, identity }: KeptIdentity, { config, now }: SecurityStart): string | undefined {
+function useProblem({ material, identity }: StoredIdentity, { config, now }: SecurityStart): string | undefined {
   const role = identity.kind === 'node' ? identity.role : 'non-member';
-  if (!mayBe(role, config.kind)) return `this node's certificate is for a ${role}, but its role is ${config.kind}`;
+  if (!allowsRole(role, config.kind)) return `this node's certificate is for a ${role}, but its role is ${config.kind}`;
   const { validFrom, validTo: endsAt } = new X509Certificate(material.certificate);
   // This happens if a voter issued its own certificate while its clock was ahead.
   if (now() < Date.parse(validFrom)) return `this node's certificate is not valid before ${validFrom}`;
@@ -318,8 +323,8 @@ function useProblem({ material, identity }: KeptIdentity, { config, now }: Secur
  * Throws if mDNS finds a cluster with the same name. With `--secure`, this node would create a second cluster, which
  * the first would never join.
  */
-async function refuseSecond({ config, signal }: SecurityStart): Promise<void> {
-  const { nodesInSight } = await import('./join-by-token.ts');
+async function checkNoExistingCluster({ config, signal }: SecurityStart): Promise<void> {
+  const { discoverNodesByMdns: nodesInSight } = await import('./join-by-token.ts');
   const [other] = await nodesInSight(config, { isThorough: false, signal });
   if (other === undefined) return;
   throw new ConfigError([
@@ -332,7 +337,7 @@ async function refuseSecond({ config, signal }: SecurityStart): Promise<void> {
 /** The startup options, together with the treatment of plaintext connections. */
 type DecidedStart = SecurityStart & { readonly plain: PlainConnections };
 
-function found(start: DecidedStart, folder: IdentityFolder | undefined): NodeSecurity {
+function createSecuredCluster(start: DecidedStart, folder: IdentityFolder | undefined): NodeSecurity {
   const { config, nodeId, now } = start;
   const domain = newDomain();
   const authority = createAuthority(domain, now());
@@ -352,9 +357,9 @@ function found(start: DecidedStart, folder: IdentityFolder | undefined): NodeSec
 function renewed(
   authority: Authority,
   folder: IdentityFolder,
-  { identity, material, nextAuthority }: KeptIdentity,
+  { identity, material, nextAuthority }: StoredIdentity,
   { config, now }: SecurityStart,
-): KeptIdentity {
+): StoredIdentity {
   const next = { ...material, ...ownCertificate(authority, identity, { config, now: now() }) };
   folder.renew(next);
   return { identity, material: next, authority, nextAuthority };
@@ -364,7 +369,7 @@ async function rejoin(
   start: SecurityStart,
   folder: IdentityFolder,
   token: string,
-  kept: KeptIdentity,
+  kept: StoredIdentity,
 ): Promise<NodeSecurity> {
   const { config, peers } = start;
   if (config.join.length > 0 || config.zeroconf || peers.length > 0) return await join(start, folder, token, kept);
@@ -380,7 +385,7 @@ async function join(
   start: SecurityStart,
   folder: IdentityFolder | undefined,
   token: string,
-  kept?: KeptIdentity,
+  kept?: StoredIdentity,
 ): Promise<NodeSecurity> {
   const { config, nodeId, clusterId, logger } = start;
   const subject = {
@@ -394,13 +399,13 @@ async function join(
   const { joinByToken } = await import('./join-by-token.ts');
   const issued = await joinByToken({ ...start, token, subject });
   const { material, authority, nextAuthority, gossipKeys, clockAheadMs, plainConnections: plain } = issued;
-  const identity = identityOf(material.certificate);
+  const identity = parseCertificateIdentity(material.certificate);
   if (identity === undefined)
     throw new ConfigError(['token: the certificate issued by the cluster contains no identity']);
   warnOfClock(logger, clockAheadMs);
-  keepRound(start.dataDir, plain);
+  saveRound(start.dataDir, plain);
   folder?.create({ material, authority }, gossipKeys);
-  if (nextAuthority !== undefined) folder?.keepNextAuthority(nextAuthority);
+  if (nextAuthority !== undefined) folder?.saveNextAuthority(nextAuthority);
   if (folder === undefined) {
     const text = 'this node keeps its certificate only in memory: every start requires an unexpired token';
     logger.log('info', 'security', { text });
@@ -419,7 +424,7 @@ function warnOfClock(logger: Logger, aheadMs: number): void {
 function secured(
   { config, clusterId, plain }: DecidedStart,
   folder: IdentityFolder | undefined,
-  { material, authority, nextAuthority }: KeptIdentity,
+  { material, authority, nextAuthority }: StoredIdentity,
   gossipKeys: readonly Uint8Array[] | undefined,
 ): NodeSecurity {
   const hasOwnKeys = config.encrypt !== undefined || config.keyringFile !== undefined;

@@ -11,18 +11,18 @@ import type { Logger } from '../../model/ports/logger.ts';
 const ROOT = 'root';
 const RETRY_MS = 1_000;
 
-interface Parts {
+interface Dependencies {
   readonly store: StoreAccess;
   readonly logins: Pick<Logins, 'hash'>;
   readonly logger: Logger;
 }
 
 /** Retries until a leader has accepted the password. Returns a function that stops the retries. */
-export function takeRootPassword(dataDir: string, parts: Parts): () => void {
+export function applyPendingRootPassword(dataDir: string, parts: Dependencies): () => void {
   let isStopped = false;
   let timer: NodeJS.Timeout | undefined;
   const attempt = (): void => {
-    take(join(dataDir, ROOT_PASSWORD_FILE), parts).catch((error: unknown) => {
+    applyPasswordFile(join(dataDir, ROOT_PASSWORD_FILE), parts).catch((error: unknown) => {
       if (isStopped) return;
       parts.logger.log('warn', 'security', {
         text: `the new root password has not been applied yet: ${String(error)}`,
@@ -37,7 +37,7 @@ export function takeRootPassword(dataDir: string, parts: Parts): () => void {
   };
 }
 
-async function take(path: string, { store, logins, logger }: Parts): Promise<void> {
+async function applyPasswordFile(path: string, { store, logins, logger }: Dependencies): Promise<void> {
   const password = await readFile(path, 'utf8').catch(() => undefined);
   if (password === undefined) return;
   const passwordHash = await logins.hash(password);

@@ -31,7 +31,7 @@ export interface SecuredCluster {
 }
 
 /** Secures the cluster as soon as it has a leader. Returns a function that cancels this. */
-export function secureWhenLed(cluster: SecuredCluster): () => void {
+export function secureOnceLeaderKnown(cluster: SecuredCluster): () => void {
   const { handle, logger } = cluster;
   const { identity } = cluster.security;
   let isUnderWay = false;
@@ -40,7 +40,7 @@ export function secureWhenLed(cluster: SecuredCluster): () => void {
   let credential: string | undefined;
   let isStopped = false;
   let timer: NodeJS.Timeout | undefined;
-  const look = (): void => {
+  const check = (): void => {
     const { leader, id } = handle.view();
     // With the user's own certificates, every voter would attempt this, so only the leader does.
     const isWanted = cluster.security.isUnfinished ? leader !== undefined : leader === id;
@@ -53,26 +53,26 @@ export function secureWhenLed(cluster: SecuredCluster): () => void {
       if (isLast) await enforce(cluster, credential);
       isUnderWay = false;
       if (isLast) end();
-      else look();
+      else check();
     };
     work().catch((error: unknown) => {
       isUnderWay = false;
       if (isStopped) return;
       logger.log('warn', 'security', { text: `the cluster is not secured yet: ${String(error)}` });
-      timer = setTimeout(look, RETRY_MS).unref();
+      timer = setTimeout(check, RETRY_MS).unref();
     });
   };
   const unsubscribe = handle.subscribe((event) => {
-    if (event.kind === 'leaderChanged') look();
+    if (event.kind === 'leaderChanged') check();
   });
-  const endRounds = identity.onChange(look);
+  const endRounds = identity.onChange(check);
   const end = (): void => {
     isStopped = true;
     clearTimeout(timer);
     unsubscribe();
     endRounds();
   };
-  look();
+  check();
   return end;
 }
 
@@ -87,7 +87,7 @@ async function prepare(cluster: SecuredCluster): Promise<string | undefined> {
   const { identity } = security;
   const authority = security.keys.signing;
   if (!security.isUnfinished && root !== undefined) return undefined;
-  const credential = authority && keep(rootCredential(authority, cluster), cluster);
+  const credential = authority && saveRootCredential(rootCredential(authority, cluster), cluster);
   if (root === undefined) await changeAuth(store, { kind: 'addUser', user: ROOT, passwordHash: '' });
   if (root?.roles.includes(ROOT) !== true) await changeAuth(store, { kind: 'grantRole', user: ROOT, role: ROOT });
   if (identity.plain !== 'refused') {
@@ -135,7 +135,7 @@ function rootCredential(authority: Authority, { security, handle, now }: Secured
  * Stores the credential and returns its path. A service account may have no home directory, in which case the
  * credential is stored next to the node's certificate.
  */
-function keep(credential: Credential, { security, logger }: SecuredCluster): string {
+function saveRootCredential(credential: Credential, { security, logger }: SecuredCluster): string {
   try {
     return storeCredential(credential);
   } catch (error) {

@@ -48,7 +48,7 @@ export class SecureRounds implements Securing, Disposable {
   #isWanted = false;
   #isMoving = false;
   #text = '';
-  #teller: NodeJS.Timeout | undefined;
+  #reportTimer: NodeJS.Timeout | undefined;
   /** The callbacks to call when all nodes have finished. */
   readonly #waiting: Set<() => void> = new Set();
 
@@ -66,8 +66,8 @@ export class SecureRounds implements Securing, Disposable {
   run(node: RunningNode): void {
     this.#node = node;
     if (this.#options.identity.plain === 'refused') return;
-    this.#unsubscribe = node.handle.subscribe(() => this.#look());
-    this.#look();
+    this.#unsubscribe = node.handle.subscribe(() => this.#check());
+    this.#check();
   }
 
   async finish(signal: AbortSignal): Promise<void> {
@@ -78,13 +78,13 @@ export class SecureRounds implements Securing, Disposable {
     await new Promise<void>((resolve, reject) => {
       this.#waiting.add(resolve);
       signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
-      this.#look();
+      this.#check();
     });
   }
 
   [Symbol.dispose](): void {
     this.#unsubscribe();
-    clearTimeout(this.#teller);
+    clearTimeout(this.#reportTimer);
   }
 
   /** Whether all live nodes have reached the last round. */
@@ -93,7 +93,7 @@ export class SecureRounds implements Securing, Disposable {
     return this.#options.identity.plain === 'refused' && members.every((one) => !isUp(one) || roundOf(one) === 2);
   }
 
-  #look(): void {
+  #check(): void {
     if (this.#isOver) {
       for (const done of this.#waiting) done();
       this.#waiting.clear();
@@ -103,10 +103,10 @@ export class SecureRounds implements Securing, Disposable {
     if (node === undefined || this.#isMoving || plain === 'refused') return;
     const view = node.handle.view();
     const notReady = lagging(view, plain);
-    const isLed = view.members.some((one) => isUp(one) && roundOf(one) > ROUNDS.indexOf(plain));
-    if (notReady.length === 0 && (isLed || this.#isWanted))
+    const isAnotherAhead = view.members.some((one) => isUp(one) && roundOf(one) > ROUNDS.indexOf(plain));
+    if (notReady.length === 0 && (isAnotherAhead || this.#isWanted))
       void this.#enter(node, plain === 'sent' ? 'accepted' : 'refused');
-    else this.#tell(notReady);
+    else this.#reportProgress(notReady);
   }
 
   async #enter(node: RunningNode, round: PlainConnections): Promise<void> {
@@ -115,10 +115,10 @@ export class SecureRounds implements Securing, Disposable {
     try {
       await node.onRound(round);
       identity.treatPlain(round);
-      keepRound(dataDir, round);
+      saveRound(dataDir, round);
       await node.handle.setTags(new Map([[TAG_PLAIN, round]]));
       if (round === 'refused') {
-        clearTimeout(this.#teller);
+        clearTimeout(this.#reportTimer);
         const text = 'this node now rejects connections without TLS, and all clients need a credential';
         logger.log('info', 'security', { text });
       }
@@ -126,23 +126,23 @@ export class SecureRounds implements Securing, Disposable {
       logger.log('warn', 'security', { text: `the cluster is not secured yet: ${String(error)}` });
     }
     this.#isMoving = false;
-    this.#look();
+    this.#check();
   }
 
-  #tell(notReady: readonly string[]): void {
+  #reportProgress(notReady: readonly string[]): void {
     const text =
       notReady.length === 0
         ? 'all nodes have a certificate: run "funkctl secure" to make them reject clients without one'
         : `the cluster is not secured yet: ${notReady.join('; ')}`;
     if (text === this.#text) return;
     this.#text = text;
-    clearTimeout(this.#teller);
-    this.#teller = setTimeout(() => this.#options.logger.log('warn', 'security', { text }), SETTLED_MS).unref();
+    clearTimeout(this.#reportTimer);
+    this.#reportTimer = setTimeout(() => this.#options.logger.log('warn', 'security', { text }), SETTLED_MS).unref();
   }
 }
 
 /** Returns the saved round, or undefined if the node was not secured while its cluster was running. */
-export function keptRound(dataDir: string | undefined): PlainConnections | undefined {
+export function readSavedRound(dataDir: string | undefined): PlainConnections | undefined {
   if (dataDir === undefined) return undefined;
   try {
     const text = readFileSync(join(dataDir, FILE), 'utf8').trim();
@@ -153,8 +153,8 @@ export function keptRound(dataDir: string | undefined): PlainConnections | undef
 }
 
 /** Saves the round. The file is not created for a cluster that was secured from the start. */
-export function keepRound(dataDir: string | undefined, round: PlainConnections): void {
-  if (dataDir === undefined || (round === 'refused' && keptRound(dataDir) === undefined)) return;
+export function saveRound(dataDir: string | undefined, round: PlainConnections): void {
+  if (dataDir === undefined || (round === 'refused' && readSavedRound(dataDir) === undefined)) return;
   makeDirectoryDurablySync(dataDir);
   writeDurablySync(join(dataDir, FILE), `${round}\n`);
 }
@@ -184,9 +184,9 @@ function lagging({ id, members, configuration }: NodeView, round: PlainConnectio
     .filter(({ name, status }) => name !== id && status !== 'left' && status !== 'leaving')
     .map((one) => [one.name, needOf(one, round)] as const);
   const all = [...found, ...silent.map((name) => [name, NEEDS.silent] as const)];
-  return Object.values(NEEDS).flatMap(([what, cure]) => {
+  return Object.values(NEEDS).flatMap(([what, remedy]) => {
     const names = all.filter(([, need]) => need?.[0] === what).map(([name]) => name);
-    return names.length === 0 ? [] : [`${what}: ${names.sort().join(', ')} (${cure})`];
+    return names.length === 0 ? [] : [`${what}: ${names.sort().join(', ')} (${remedy})`];
   });
 }
 

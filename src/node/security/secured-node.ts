@@ -19,14 +19,14 @@ import { LocalStoreAccess } from '../local-store-access.ts';
 import type { NodeLoop } from '../node-loop.ts';
 import { type NodeSecurity, openSecurity, type SecurityStart } from './open-security.ts';
 import { checkPeerCertificates } from './peer-certificates.ts';
-import { secureWhenLed } from './secure-cluster.ts';
+import { secureOnceLeaderKnown } from './secure-cluster.ts';
 import { SecureRounds } from './secure-rounds.ts';
 
-const OPENS_NO_KEYS =
+const NO_KEY_ACCESS =
   "a non-member's certificate does not grant access to keys: connect to another node with a user " +
   'credential, or start this node with --role non-voter --no-shards and a token for that role';
 
-export interface RunningParts {
+export interface RunningDependencies {
   readonly handle: LocalNodeHandle;
   readonly loop: NodeLoop;
   readonly access: UserAccess;
@@ -114,7 +114,7 @@ export class SecuredNode implements Disposable {
   }
 
   /** Starts the background tasks, once the node takes part in gossip. */
-  run({ handle, loop, access, config }: RunningParts): void {
+  run({ handle, loop, access, config }: RunningDependencies): void {
     const parts = { security: this.#security, handle, logger: this.#logger, now: this.#now };
     const { identity, isUnfinished, own, checksOf } = this.#security;
     // A node that was removed while it was down never receives the removal entry, or any later changes to users.
@@ -128,7 +128,7 @@ export class SecuredNode implements Disposable {
       // Other nodes drop a non-member's requests (`sender-rights.ts`) once they see its certificate. A certificate from
       // the user's own CA is treated as a voter's.
       const isLimited = config().kind === 'non-member' && identity.material.domain !== undefined;
-      loop.keysRefusal = isLimited && identity.plain !== 'sent' ? OPENS_NO_KEYS : refusal;
+      loop.keysRefusal = isLimited && identity.plain !== 'sent' ? NO_KEY_ACCESS : refusal;
     };
     follow();
     identity.onChange(() => {
@@ -154,7 +154,7 @@ export class SecuredNode implements Disposable {
       const more = { peers: this.#peers, gossipKeys: this.#gossipKeysOf(loop) };
       this.#follower = new AuthorityFollower({ ...parts, ...more, config, renewal, store, onRefused });
     } else this.#endPeerCheck = checkPeerCertificates({ ...parts, identity });
-    if (isUnfinished || own !== undefined) this.#endSecuring = secureWhenLed({ ...parts, store });
+    if (isUnfinished || own !== undefined) this.#endSecuring = secureOnceLeaderKnown({ ...parts, store });
   }
 
   /** Receives the gossip addresses of discovered nodes that use this cluster's name. */
@@ -163,7 +163,7 @@ export class SecuredNode implements Disposable {
   }
 
   /** Renews the certificate after an address change, because it lists the node's addresses. */
-  async readdressed(): Promise<void> {
+  async onAddressChanged(): Promise<void> {
     await this.#renewal?.renew();
   }
 

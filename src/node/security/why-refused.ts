@@ -4,12 +4,12 @@
  */
 import { CallRefusedError } from '../../client/client-errors.ts';
 import { signerOf } from '../../io/tls/authority-exchange.ts';
-import { shownNode } from '../../io/tls/shown-authority.ts';
+import { fetchPresentedNode } from '../../io/tls/shown-authority.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 
 /** The maximum number of nodes to contact. */
-const ASKED_MAX = 5;
+const CONTACTED_NODES_MAX = 5;
 /** The error code with which a node rejects an unauthenticated caller. */
 const UNKNOWN_CALLER = 'FUNK_UNKNOWN_CALLER';
 
@@ -17,28 +17,30 @@ const UNKNOWN_CALLER = 'FUNK_UNKNOWN_CALLER';
  * Resolves with the reason, or with undefined if none of the nodes rejects the certificate. `gossip` lists the other
  * nodes' gossip addresses. Rejects with the signal's abort reason.
  */
-export async function whyRefused(
+export async function findRejectionCause(
   gossip: readonly Endpoint[],
   material: TlsMaterial,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  for (const at of gossip.slice(0, ASKED_MAX)) {
-    const shown = await shownNode(at, signal).catch(() => undefined);
+  for (const at of gossip.slice(0, CONTACTED_NODES_MAX)) {
+    const shown = await fetchPresentedNode(at, signal).catch(() => undefined);
     signal.throwIfAborted();
     if (shown === undefined || shown.domain !== material.domain) continue;
-    const why = isUnknown(shown.chain, material) ? exchangedText(at) : await refusalAt(at, material, signal);
+    const why = isFromUnknownAuthority(shown.chain, material)
+      ? rotationMessage(at)
+      : await refusalAt(at, material, signal);
     if (why !== undefined) return why;
   }
   return undefined;
 }
 
-function isUnknown([own, ...others]: readonly string[], { authorities }: TlsMaterial): boolean {
+function isFromUnknownAuthority([own, ...others]: readonly string[], { authorities }: TlsMaterial): boolean {
   return (
     own !== undefined && signerOf(own, authorities) === undefined && !others.some((one) => authorities.includes(one))
   );
 }
 
-function exchangedText(at: Endpoint): string {
+function rotationMessage(at: Endpoint): string {
   return (
     `the cluster rotated its CA while this node was down, so ${formatEndpoint(at)} and the other nodes ` +
     'reject its certificate: start it once with a --token from "funkctl token create"; its data is kept'

@@ -4,7 +4,7 @@
  * blocks on the application.
  */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
-import { type Answer, type Question, WORD_ANSWERS } from './thread-messages.ts';
+import { type SyncResponse, type SyncRequest, WORD_ANSWERS } from './thread-messages.ts';
 
 /**
  * No turn of a node takes this long. After a timeout, further calls do not block until the late response has arrived.
@@ -28,11 +28,11 @@ export class SyncCalls {
   }
 
   /** Returns undefined if the node does not respond in time, because it has exited or its thread is blocked. */
-  ask(question: Question): Answer | undefined {
+  ask(question: SyncRequest): SyncResponse | undefined {
     this.#receive();
     const timeoutMs = this.#lastAnswered === this.#lastNumber ? TIMEOUT_MS : 0;
     this.#lastNumber += 1;
-    this.#port.postMessage({ number: this.#lastNumber, content: question } satisfies Numbered<Question>);
+    this.#port.postMessage({ number: this.#lastNumber, content: question } satisfies Numbered<SyncRequest>);
     const deadline = performance.now() + timeoutMs;
     for (;;) {
       // Read the counter before the port, so that a response that arrives in between ends the wait immediately.
@@ -49,9 +49,9 @@ export class SyncCalls {
   }
 
   /** Returns the response to the latest request, if it has arrived. Late responses to older requests are dropped. */
-  #receive(): Answer | undefined {
+  #receive(): SyncResponse | undefined {
     for (let next = receiveMessageOnPort(this.#port); next !== undefined; next = receiveMessageOnPort(this.#port)) {
-      const answer = next.message as Numbered<Answer>;
+      const answer = next.message as Numbered<SyncResponse>;
       this.#lastAnswered = answer.number;
       if (answer.number === this.#lastNumber) return answer.content;
     }
@@ -60,14 +60,14 @@ export class SyncCalls {
 }
 
 /** Serves synchronous calls in the node's thread until the port is closed. */
-export function answerQuestions(
+export function serveSyncCalls(
   port: MessagePort,
   words: SharedArrayBuffer,
-  answer: (question: Question) => Answer,
+  answer: (question: SyncRequest) => SyncResponse,
 ): void {
   const counts = new Int32Array(words);
-  port.on('message', ({ number, content }: Numbered<Question>) => {
-    port.postMessage({ number, content: answer(content) } satisfies Numbered<Answer>);
+  port.on('message', ({ number, content }: Numbered<SyncRequest>) => {
+    port.postMessage({ number, content: answer(content) } satisfies Numbered<SyncResponse>);
     Atomics.add(counts, WORD_ANSWERS, 1);
     Atomics.notify(counts, WORD_ANSWERS);
   });

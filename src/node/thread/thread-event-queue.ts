@@ -7,11 +7,11 @@ import type { NodeEvent } from '../../model/node-event.ts';
 import { type FromThread, WORD_TAKEN, WORD_WAITS } from './thread-messages.ts';
 
 /** The maximum total weight (see `weightOf`) of messages that have been sent but not received yet. */
-const UNTAKEN_MAX = 1_000;
+const IN_FLIGHT_MAX = 1_000;
 /** The maximum total weight of queued messages. It matches the number that streams buffer for a slow subscriber. */
 const WAITING_MAX = 10_000;
 /** The weight that remains in the queue after messages have been dropped. */
-const WAITING_AFTERWARDS = 9_000;
+const WAITING_AFTER_DROP = 9_000;
 /** The number of listed shards that adds one unit to an event's weight. */
 const SHARDS_PER_UNIT = 64;
 
@@ -22,9 +22,9 @@ export class ThreadEventQueue {
   #waitingWeight = 0;
   #postedWeight = 0;
   #events = 0;
-  #forgottenEvents = 0;
-  #forgottenUpTo = 0;
-  #forgottenLines = 0;
+  #droppedEvents = 0;
+  #droppedUpTo = 0;
+  #droppedLines = 0;
 
   constructor(words: SharedArrayBuffer, post: (notice: FromThread) => void) {
     this.#words = new Int32Array(words);
@@ -42,16 +42,16 @@ export class ThreadEventQueue {
   }
 
   send(notice: FromThread): void {
-    if (this.#waiting.length === 0 && this.#hasRoom) {
+    if (this.#waiting.length === 0 && this.#hasCapacity) {
       this.#postNow(notice);
       return;
     }
     this.#waiting.push(notice);
     this.#waitingWeight += weightOf(notice);
-    if (this.#waitingWeight > WAITING_MAX) this.#forgetOldest();
+    if (this.#waitingWeight > WAITING_MAX) this.#dropOldest();
     Atomics.store(this.#words, WORD_WAITS, 1);
     // The application may have received the last message just before `WORD_WAITS` was set.
-    if (this.#hasRoom) this.flush();
+    if (this.#hasCapacity) this.flush();
   }
 
   /** Removes messages that are no longer needed from the queue, and returns them. */
@@ -65,8 +65,8 @@ export class ThreadEventQueue {
 
   /** Sends queued messages once the application has caught up. */
   flush(): void {
-    this.#tellForgotten();
-    while (this.#hasRoom) {
+    this.#reportDropped();
+    while (this.#hasCapacity) {
       const notice = this.#waiting.shift();
       if (notice === undefined) return;
       this.#waitingWeight -= weightOf(notice);
@@ -75,8 +75,8 @@ export class ThreadEventQueue {
     Atomics.store(this.#words, WORD_WAITS, 1);
   }
 
-  get #hasRoom(): boolean {
-    return ((this.#postedWeight - Atomics.load(this.#words, WORD_TAKEN)) | 0) < UNTAKEN_MAX;
+  get #hasCapacity(): boolean {
+    return ((this.#postedWeight - Atomics.load(this.#words, WORD_TAKEN)) | 0) < IN_FLIGHT_MAX;
   }
 
   #postNow(notice: FromThread): void {
@@ -85,29 +85,29 @@ export class ThreadEventQueue {
   }
 
   /** Drops many messages at a time, because each pass scans the whole queue. */
-  #forgetOldest(): void {
+  #dropOldest(): void {
     this.#waiting = this.#waiting.filter((notice) => {
-      if (this.#waitingWeight <= WAITING_AFTERWARDS || !isForgettable(notice)) return true;
+      if (this.#waitingWeight <= WAITING_AFTER_DROP || !isDroppable(notice)) return true;
       this.#waitingWeight -= weightOf(notice);
       if (notice.kind === 'event') {
-        this.#forgottenEvents += 1;
-        this.#forgottenUpTo = notice.seq;
-      } else this.#forgottenLines += 1;
+        this.#droppedEvents += 1;
+        this.#droppedUpTo = notice.seq;
+      } else this.#droppedLines += 1;
       return false;
     });
   }
 
-  #tellForgotten(): void {
-    if (this.#forgottenEvents > 0) {
-      const event: NodeEvent = { kind: 'eventsForgotten', count: this.#forgottenEvents };
-      this.#postNow({ kind: 'event', seq: this.#forgottenUpTo, event });
+  #reportDropped(): void {
+    if (this.#droppedEvents > 0) {
+      const event: NodeEvent = { kind: 'eventsForgotten', count: this.#droppedEvents };
+      this.#postNow({ kind: 'event', seq: this.#droppedUpTo, event });
     }
-    if (this.#forgottenLines > 0) {
-      const fields = { count: this.#forgottenLines };
+    if (this.#droppedLines > 0) {
+      const fields = { count: this.#droppedLines };
       this.#postNow({ kind: 'log', components: [], level: 'warn', event: 'linesForgotten', fields });
     }
-    this.#forgottenEvents = 0;
-    this.#forgottenLines = 0;
+    this.#droppedEvents = 0;
+    this.#droppedLines = 0;
   }
 }
 
@@ -133,7 +133,7 @@ export class ThreadEventReader {
 }
 
 /** The final `stopped` event is never dropped. */
-function isForgettable(notice: FromThread): boolean {
+function isDroppable(notice: FromThread): boolean {
   return notice.kind === 'log' || (notice.kind === 'event' && notice.event.kind !== 'stopped');
 }
 

@@ -21,7 +21,7 @@ export interface ErrorClass {
 /** The maximum depth to which the chain of causes is preserved. */
 const CAUSES_MAX = 4;
 
-export function failureOf(error: unknown, depth = 0): ThreadFailure {
+export function toThreadFailure(error: unknown, depth = 0): ThreadFailure {
   if (!(error instanceof Error)) {
     return {
       name: 'Error',
@@ -43,7 +43,7 @@ export function failureOf(error: unknown, depth = 0): ThreadFailure {
     stack,
     isFunkError: error instanceof FunkError,
     fields,
-    cause: hasCause ? failureOf(cause, depth + 1) : undefined,
+    cause: hasCause ? toThreadFailure(cause, depth + 1) : undefined,
   };
 }
 

@@ -13,10 +13,10 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import type { RequestInput } from '../../api/node-requests.ts';
 import type { NodeRunner } from '../node-runner.ts';
 import { hookEndOf } from '../library/shard-hooks.ts';
-import { failureOf } from './thread-failures.ts';
-import type { Answer, FromThread, LastReadings, Question, ThreadMemory, ToThread } from './thread-messages.ts';
+import { toThreadFailure } from './thread-failures.ts';
+import type { SyncResponse, FromThread, LastReadings, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
 import { ThreadEventQueue } from './thread-event-queue.ts';
-import { answerQuestions } from './sync-calls.ts';
+import { serveSyncCalls } from './sync-calls.ts';
 import { ViewSender } from './thread-view.ts';
 
 export interface ThreadPorts {
@@ -57,13 +57,13 @@ export class ThreadHost {
   run(handle: NodeHandle, node: Pick<NodeRunner, 'dataDir' | 'material' | 'reload' | 'heartbeat'>): void {
     this.#handle = handle;
     this.#node = node;
-    answerQuestions(this.#ports.questions, this.#ports.memory.words, (question) => this.#answer(handle, question));
+    serveSyncCalls(this.#ports.questions, this.#ports.memory.words, (question) => this.#answer(handle, question));
     this.#queue.send({ kind: 'running', ...this.#readings(handle), dataDir: node.dataDir, nowMs: handle.now() });
   }
 
   started(outcome: { readonly failure: unknown } | undefined): void {
     if (outcome === undefined) this.#queue.send({ kind: 'started' });
-    else this.#queue.send({ kind: 'startFailed', failure: failureOf(outcome.failure) });
+    else this.#queue.send({ kind: 'startFailed', failure: toThreadFailure(outcome.failure) });
   }
 
   send(event: NodeEvent): void {
@@ -87,11 +87,11 @@ export class ThreadHost {
   }
 
   /** A call that is canceled while its message is still queued is never sent. */
-  #callHook(noticeOf: (id: number) => FromThread, signal: AbortSignal): Promise<HookOutcome> {
+  #callHook(createNotice: (id: number) => FromThread, signal: AbortSignal): Promise<HookOutcome> {
     this.#lastHookCall += 1;
     const id = this.#lastHookCall;
     return new Promise((resolve, reject) => {
-      const notice = noticeOf(id);
+      const notice = createNotice(id);
       const onOver = (): void => {
         if (this.#queue.withdraw((other) => other === notice).length === 0)
           this.#queue.send({ kind: 'hookOver', id, reason: hookEndOf(signal) });
@@ -182,7 +182,7 @@ export class ThreadHost {
       .ask(name, input as RequestInput<typeof name>, { signal: controller.signal })
       .then(
         (value): FromThread => ({ kind: 'answer', id, value }),
-        (error: unknown): FromThread => ({ kind: 'failed', id, failure: failureOf(error) }),
+        (error: unknown): FromThread => ({ kind: 'failed', id, failure: toThreadFailure(error) }),
       )
       .then((notice) => {
         this.#calls.delete(id);
@@ -195,11 +195,11 @@ export class ThreadHost {
     const node = present(this.#node, 'a reload must not arrive before `running`');
     node.reload(config, problems).then(
       (value) => this.#queue.send({ kind: 'answer', id, value }),
-      (error: unknown) => this.#queue.send({ kind: 'failed', id, failure: failureOf(error) }),
+      (error: unknown) => this.#queue.send({ kind: 'failed', id, failure: toThreadFailure(error) }),
     );
   }
 
-  #answer(handle: NodeHandle, question: Question): Answer {
+  #answer(handle: NodeHandle, question: SyncRequest): SyncResponse {
     switch (question.kind) {
       case 'view':
         return { kind: 'view', seq: this.#queue.seq, view: this.#views.answer(handle.view(), question.basis) };
@@ -218,7 +218,10 @@ export class ThreadHost {
 /** Values that cannot be cloned to another thread are logged as text. */
 function plainFields(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
   return Object.fromEntries(
-    Object.entries(fields).map(([name, value]) => [name, typeof value === 'object' ? clonable(value) : shown(value)]),
+    Object.entries(fields).map(([name, value]) => [
+      name,
+      typeof value === 'object' ? clonable(value) : toLoggable(value),
+    ]),
   );
 }
 
@@ -231,6 +234,6 @@ function clonable(value: unknown): unknown {
   }
 }
 
-function shown(value: unknown): unknown {
+function toLoggable(value: unknown): unknown {
   return typeof value === 'function' || typeof value === 'symbol' ? String(value) : value;
 }

@@ -100,7 +100,7 @@ export interface LastReadings {
 }
 
 /** The requests for which the application's thread blocks until it gets a response. */
-export type Question =
+export type SyncRequest =
   /** `basis` is the edition of the view that the application already has, or 0 if it has none. */
   | { readonly kind: 'view'; readonly basis: number }
   | { readonly kind: 'stats' }
@@ -109,7 +109,7 @@ export type Question =
   | { readonly kind: 'material' }
   | { readonly kind: 'confirmShardMap'; readonly node: NodeId; readonly version: number };
 
-export type Answer =
+export type SyncResponse =
   /** `seq` is the sequence number of the latest event that the view reflects. */
   | { readonly kind: 'view'; readonly seq: number; readonly view: ViewAnswer }
   | { readonly kind: 'stats'; readonly stats: NodeStats }

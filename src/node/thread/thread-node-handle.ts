@@ -21,7 +21,7 @@ import { checkedInput, type RequestAnswer, type RequestInput, type RequestName }
 import { callListener, callListenerSoon } from '../../api/guarded-calls.ts';
 import { OwnershipReader } from './shared-ownership.ts';
 import type { ReadableClock } from '../../io/system-clock.ts';
-import type { Answer, LastReadings, Question, ThreadMemory, ToThread } from './thread-messages.ts';
+import type { SyncResponse, LastReadings, SyncRequest, ThreadMemory, ToThread } from './thread-messages.ts';
 import { ViewReceiver } from './thread-view.ts';
 
 export interface ThreadLink {
@@ -30,10 +30,10 @@ export interface ThreadLink {
   readonly clock: ReadableClock;
   post(message: ToThread): void;
   /** Blocks until the thread responds. Returns undefined if it does not. */
-  read(question: Question): Answer | undefined;
+  read(question: SyncRequest): SyncResponse | undefined;
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: Error) => void;
   /** Whether the request writes keys, in which case it may take effect even if the thread exits without responding. */
@@ -56,7 +56,7 @@ export class ThreadNodeHandle extends NodeHandle {
   readonly #ownership: OwnershipReader;
   readonly #views: ViewReceiver = new ViewReceiver();
   readonly #subscriptions: Set<Subscription> = new Set();
-  readonly #waiting: Map<number, Waiting> = new Map();
+  readonly #waiting: Map<number, PendingRequest> = new Map();
   #stats: NodeStats;
   #lastId = 0;
   /**
@@ -191,7 +191,7 @@ export class ThreadNodeHandle extends NodeHandle {
     if (!this.#isOver) this.#link.post(message);
   }
 
-  #read(question: Question): Answer | undefined {
+  #read(question: SyncRequest): SyncResponse | undefined {
     return this.#isOver ? undefined : this.#link.read(question);
   }
 }

@@ -16,7 +16,7 @@ import * as kvErrors from '../../api/kv/kv-errors.ts';
 import { ownershipMemory } from './shared-ownership.ts';
 import { HookOverError } from '../../model/ports/shard-hooks.ts';
 import { type ErrorClass, errorFrom } from './thread-failures.ts';
-import { type FromThread, type Question, type ThreadMemory, type ToThread, threadWords } from './thread-messages.ts';
+import { type FromThread, type SyncRequest, type ThreadMemory, type ToThread, threadWords } from './thread-messages.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { runtimeName } from '../../io/runtime.ts';
 import { SystemClock } from '../../io/system-clock.ts';
@@ -147,9 +147,9 @@ export class ThreadNode implements NodeRunner {
       this.#onNotice(notice);
       this.#reader.taken(notice);
     });
-    worker.on('error', (cause) => this.#break(threadError(this.#body, cause)));
+    worker.on('error', (cause) => this.#onCrash(threadError(this.#body, cause)));
     worker.on('exit', (code) => {
-      this.#break(threadError(this.#body, `it exited with code ${code}`));
+      this.#onCrash(threadError(this.#body, `it exited with code ${code}`));
       this.#syncCalls?.close();
       this.#onGone();
     });
@@ -193,7 +193,7 @@ export class ThreadNode implements NodeRunner {
         });
         return;
       case 'reloadAsked':
-        void this.#reloadAsked(notice.id);
+        void this.#onReloadRequested(notice.id);
         return;
       case 'hookOver':
         this.#hookCalls.get(notice.id)?.abort(new HookOverError(notice.reason));
@@ -230,7 +230,7 @@ export class ThreadNode implements NodeRunner {
       memory: this.#memory,
       clock: new ThreadClock(this.#clock, readNodeClock, sample, runtimeName()),
       post: (message: ToThread): void => this.#post(message),
-      read: (question: Question) => this.#syncCalls?.ask(question),
+      read: (question: SyncRequest) => this.#syncCalls?.ask(question),
     };
     this.#handle = new ThreadNodeHandle(link, notice);
     this.#dataDir = notice.dataDir;
@@ -254,7 +254,7 @@ export class ThreadNode implements NodeRunner {
     );
   }
 
-  async #reloadAsked(id: number): Promise<void> {
+  async #onReloadRequested(id: number): Promise<void> {
     try {
       const report = await this.#hooks.onReloadAsked?.();
       this.#post({ kind: 'hookEnded', id, failure: undefined, states: [], ...(report && { report }) });
@@ -275,7 +275,7 @@ export class ThreadNode implements NodeRunner {
   }
 
   /** Handles a thread that exited without sending its final `ended` message. */
-  #break(error: NodeThreadError): void {
+  #onCrash(error: NodeThreadError): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#started?.reject(error);

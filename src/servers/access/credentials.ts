@@ -1,9 +1,9 @@
 /** Determines whom a certificate, token or password belongs to. */
 import { accessTokenIn, basicLogin, isAccessToken } from '../../api/access/authorization-header.ts';
 import type { Caller } from '../../model/access.ts';
-import { type AccessToken, type AuthUser, type AuthView, isOfUser } from '../../model/auth.ts';
+import { type AccessToken, type AuthUser, type AuthView, belongsToUser } from '../../model/auth.ts';
 import type { Identity } from '../../model/identity.ts';
-import { isRightSecret, parseToken } from '../../io/tls/token-text.ts';
+import { verifySecret, parseToken } from '../../io/tls/token-text.ts';
 import { passwordMark, readLoginToken } from './login-tokens.ts';
 import type { Passwords } from './passwords.ts';
 import { ROOT } from './rights.ts';
@@ -40,7 +40,7 @@ class LastingCaller implements Caller {
     this.#since = user.since;
   }
 
-  still(view: AuthView): Credential | undefined {
+  revalidate(view: AuthView): Credential | undefined {
     const found = asUser(view, this.#user, 'token', this.endsAt);
     if (found?.kind !== 'user' || found.user.since !== this.#since) return undefined;
     return passwordMark(found.user) === this.#password ? found : undefined;
@@ -74,7 +74,7 @@ export class Credentials {
   lasting(caller: Caller, view: AuthView): Caller {
     const { token } = caller;
     if (token === undefined || caller instanceof LastingCaller) return caller;
-    this.#ofToken(token, view);
+    this.#resolveToken(token, view);
     const known = this.#known.get(token);
     if (known?.kind !== 'user' || known.endsAt === undefined) return caller;
     // An expired access token is not extended, because its bearer could have requested a certificate in time.
@@ -88,8 +88,8 @@ export class Credentials {
    */
   of(caller: Caller, view: AuthView): Credential | undefined {
     const { token, identity } = caller;
-    if (caller instanceof LastingCaller && caller.endsAt <= this.#wall()) return caller.still(view);
-    if (token !== undefined) return this.#ofToken(token, view);
+    if (caller instanceof LastingCaller && caller.endsAt <= this.#wall()) return caller.revalidate(view);
+    if (token !== undefined) return this.#resolveToken(token, view);
     if (identity?.kind === 'node') return { kind: 'node', identity, shown: 'certificate', endsAt: undefined };
     if (identity === undefined) return undefined;
     // A node that has had no leader since it started knows no users, but an operator needs access to diagnose that.
@@ -97,32 +97,32 @@ export class Credentials {
     if (isBlank(view) && identity.user === ROOT)
       return { ...ROOT_BEFORE_OTHERS, shown: 'certificate', endsAt: undefined };
     const found = asUser(view, identity.user, 'certificate', undefined);
-    return found?.kind === 'user' && isOfUser(identity, found.user) ? found : undefined;
+    return found?.kind === 'user' && belongsToUser(identity, found.user) ? found : undefined;
   }
 
   /** Verifies a caller's user name and password, so that `of` recognizes the caller from then on. */
   async checkPassword({ token }: Caller, view: AuthView): Promise<void> {
     const login = token === undefined ? undefined : basicLogin(token);
-    if (token === undefined || login === undefined || this.#ofToken(token, view) !== undefined) return;
+    if (token === undefined || login === undefined || this.#resolveToken(token, view) !== undefined) return;
     const { name } = login;
     const { passwordHash = '' } = view.users.find((user) => user.name === name) ?? {};
-    if (!(await this.#passwords.isRight(login.password, passwordHash).catch(() => false))) return;
+    if (!(await this.#passwords.verify(login.password, passwordHash).catch(() => false))) return;
     if (this.#logins.size >= KNOWN_MAX) this.#logins.clear();
     this.#logins.set(token, { name, passwordHash });
   }
 
-  #ofToken(token: string, view: AuthView): Credential | undefined {
+  #resolveToken(token: string, view: AuthView): Credential | undefined {
     // Verifying a password is slow, so it is done separately in `checkPassword`.
     if (/^basic /i.test(token)) {
       const sent = accessTokenIn(token);
       // A stored password can look like a token, so the password check still applies.
-      return (sent === undefined ? undefined : this.#ofToken(sent, view)) ?? this.#ofLogin(token, view);
+      return (sent === undefined ? undefined : this.#resolveToken(sent, view)) ?? this.#resolveLogin(token, view);
     }
     const known = this.#known.get(token) ?? this.#read(token, view);
     return known?.endsAt !== undefined && known.endsAt <= this.#wall() ? undefined : known;
   }
 
-  #ofLogin(token: string, view: AuthView): Credential | undefined {
+  #resolveLogin(token: string, view: AuthView): Credential | undefined {
     const login = this.#logins.get(token);
     const found = login && asUser(view, login.name, 'password', undefined);
     return found?.kind === 'user' && found.user.passwordHash === login?.passwordHash ? found : undefined;
@@ -143,7 +143,7 @@ function findStoredToken(text: string, view: AuthView): AccessToken | undefined 
   const parts = parseToken(text);
   if (typeof parts === 'string') return undefined;
   const stored = view.tokens.find(({ id }) => id === parts.id);
-  return stored !== undefined && isRightSecret(parts.secret, stored.secretHash) ? stored : undefined;
+  return stored !== undefined && verifySecret(parts.secret, stored.secretHash) ? stored : undefined;
 }
 
 /** Explains why a genuine token cannot authenticate requests. Returns undefined for any other credential. */
@@ -158,11 +158,11 @@ export function explainUnusableToken(authorization: string, view: AuthView): str
 
 function readToken(text: string, view: AuthView): Credential | undefined {
   if (isAccessToken(text)) {
-    const kept = findStoredToken(text, view);
-    if (kept === undefined) return undefined;
+    const storedToken = findStoredToken(text, view);
+    if (storedToken === undefined) return undefined;
     // A single-use token can only be exchanged for a certificate.
-    return kept.use.kind === 'login' && !kept.isForOneUse
-      ? asUser(view, kept.use.user, 'token', kept.endsAt)
+    return storedToken.use.kind === 'login' && !storedToken.isForOneUse
+      ? asUser(view, storedToken.use.user, 'token', storedToken.endsAt)
       : undefined;
   }
   const claims = readLoginToken(text, view.loginKeys);

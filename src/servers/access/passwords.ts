@@ -36,34 +36,36 @@ export class Passwords {
    * new salt. Rejects with {@link BusyError} if too many hashes are pending.
    */
   hash(password: string): Promise<string> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       const { log2, blockSize, parallelization } = COST;
       const salt = randomBytes(SALT_BYTES);
-      const parts = [salt, await hashOf(password, salt, COST)].map(textOf);
+      const parts = [salt, await deriveHash(password, salt, COST)].map(toUnpaddedBase64);
       return `$scrypt$ln=${log2},r=${blockSize},p=${parallelization}$${parts.join('$')}`;
     });
   }
 
   /**
-   * Verifies a password against `kept`, the hash in the store. An empty hash fails after the same delay as a wrong
+   * Verifies a password against `storedHash`, the hash in the store. An empty hash fails after the same delay as a wrong
    * password. Rejects with {@link BusyError} if too many hashes are pending.
    */
-  async isRight(password: string, kept: string): Promise<boolean> {
+  async verify(password: string, storedHash: string): Promise<boolean> {
     // Version 0.2.0 stored the hash of an empty password when a request had none.
     if (password === '') return false;
-    const mark = createHmac('sha256', this.#secret).update(`${kept}\0${password}`).digest('base64');
+    const mark = createHmac('sha256', this.#secret).update(`${storedHash}\0${password}`).digest('base64');
     if (this.#known.has(mark)) return true;
-    const [, log2, blockSize, parallelization, salt = '', hash = ''] = FORM.exec(kept) ?? [];
+    const [, log2, blockSize, parallelization, salt = '', hash = ''] = FORM.exec(storedHash) ?? [];
     const cost = { log2: Number(log2), blockSize: Number(blockSize), parallelization: Number(parallelization) };
-    const made = await this.#inTurn(() => hashOf(password, Buffer.from(salt, 'base64'), hash === '' ? COST : cost));
+    const computed = await this.#enqueue(() =>
+      deriveHash(password, Buffer.from(salt, 'base64'), hash === '' ? COST : cost),
+    );
     const wanted = Buffer.from(hash, 'base64');
-    if (made.length !== wanted.length || !timingSafeEqual(made, wanted)) return false;
+    if (computed.length !== wanted.length || !timingSafeEqual(computed, wanted)) return false;
     if (this.#known.size >= KNOWN_MAX) this.#known.clear();
     this.#known.add(mark);
     return true;
   }
 
-  async #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  async #enqueue<T>(work: () => Promise<T>): Promise<T> {
     if (this.#waiting >= WAITING_MAX)
       throw new BusyError(`${WAITING_MAX} password checks are already pending on this node`);
     this.#waiting += 1;
@@ -77,12 +79,12 @@ export class Passwords {
   }
 }
 
-async function hashOf(password: string, salt: Uint8Array, cost: Cost): Promise<Buffer> {
+async function deriveHash(password: string, salt: Uint8Array, cost: Cost): Promise<Buffer> {
   const { log2, blockSize, parallelization } = cost;
   const options = { cost: 2 ** log2, blockSize, parallelization, maxmem: MEMORY_BYTES_MAX };
   return (await derive(password, salt, HASH_BYTES, options)) as Buffer;
 }
 
-function textOf(bytes: Buffer): string {
+function toUnpaddedBase64(bytes: Buffer): string {
   return bytes.toString('base64').replaceAll('=', '');
 }

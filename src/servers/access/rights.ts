@@ -1,7 +1,7 @@
 /** Computes a user's permissions from its roles. */
 import { unreachable } from '../../base/assert.ts';
 import { compareBytes } from '../../base/bytes.ts';
-import { MANAGEMENT_ROLES, type ManagementRight, type Need } from '../../model/access.ts';
+import { MANAGEMENT_ROLES, type ManagementRight, type AccessRequirement } from '../../model/access.ts';
 import type { AuthUser, AuthView, KeyPermission } from '../../model/auth.ts';
 import type { KeyRange } from '../../model/kv.ts';
 
@@ -27,7 +27,7 @@ export class Rights {
     this.#write = new Coverage(this.permissions.filter(({ allows }) => allows !== 'read'));
   }
 
-  may(need: Need): boolean {
+  may(need: AccessRequirement): boolean {
     if (this.isRoot) return true;
     switch (need.kind) {
       case 'known':
@@ -56,7 +56,7 @@ class Coverage {
 
   constructor(ranges: readonly KeyRange[]) {
     const spans: Span[] = [];
-    for (const span of ranges.map(spanOf).sort((a, b) => compareBytes(a.from, b.from))) {
+    for (const span of ranges.map(toSpan).sort((a, b) => compareBytes(a.from, b.from))) {
       const last = spans.at(-1);
       if (last === undefined || (last.end !== undefined && compareBytes(last.end, span.from) < 0)) spans.push(span);
       else if (endsBefore(last, span)) spans[spans.length - 1] = { from: last.from, end: span.end };
@@ -65,17 +65,17 @@ class Coverage {
   }
 
   includes(range: KeyRange): boolean {
-    const asked = spanOf(range);
+    const requested = toSpan(range);
     // Find the last span that starts at or before the key.
     let [low, high] = [0, this.#spans.length];
     while (low < high) {
       const middle = (low + high) >> 1;
-      if (compareBytes((this.#spans[middle] as Span).from, asked.from) <= 0) low = middle + 1;
+      if (compareBytes((this.#spans[middle] as Span).from, requested.from) <= 0) low = middle + 1;
       else high = middle;
     }
     const span = this.#spans[low - 1];
-    if (span === undefined || endsBefore(span, asked)) return false;
-    return span.end === undefined || compareBytes(asked.from, span.end) < 0;
+    if (span === undefined || endsBefore(span, requested)) return false;
+    return span.end === undefined || compareBytes(requested.from, span.end) < 0;
   }
 }
 
@@ -84,7 +84,7 @@ function endsBefore({ end }: Span, other: Span): boolean {
   return other.end === undefined || compareBytes(end, other.end) < 0;
 }
 
-function spanOf({ key, rangeEnd }: KeyRange): Span {
+function toSpan({ key, rangeEnd }: KeyRange): Span {
   if (rangeEnd.length === 1 && rangeEnd[0] === 0) return { from: key, end: undefined };
   return { from: key, end: rangeEnd.length === 0 ? Buffer.concat([key, Uint8Array.of(0)]) : rangeEnd };
 }

@@ -1,6 +1,6 @@
 /** Access control based on the users, roles and tokens in the store. All of a node's servers share one instance. */
 import type { AccessControl, AuditRecord, Logins } from '../../api/access/access-control.ts';
-import { NOBODY } from '../../api/access/access-control.ts';
+import { ANONYMOUS } from '../../api/access/access-control.ts';
 import { NotLeaderError } from '../../api/handle-errors.ts';
 import { changeAuth } from '../../api/access/auth-store.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
@@ -8,9 +8,9 @@ import {
   MANAGEMENT_ROLES,
   type Caller,
   type ManagementRight,
-  type Need,
+  type AccessRequirement,
   type Refusal,
-  type Standing,
+  type Principal,
 } from '../../model/access.ts';
 import type { AuthUser, AuthView } from '../../model/auth.ts';
 import type { Identity } from '../../model/identity.ts';
@@ -22,7 +22,7 @@ import { Passwords } from './passwords.ts';
 import { Rights } from './rights.ts';
 
 /** How long a node that does not follow the store relies on the state that it last fetched. */
-const TOLD_MS = 2_000;
+const AUTH_CACHE_MS = 2_000;
 const ALL_RIGHTS: readonly ManagementRight[] = ['read', 'operate', 'admin'];
 
 /**
@@ -66,7 +66,7 @@ export class UserAccess implements AccessControl, Logins {
   #rights: Map<string, Rights> = new Map();
   /** The time at which a leader last confirmed the view, or undefined if none has yet. */
   #confirmedAt: number | undefined;
-  #asking: Promise<void> | undefined;
+  #refreshing: Promise<void> | undefined;
   #signer: TokenSigner | undefined;
   #wasEnforced: boolean;
   isEnforced = true;
@@ -93,18 +93,18 @@ export class UserAccess implements AccessControl, Logins {
     return () => this.#listeners.delete(listener);
   }
 
-  refusal(caller: Caller, need: Need): Refusal | undefined {
+  refusal(caller: Caller, need: AccessRequirement): Refusal | undefined {
     if (!this.#isEnabled) {
       if (this.#isConfirmed) return undefined;
       void this.#refresh();
-      return isAnsweredAlone(need) ? undefined : UNREADY;
+      return isServedWithoutLeader(need) ? undefined : UNREADY;
     }
     // Without certificates, gossip exposes this information to anyone, and nodes that read the shard map from other
     // nodes have no credential to present.
     if (!this.#options.isSecured && need.kind === 'manage' && need.right === 'read') return undefined;
     const credential = this.#credentials.of(caller, this.#view);
     if (credential === undefined) {
-      const reason = whyUnknown(caller, this.#view);
+      const reason = describeAuthFailure(caller, this.#view);
       return { kind: 'unknown', reason, ...(reason === NO_USERS_LOADED && { isUnverifiable: true }) };
     }
     if (credential.kind === 'node') {
@@ -115,7 +115,7 @@ export class UserAccess implements AccessControl, Logins {
     if (!this.#options.followsStore && !this.#isConfirmed) void this.#refresh();
     const rights = this.#rightsOf(credential.user);
     if (rights.may(need)) return undefined;
-    return { kind: 'forbidden', reason: `user ${credential.user.name} ${lack(need)}` };
+    return { kind: 'forbidden', reason: `user ${credential.user.name} ${describeMissingPermission(need)}` };
   }
 
   async settle(caller: Caller): Promise<void> {
@@ -128,19 +128,19 @@ export class UserAccess implements AccessControl, Logins {
     return credential?.kind === 'user' ? credential.user.name : undefined;
   }
 
-  standingOf(caller: Caller): Standing {
-    const standing = this.#standingOf(caller);
+  standingOf(caller: Caller): Principal {
+    const principal = this.#resolvePrincipal(caller);
     // If reading requires no credential, every caller has the read permission.
-    return this.#options.isSecured || standing.rights.length > 0 ? standing : { ...standing, rights: ['read'] };
+    return this.#options.isSecured || principal.rights.length > 0 ? principal : { ...principal, rights: ['read'] };
   }
 
-  #standingOf(caller: Caller): Standing {
+  #resolvePrincipal(caller: Caller): Principal {
     const credential = this.#credentials.of(caller, this.#view);
-    if (credential === undefined) return NOBODY;
+    if (credential === undefined) return ANONYMOUS;
     const { shown, endsAt } = credential;
     if (credential.kind === 'node') {
       const { nodeId: node, role } = credential.identity;
-      return { ...NOBODY, node, shown, endsAt, rights: role === 'voter' ? ALL_RIGHTS : ['read'] };
+      return { ...ANONYMOUS, node, shown, endsAt, rights: role === 'voter' ? ALL_RIGHTS : ['read'] };
     }
     const { management: rights, permissions } = this.#rightsOf(credential.user);
     const { name: user, roles } = credential.user;
@@ -168,7 +168,7 @@ export class UserAccess implements AccessControl, Logins {
     if (this.#options.signsLogins === false) throw new NotLeaderError(undefined);
     await this.#refresh();
     const user = this.#view.users.find((one) => one.name === name);
-    const isRight = await this.#passwords.isRight(password, user?.passwordHash ?? '');
+    const isRight = await this.#passwords.verify(password, user?.passwordHash ?? '');
     return isRight && user !== undefined ? (await this.#currentSigner()).sign(user, this.#options.wall()) : undefined;
   }
 
@@ -179,7 +179,7 @@ export class UserAccess implements AccessControl, Logins {
 
   get #isConfirmed(): boolean {
     if (this.#confirmedAt === undefined) return false;
-    return this.#options.followsStore || performance.now() - this.#confirmedAt < TOLD_MS;
+    return this.#options.followsStore || performance.now() - this.#confirmedAt < AUTH_CACHE_MS;
   }
 
   #rightsOf(user: AuthUser): Rights {
@@ -208,20 +208,20 @@ export class UserAccess implements AccessControl, Logins {
 
   /** Fetches the latest users and roles from a leader. Concurrent callers share one request. */
   #refresh(): Promise<void> {
-    this.#asking ??= new Promise<void>((resolve) => {
+    this.#refreshing ??= new Promise<void>((resolve) => {
       const { store, followsStore } = this.#options;
       store.ask({ kind: 'readAuth' }, (answer) => {
-        this.#asking = undefined;
+        this.#refreshing = undefined;
         const isOld = answer.kind === 'refused' && answer.code === 'OLD_MEMBER';
         // If the leader's version does not support users, the cluster has none.
         if (answer.kind === 'done' || isOld) this.#confirmedAt = performance.now();
-        const told = answer.kind === 'done' && answer.result.kind === 'auth' ? answer.result.auth : this.#view;
-        const isNewer = !followsStore || told.revision > store.auth.revision;
-        this.#adopt(isNewer ? told : store.auth);
+        const fetched = answer.kind === 'done' && answer.result.kind === 'auth' ? answer.result.auth : this.#view;
+        const isNewer = !followsStore || fetched.revision > store.auth.revision;
+        this.#adopt(isNewer ? fetched : store.auth);
         resolve();
       });
     });
-    return this.#asking;
+    return this.#refreshing;
   }
 
   /** Returns a signer whose public key is in the store. */
@@ -247,7 +247,7 @@ const UNREADY: Refusal = {
 };
 
 /** Returns true for requests that a node can serve without a leader. */
-function isAnsweredAlone(need: Need): boolean {
+function isServedWithoutLeader(need: AccessRequirement): boolean {
   return need.kind === 'known' || (need.kind === 'manage' && need.right === 'read');
 }
 
@@ -255,8 +255,11 @@ function isAnsweredAlone(need: Need): boolean {
  * Authorizes a request from another node. Nodes forward the requests that they cannot serve, on behalf of callers that
  * they have already checked.
  */
-function refusalOfNode({ nodeId, role }: Extract<Identity, { kind: 'node' }>, need: Need): Refusal | undefined {
-  if (role === 'voter' || isAnsweredAlone(need)) return undefined;
+function refusalOfNode(
+  { nodeId, role }: Extract<Identity, { kind: 'node' }>,
+  need: AccessRequirement,
+): Refusal | undefined {
+  if (role === 'voter' || isServedWithoutLeader(need)) return undefined;
   const advice = 'to use a user certificate, connect to a voter';
   return {
     kind: 'forbidden',
@@ -264,7 +267,7 @@ function refusalOfNode({ nodeId, role }: Extract<Identity, { kind: 'node' }>, ne
   };
 }
 
-function whyUnknown({ identity, token, removed }: Caller, view: AuthView): string {
+function describeAuthFailure({ identity, token, removed }: Caller, view: AuthView): string {
   if (removed !== undefined) return removedText(removed);
   if (isBlank(view) && (token !== undefined || identity !== undefined)) return NO_USERS_LOADED;
   if (token !== undefined)
@@ -273,7 +276,7 @@ function whyUnknown({ identity, token, removed }: Caller, view: AuthView): strin
   return 'this cluster requires a certificate, a token, or a user name and password';
 }
 
-function lack(need: Need): string {
+function describeMissingPermission(need: AccessRequirement): string {
   if (need.kind === 'manage')
     return `lacks the "${need.right}" permission, which role ${MANAGEMENT_ROLES[need.right]} grants`;
   return need.kind === 'writeKeys' ? 'may not write these keys' : 'may not read these keys';

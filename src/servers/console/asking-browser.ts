@@ -11,7 +11,7 @@ import { isLoopback } from '../../model/endpoint.ts';
  * The domain suffixes that no public registry assigns (RFC 6761, 6762, 8375, 9476, and ICANN's `internal`), and those
  * that Kubernetes uses.
  */
-const PRIVATE_ENDS =
+const PRIVATE_SUFFIXES =
   /\.(?:localhost|local|internal|intranet|lan|home|corp|private|home\.arpa|test|invalid|alt|svc|svc\.cluster\.local)$/;
 
 /**
@@ -23,7 +23,7 @@ export function foreignHost(host: string | undefined, own: readonly string[] = [
   if (host === undefined) return undefined;
   const name = hostName(host);
   // A name without a dot belongs to this machine or its local network.
-  if (isIP(name) !== 0 || !name.includes('.') || PRIVATE_ENDS.test(name) || own.includes(name)) return undefined;
+  if (isIP(name) !== 0 || !name.includes('.') || PRIVATE_SUFFIXES.test(name) || own.includes(name)) return undefined;
   return name;
 }
 
@@ -44,7 +44,7 @@ const PROXY_HEADERS: readonly string[] = ['forwarded', 'x-forwarded-for', 'x-for
 /**
  * Returns true if the browser runs on this machine or connects through a tunnel to it, and contacts the node directly.
  */
-export function isLoopbackAsker({ socket, headers }: Pick<IncomingMessage, 'socket' | 'headers'>): boolean {
+export function isLoopbackCaller({ socket, headers }: Pick<IncomingMessage, 'socket' | 'headers'>): boolean {
   const { host = '', origin } = headers;
   const address = (socket.remoteAddress ?? '').replace(/^::ffff:(?=\d+\.)/i, '');
   if (!isLoopback(address) || !isLoopback(hostName(host))) return false;

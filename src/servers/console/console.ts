@@ -1,11 +1,11 @@
 /** Serves the web console on a node's HTTP port: the page at `/`, its static files, and the stream of updates. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TLSSocket } from 'node:tls';
-import type { Caller, Need, Peer } from '../../model/access.ts';
+import type { Caller, AccessRequirement, Peer } from '../../model/access.ts';
 import { type AccessControl, decide, OPEN_ACCESS } from '../../api/access/access-control.ts';
-import type { AskManagement } from '../../api/local-calls.ts';
+import type { CallManagement } from '../../api/local-calls.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
-import { toldEvents } from '../../api/told-events.ts';
+import { queryEventHistory } from '../../api/told-events.ts';
 import type { History } from '../../model/ports/history.ts';
 import { AUTHENTICATE } from '../../api/access/page-access.ts';
 import { callerOf } from '../../api/access/passed-caller.ts';
@@ -13,7 +13,7 @@ import { certificateTime } from '../../io/tls/certificate-time.ts';
 import { peerOf } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { foreignHost, isForeignScript } from './asking-browser.ts';
-import { readRooms } from './held-rooms.ts';
+import { readHeldResources } from './held-rooms.ts';
 import { keysChanged } from './key-changes.ts';
 import { MemberVitals } from './member-vitals.ts';
 import { OtherConsoles } from './other-consoles.ts';
@@ -21,9 +21,9 @@ import { otherOrigins } from './other-nodes.ts';
 import { OwnVitals, type VitalsSources } from './own-vitals.ts';
 import { type PageAnswer, PageCalls } from './page-calls.ts';
 import type { PageFile, PageFiles } from './page-files.ts';
-import { PictureFeed } from './picture-feed.ts';
-import type { Reach } from './silent-members.ts';
-import { tellKeys } from './store-reads.ts';
+import { ClusterStateFeed } from './picture-feed.ts';
+import type { ReachabilityProbe } from './silent-members.ts';
+import { listKeysForPage } from './store-reads.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 import { PageProblem } from './page-problem.ts';
 
@@ -34,7 +34,7 @@ export interface ConsoleOptions extends VitalsSources {
   /**
    * Calls the management port. If the node has none, this is undefined and the page shows only data from the stream.
    */
-  readonly ask?: AskManagement | undefined;
+  readonly ask?: CallManagement | undefined;
   /** The event history, or undefined if the node does not keep one. */
   readonly history?: History | undefined;
   /** Returns access to the store with the caller's permissions. */
@@ -42,10 +42,10 @@ export interface ConsoleOptions extends VitalsSources {
   /** Host names that browsers may use without TLS, in addition to names that no third party can control. */
   readonly ownNames?: readonly string[];
   /** Replaces the TCP probe in simulations. */
-  readonly reach?: Reach;
+  readonly reach?: ReachabilityProbe;
 }
 
-const READ: Need = { kind: 'manage', right: 'read' };
+const READ: AccessRequirement = { kind: 'manage', right: 'read' };
 /** The port accepts 128 connections. This limit keeps most of them free for scrapers and load balancers. */
 const STREAMS_MAX = 48;
 /**
@@ -66,7 +66,7 @@ const NOT_FOUND: Answer = { status: 404, body: 'not found; see /\n' };
 const NOT_ALLOWED: Answer = { status: 405, body: 'only GET and HEAD are allowed\n' };
 const ASK = '/console/ask';
 /** The paths that return data, which only the console page may read. */
-const TELLING: readonly string[] = [
+const DATA_PATHS: readonly string[] = [
   ASK,
   '/console/stream',
   '/console/caller',
@@ -84,14 +84,14 @@ const LOGIN_HELP =
   'An admin can create a token with: funkctl token create NAME --permission read\n';
 /** Unlike a Basic challenge, this one does not make the browser open its login dialog. */
 const SILENT_CHALLENGE = 'Bearer realm="funknode"';
-const FOREIGN: Answer = { status: 403, body: 'the console does not accept cross-site requests\n' };
+const CROSS_SITE: Answer = { status: 403, body: 'the console does not accept cross-site requests\n' };
 const FAILED: PageAnswer = { status: 500, body: { problem: 'internal error; see the log of this node' } };
 const FULL: Answer = { status: 503, body: `this node already serves ${STREAMS_MAX} console pages; use another node\n` };
 
 export class Console {
   readonly #options: ConsoleOptions;
   readonly #access: AccessControl;
-  readonly #feed: PictureFeed;
+  readonly #feed: ClusterStateFeed;
   readonly #calls: PageCalls;
   readonly #own: OwnVitals;
   readonly #others: OtherConsoles;
@@ -109,7 +109,7 @@ export class Console {
       handle,
       read: (member) => (member.name === handle.view().id ? this.#own.read() : this.#others.read(member, 'vitals')),
     });
-    this.#feed = new PictureFeed({
+    this.#feed = new ClusterStateFeed({
       handle,
       wall,
       reach: options.reach,
@@ -122,7 +122,7 @@ export class Console {
    * Returns whether {@link answer} should handle the request. Programs that request `/` get the plain page instead, as
    * do browsers at `/?plain`.
    */
-  takes({ url = '/', headers }: IncomingMessage): boolean {
+  canHandle({ url = '/', headers }: IncomingMessage): boolean {
     const isPage = (url === '/' || url.startsWith('/?')) && !/^\/\?(?:.*&)?plain\b/.test(url);
     return url.startsWith('/console/') || (isPage && headers.accept?.includes('text/html') === true);
   }
@@ -134,7 +134,7 @@ export class Console {
       return await this.#answer(request, response, path);
     } catch (error) {
       if (error instanceof PageProblem) return sendJson(response, { status: 409, body: { problem: error.message } });
-      this.#options.reportFailure(error, `${request.method} ${TELLING.includes(path) ? path : '/console/'}`);
+      this.#options.reportFailure(error, `${request.method} ${DATA_PATHS.includes(path) ? path : '/console/'}`);
       if (!response.headersSent) return sendJson(response, FAILED);
       response.destroy();
       return FAILED.status;
@@ -151,7 +151,7 @@ export class Console {
       return sendJson(response, { status: 200, body: await this.#calls.callerOf(request, peer) });
     }
     if (path === '/console/routing') return sendResult(response, await this.#routing(request));
-    if (path === '/console/vitals') return sendResult(response, await this.#vitalsOf(request));
+    if (path === '/console/vitals') return sendResult(response, await this.#readVitals(request));
     if (path === '/console/own') return sendResult(response, await this.#ownPart(request));
     if (path === '/console/rooms') return sendResult(response, await this.#readLocks(request));
     if (path === '/console/events') return sendResult(response, await this.#events(request));
@@ -168,16 +168,18 @@ export class Console {
   }
 
   /** Returns the vitals of the members in the query, for example `?name=n1&name=n2`. */
-  #vitalsOf(request: IncomingMessage): Promise<object> {
+  #readVitals(request: IncomingMessage): Promise<object> {
     const peer = peerOf(request.socket, this.#options.identity);
-    return this.#vitals.tell(queryOf(request).getAll('name'), (name) => this.#calls.statusOf(name, request, peer));
+    return this.#vitals.collect(parseQuery(request).getAll('name'), (name) =>
+      this.#calls.statusOf(name, request, peer),
+    );
   }
 
   /** Returns the routing statistics of the node in the query (`?name=n2`), or of this node if no name is given. */
   async #routing(request: IncomingMessage): Promise<object> {
     const { handle } = this.#options;
     const { id, members } = handle.view();
-    const name = queryOf(request).get('name') ?? id;
+    const name = parseQuery(request).get('name') ?? id;
     if (name === id) return handle.stats().routing;
     const member = members.find((one) => one.name === name);
     if (member === undefined) throw new PageProblem(`${id} has no record of a member with this name`);
@@ -192,7 +194,7 @@ export class Console {
    */
   async #ownPart(request: IncomingMessage): Promise<object> {
     const { handle } = this.#options;
-    const query = queryOf(request);
+    const query = parseQuery(request);
     if (query.get('name') !== handle.view().id) throw new PageProblem('the request reached a different node');
     return query.get('part') === 'routing' ? handle.stats().routing : await this.#own.read();
   }
@@ -203,33 +205,33 @@ export class Console {
    * loaded.
    */
   async #events(request: IncomingMessage): Promise<object> {
-    const query = queryOf(request);
-    const [since, limit] = [numberIn(query, 'since'), numberIn(query, 'limit')];
+    const query = parseQuery(request);
+    const [since, limit] = [parseNumberParam(query, 'since'), parseNumberParam(query, 'limit')];
     const asker = { access: this.#access, caller: this.#callerOf(request) };
     const from = since === 0 ? 0 : this.#options.wall() - since;
-    return { events: await toldEvents(this.#options.history, asker, { from, kinds: [], limit }) };
+    return { events: await queryEventHistory(this.#options.history, asker, { from, kinds: [], limit }) };
   }
 
   #readLocks(request: IncomingMessage): Promise<object> {
     const { leader, kind } = this.#options.handle.view();
     // Without a leader, reading the leases would delay the response until it times out. A non-member cannot tell.
     const canReadLeases = leader !== undefined || kind === 'non-member';
-    return readRooms(this.#options.storeFor(this.#callerOf(request)), canReadLeases);
+    return readHeldResources(this.#options.storeFor(this.#callerOf(request)), canReadLeases);
   }
 
   /** Lists the keys with a prefix, for example `?under=shop/&limit=100`. */
   async #keys(request: IncomingMessage): Promise<object> {
-    const query = queryOf(request);
-    const limit = Math.min(Math.max(1, numberIn(query, 'limit')), KEYS_MAX);
-    return await tellKeys(this.#options.storeFor(this.#callerOf(request)), query.get('under') ?? '', limit);
+    const query = parseQuery(request);
+    const limit = Math.min(Math.max(1, parseNumberParam(query, 'limit')), KEYS_MAX);
+    return await listKeysForPage(this.#options.storeFor(this.#callerOf(request)), query.get('under') ?? '', limit);
   }
 
   /** Long-polls for a change to a key with the prefix, for example `?under=shop/&after=17`. */
   async #changed(request: IncomingMessage, response: ServerResponse): Promise<{ readonly changed: boolean }> {
-    const query = queryOf(request);
-    const [prefix, after] = [query.get('under') ?? '', numberIn(query, 'after')];
+    const query = parseQuery(request);
+    const [prefix, after] = [query.get('under') ?? '', parseNumberParam(query, 'after')];
     const gone = new AbortController();
-    onGone(response, () => gone.abort());
+    onClientDisconnect(response, () => gone.abort());
     const store = this.#options.storeFor(this.#callerOf(request));
     return { changed: await keysChanged(store, { prefix, after }, gone.signal) };
   }
@@ -238,12 +240,12 @@ export class Console {
     const { headers, method } = request;
     const isAllowed = path === ASK ? method === 'POST' : method === 'GET' || method === 'HEAD';
     if (!isAllowed) return NOT_ALLOWED;
-    if (TELLING.includes(path)) {
+    if (DATA_PATHS.includes(path)) {
       // Over TLS, a node can only be reached under the names in its certificate.
       const foreign =
         request.socket instanceof TLSSocket ? undefined : foreignHost(headers.host, this.#options.ownNames);
       if (foreign !== undefined) return unknownName(foreign);
-      if (isForeignScript(headers)) return FOREIGN;
+      if (isForeignScript(headers)) return CROSS_SITE;
     }
     if (!this.#access.isEnforced) return undefined;
     const caller = this.#callerOf(request);
@@ -295,7 +297,7 @@ export class Console {
       if (response.writableLength > UNREAD_BYTES_MAX) response.destroy();
     });
     this.#streams.add(response);
-    onGone(response, () => {
+    onClientDisconnect(response, () => {
       leave();
       forget();
       this.#streams.delete(response);
@@ -305,8 +307,8 @@ export class Console {
 
   #sendFile(request: IncomingMessage, response: ServerResponse, file: PageFile): number {
     const isKnown = request.headers['if-none-match'] === file.tag;
-    const isPacked = request.headers['accept-encoding']?.includes('gzip') === true;
-    const body = isPacked ? file.packed : file.plain();
+    const acceptsGzip = request.headers['accept-encoding']?.includes('gzip') === true;
+    const body = acceptsGzip ? file.packed : file.plain();
     response.writeHead(isKnown ? 304 : 200, {
       ...SAFE_HEADERS,
       'Content-Security-Policy': this.#policy(),
@@ -314,7 +316,7 @@ export class Console {
       'Cache-Control': 'no-cache',
       ETag: file.tag,
       Vary: 'Accept, Accept-Encoding',
-      ...(isKnown ? {} : { 'Content-Length': body.length, ...(isPacked && { 'Content-Encoding': 'gzip' }) }),
+      ...(isKnown ? {} : { 'Content-Length': body.length, ...(acceptsGzip && { 'Content-Encoding': 'gzip' }) }),
     });
     response.end(isKnown || request.method === 'HEAD' ? undefined : body);
     return isKnown ? 304 : 200;
@@ -342,11 +344,11 @@ export class Console {
   }
 }
 
-function queryOf({ url = '' }: IncomingMessage): URLSearchParams {
+function parseQuery({ url = '' }: IncomingMessage): URLSearchParams {
   return new URLSearchParams(url.replace(/^[^?]*/, ''));
 }
 
-function numberIn(query: URLSearchParams, name: string): number {
+function parseNumberParam(query: URLSearchParams, name: string): number {
   const number = Number(query.get(name) ?? 0);
   if (Number.isSafeInteger(number) && number >= 0) return number;
   throw new PageProblem(`${name} must be a whole number`);
@@ -360,7 +362,7 @@ function sendResult(response: ServerResponse, body: object): number {
  * Calls `listener` once when the client disconnects. A response that is queued behind another on the same connection
  * does not get its own `close` event.
  */
-function onGone(response: ServerResponse, listener: () => void): void {
+function onClientDisconnect(response: ServerResponse, listener: () => void): void {
   const { socket } = response.req;
   if (socket.destroyed) {
     listener();

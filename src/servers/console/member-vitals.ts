@@ -3,13 +3,13 @@
  * the cost does not grow with the size of the cluster or the number of viewers. There is no timer, and members are
  * queried only when a page requests their vitals.
  */
-import { type ToldVitals, type Vitals, VITALS_NAMES_MAX, vitalsIn } from './view/vitals.ts';
+import { type VitalsMessage, type Vitals, VITALS_NAMES_MAX, parseVitals } from './view/vitals.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Member } from '../../model/member.ts';
 import { TAG_FEATURES, TAG_ROLE } from '../../model/tags.ts';
 
 /** The sustained rate and the burst size of requests to other members. */
-const QUESTIONS_PER_SECOND = 2;
+const REQUESTS_PER_SECOND = 2;
 const BUDGET_MAX = 4 * VITALS_NAMES_MAX;
 /** The cost of a call to the management port, in requests. */
 const STATUS_COST = 4;
@@ -19,11 +19,11 @@ const TURN_MS = 900;
 /** Responses older than this are discarded. */
 const KEPT_MS = 120_000;
 /** The maximum number of concurrent requests, so that TLS handshakes do not stall the node. */
-const AT_ONCE = 6;
+const CONCURRENCY_MAX = 6;
 /** The time limit for one round. Members that have not been queried by then wait for the page's next request. */
 const ROUND_MS = 1_500;
 
-export interface VitalsWays {
+export interface VitalsDependencies {
   readonly handle: NodeHandle;
   /** Reads the vitals of this node or another member. Never rejects. */
   readonly read: (member: Member) => Promise<unknown>;
@@ -36,26 +36,26 @@ export interface VitalsWays {
 export type AskStatus = (name: string) => Promise<Readonly<Record<string, unknown>> | undefined>;
 
 export class MemberVitals {
-  readonly #ways: VitalsWays;
+  readonly #dependencies: VitalsDependencies;
   readonly #known: Map<string, { readonly at: number; readonly vitals: Promise<Vitals | null> }> = new Map();
   #budget = BUDGET_MAX;
   #budgetAt = Number.NEGATIVE_INFINITY;
 
-  constructor(ways: VitalsWays) {
-    this.#ways = ways;
+  constructor(dependencies: VitalsDependencies) {
+    this.#dependencies = dependencies;
   }
 
-  async tell(names: readonly string[], askStatus: AskStatus): Promise<ToldVitals> {
-    const { handle } = this.#ways;
+  async collect(names: readonly string[], askStatus: AskStatus): Promise<VitalsMessage> {
+    const { handle } = this.#dependencies;
     const now = handle.now();
-    this.#passTime(now);
+    this.#refillAndExpire(now);
     const wanted = new Set(names.slice(0, VITALS_NAMES_MAX));
     const members = handle.view().members.filter(({ name }) => wanted.has(name));
     const ageOf = ({ name }: Member): number => now - (this.#known.get(name)?.at ?? now - KEPT_MS);
-    const line = members.filter(mayTell).sort((a, b) => ageOf(b) - ageOf(a));
-    const freshMs = Math.max(FRESH_MS, line.length * TURN_MS);
+    const queue = members.filter(canReportVitals).sort((a, b) => ageOf(b) - ageOf(a));
+    const freshMs = Math.max(FRESH_MS, queue.length * TURN_MS);
     const askInTurn = async (): Promise<void> => {
-      for (let member = line.shift(); member !== undefined; member = line.shift()) {
+      for (let member = queue.shift(); member !== undefined; member = queue.shift()) {
         if (this.#budget < 1 || handle.now() - now > ROUND_MS) return;
         if (ageOf(member) < freshMs) continue;
         const vitals = this.#ask(member, askStatus);
@@ -63,28 +63,28 @@ export class MemberVitals {
         await vitals;
       }
     };
-    await Promise.all(Array.from({ length: AT_ONCE }, askInTurn));
-    const told: [string, Vitals | null][] = [];
+    await Promise.all(Array.from({ length: CONCURRENCY_MAX }, askInTurn));
+    const results: [string, Vitals | null][] = [];
     for (const member of members) {
-      const vitals = mayTell(member) ? await this.#known.get(member.name)?.vitals : null;
-      if (vitals !== undefined) told.push([member.name, vitals]);
+      const vitals = canReportVitals(member) ? await this.#known.get(member.name)?.vitals : null;
+      if (vitals !== undefined) results.push([member.name, vitals]);
     }
-    return { members: told };
+    return { members: results };
   }
 
-  #passTime(now: number): void {
-    this.#budget = Math.min(BUDGET_MAX, this.#budget + ((now - this.#budgetAt) / 1_000) * QUESTIONS_PER_SECOND);
+  #refillAndExpire(now: number): void {
+    this.#budget = Math.min(BUDGET_MAX, this.#budget + ((now - this.#budgetAt) / 1_000) * REQUESTS_PER_SECOND);
     this.#budgetAt = now;
     for (const [name, { at }] of this.#known) if (now - at >= KEPT_MS) this.#known.delete(name);
   }
 
   async #ask(member: Member, askStatus: AskStatus): Promise<Vitals | null> {
     this.#budget -= 1;
-    const vitals = vitalsIn(await this.#ways.read(member));
+    const vitals = parseVitals(await this.#dependencies.read(member));
     if (vitals !== null) return vitals;
     this.#budget -= STATUS_COST;
     const { version, loopDelayMs, holdsLease, certificateEndsInMs } = (await askStatus(member.name)) ?? {};
-    return vitalsIn({
+    return parseVitals({
       version,
       loopDelayMs,
       ...(member.tags.get(TAG_ROLE) !== 'non-member' && { holdsLease }),
@@ -94,6 +94,6 @@ export class MemberVitals {
 }
 
 /** Returns whether the member can report vitals. Serf agents and nodes of version 0.1.0 do not have the tag. */
-function mayTell({ status, tags }: Member): boolean {
+function canReportVitals({ status, tags }: Member): boolean {
   return status === 'alive' && tags.has(TAG_FEATURES);
 }

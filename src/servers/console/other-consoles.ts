@@ -10,7 +10,7 @@ import { type Endpoint, parseEndpoint } from '../../model/endpoint.ts';
 import type { Member } from '../../model/member.ts';
 import { TAG_EP_HTTP } from '../../model/tags.ts';
 
-const ANSWER_MS = 1_500;
+const RESPONSE_TIMEOUT_MS = 1_500;
 /** An idle connection is closed after this time, before the server closes it. */
 const IDLE_MS = 25_000;
 const ANSWER_LENGTH_MAX = 1024 * 1024;
@@ -37,8 +37,8 @@ export class OtherConsoles {
     try {
       const text = await new Promise<string>((resolve, reject) => {
         const request = get({ ...endpoint, path, agent: this.#agent, headers: { host: SERVER_NAME } });
-        request.on('response', (response) => resolve(textOf(response))).on('error', reject);
-        timer = setTimeout(() => request.destroy(new Error('no response in time')), ANSWER_MS);
+        request.on('response', (response) => resolve(readBody(response))).on('error', reject);
+        timer = setTimeout(() => request.destroy(new Error('no response in time')), RESPONSE_TIMEOUT_MS);
       });
       return JSON.parse(text);
     } catch {
@@ -53,7 +53,7 @@ export class OtherConsoles {
   }
 }
 
-function textOf(response: IncomingMessage): Promise<string> {
+function readBody(response: IncomingMessage): Promise<string> {
   return new Promise((resolve, reject) => {
     let text = '';
     response.setEncoding('utf8').on('error', reject);

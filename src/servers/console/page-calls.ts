@@ -4,13 +4,13 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
-import type { ManagementRight, Peer, Standing } from '../../model/access.ts';
+import type { ManagementRight, Peer, Principal } from '../../model/access.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
-import type { Asker, AskManagement } from '../../api/local-calls.ts';
+import type { LocalCaller, CallManagement } from '../../api/local-calls.ts';
 import { findPolicy } from '../../api/management/methods.ts';
 import { accessTokenIn } from '../../api/access/authorization-header.ts';
 import { callerOf } from '../../api/access/passed-caller.ts';
-import { isLoopbackAsker } from './asking-browser.ts';
+import { isLoopbackCaller } from './asking-browser.ts';
 import type { AskStatus } from './member-vitals.ts';
 import { isObject } from '../../base/arguments.ts';
 
@@ -41,19 +41,19 @@ export interface PageCaller {
 
 export class PageCalls {
   readonly #access: AccessControl;
-  readonly #ask: AskManagement | undefined;
+  readonly #ask: CallManagement | undefined;
 
   /** `ask` is undefined if the node has no management port. */
-  constructor(access: AccessControl, ask: AskManagement | undefined) {
+  constructor(access: AccessControl, ask: CallManagement | undefined) {
     this.#access = access;
     this.#ask = ask;
   }
 
   async callerOf(request: IncomingMessage, peer: Peer): Promise<PageCaller> {
-    const { user = '', rights } = await this.#standingOf(request, peer);
+    const { user = '', rights } = await this.#resolvePrincipal(request, peer);
     const { isEnforced } = this.#access;
     if (isEnforced) return { isEnforced, user, rights, why: '' };
-    const mayChange = isLoopbackAsker(request);
+    const mayChange = isLoopbackCaller(request);
     return { isEnforced, user: '', rights: mayChange ? ALL_RIGHTS : ['read'], why: mayChange ? '' : NO_ACTIONS };
   }
 
@@ -69,13 +69,13 @@ export class PageCalls {
     if (node !== undefined && policy.console !== 'any-node')
       return problem(400, `${method} can only be called on the node that serves this page`);
     if (this.#ask === undefined) return problem(503, "this node's management port is disabled");
-    if (policy.mutates && !isLoopbackAsker(request)) {
-      const { rights } = await this.#standingOf(request, peer);
+    if (policy.mutates && !isLoopbackCaller(request)) {
+      const { rights } = await this.#resolvePrincipal(request, peer);
       if (!rights.includes('operate')) return problem(403, this.#access.isEnforced ? NO_RIGHT : NO_ACTIONS);
     }
     const answer = await this.#ask({ method, request: asked.request, node, asker: this.#identify(request, peer) });
     return answer.kind === 'done'
-      ? { status: 200, body: { response: plain(answer.response) } }
+      ? { status: 200, body: { response: toJsonValue(answer.response) } }
       : problem(answer.status === UNAUTHENTICATED ? 401 : 409, answer.text);
   }
 
@@ -87,16 +87,16 @@ export class PageCalls {
   }
 
   /** Sends a token that came as a password as a bearer token, which older nodes accept in forwarded calls. */
-  #identify(request: IncomingMessage, peer: Peer): Asker {
-    const asker = askerOf(request, peer);
+  #identify(request: IncomingMessage, peer: Peer): LocalCaller {
+    const asker = toManagementCaller(request, peer);
     const token = accessTokenIn(request.headers.authorization ?? '');
     if (token === undefined || this.#access.standingOf(callerOf(peer, asker.sent)).shown !== 'token') return asker;
     return { ...asker, sent: (name) => (name === 'authorization' ? `Bearer ${token}` : asker.sent(name)) };
   }
 
   /** A node that has just started first checks with the leader whether the cluster has users. */
-  async #standingOf(request: IncomingMessage, peer: Peer): Promise<Standing> {
-    const caller = callerOf(peer, sentWith(request));
+  async #resolvePrincipal(request: IncomingMessage, peer: Peer): Promise<Principal> {
+    const caller = callerOf(peer, headerReader(request));
     if (this.#access.isEnforced) await this.#access.settle(caller);
     return this.#access.standingOf(caller);
   }
@@ -109,15 +109,15 @@ function problem(status: number, text: string): PageAnswer {
   return { status, body: { problem: text } };
 }
 
-function askerOf(request: IncomingMessage, { address }: Peer): Asker {
+function toManagementCaller(request: IncomingMessage, { address }: Peer): LocalCaller {
   const { socket } = request;
   // A closed connection has no certificate.
   const certificate =
     socket instanceof TLSSocket && socket.authorized && !socket.destroyed ? socket.getPeerCertificate() : undefined;
-  return { address, certificate, sent: sentWith(request) };
+  return { address, certificate, sent: headerReader(request) };
 }
 
-function sentWith({ headers }: IncomingMessage): (name: string) => string | undefined {
+function headerReader({ headers }: IncomingMessage): (name: string) => string | undefined {
   return (name) => headers[name]?.toString();
 }
 
@@ -167,9 +167,9 @@ function findFault(value: unknown, depthLeft: number): string | undefined {
 }
 
 /** Converts a value for JSON by encoding bytes as base64. */
-function plain(value: unknown): unknown {
+function toJsonValue(value: unknown): unknown {
   if (Buffer.isBuffer(value)) return value.toString('base64');
-  if (Array.isArray(value)) return value.map(plain);
+  if (Array.isArray(value)) return value.map(toJsonValue);
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, plain(part)]));
+  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, toJsonValue(part)]));
 }

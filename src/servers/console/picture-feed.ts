@@ -3,11 +3,11 @@
  * only while at least one is connected, so the feed costs nothing otherwise.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
-import type { MapPart, MemberPart, NodePart, PictureMessage } from './view/messages.ts';
+import type { MapPart, MemberPart, NodePart, ClusterStateMessage } from './view/messages.ts';
 import type { MemberView, NodeView } from '../../model/node-view.ts';
 import type { ShardMap } from '../../model/shard-map.ts';
 import { isSameMember, mapPart, memberPart, type NodeFacts, nodePart } from './picture-parts.ts';
-import { type Reach, SilentMembers } from './silent-members.ts';
+import { type ReachabilityProbe, SilentMembers } from './silent-members.ts';
 import { contained, type ReportFailure } from '../../model/contained-failures.ts';
 
 /**
@@ -28,19 +28,19 @@ export interface FeedOptions {
   readonly facts: () => NodeFacts;
   readonly reportFailure: ReportFailure;
   /** Checks whether a member is reachable. The default is a TCP probe. */
-  readonly reach?: Reach | undefined;
+  readonly reach?: ReachabilityProbe | undefined;
 }
 
 export type Viewer = (message: string) => void;
 
-export class PictureFeed {
+export class ClusterStateFeed {
   readonly #options: FeedOptions;
   readonly #viewers: Set<Viewer> = new Set();
-  #shown: Shown | undefined;
+  #shown: SentState | undefined;
   #silent: SilentMembers | undefined;
   #unsubscribe: (() => void) | undefined;
   #pulse: NodeJS.Timeout | undefined;
-  #soon: NodeJS.Timeout | undefined;
+  #updateTimer: NodeJS.Timeout | undefined;
   readonly #update: (why?: 'pulse') => void;
 
   constructor(options: FeedOptions) {
@@ -50,81 +50,81 @@ export class PictureFeed {
 
   /** Sends the full state to `viewer` immediately, and the changes after that. Returns a function that unsubscribes. */
   open(viewer: Viewer): () => void {
-    if (this.#viewers.size === 0) this.#begin();
+    if (this.#viewers.size === 0) this.#start();
     else this.#update();
     this.#viewers.add(viewer);
-    viewer(JSON.stringify(this.#whole()));
+    viewer(JSON.stringify(this.#fullState()));
     return () => {
-      if (this.#viewers.delete(viewer) && this.#viewers.size === 0) this.#end();
+      if (this.#viewers.delete(viewer) && this.#viewers.size === 0) this.#stop();
     };
   }
 
-  #begin(): void {
+  #start(): void {
     const { handle } = this.#options;
-    this.#shown = new Shown();
+    this.#shown = new SentState();
     this.#silent = new SilentMembers(() => this.#update(), this.#options.reach);
     this.#changesFor(this.#shown);
     this.#unsubscribe = handle.subscribe(({ kind }) => {
       if (kind === 'leaderLost' || kind === 'leaderChanged') {
-        clearTimeout(this.#soon);
-        this.#soon = setTimeout(() => this.#update(), 0);
-      } else this.#soon ??= setTimeout(() => this.#update(), UPDATE_MS_MIN);
+        clearTimeout(this.#updateTimer);
+        this.#updateTimer = setTimeout(() => this.#update(), 0);
+      } else this.#updateTimer ??= setTimeout(() => this.#update(), UPDATE_MS_MIN);
     });
     this.#pulse = setInterval(() => this.#update('pulse'), PULSE_MS);
   }
 
-  #end(): void {
+  #stop(): void {
     this.#unsubscribe?.();
     clearInterval(this.#pulse);
-    clearTimeout(this.#soon);
-    this.#soon = undefined;
+    clearTimeout(this.#updateTimer);
+    this.#updateTimer = undefined;
     this.#shown = undefined;
     this.#silent = undefined;
   }
 
   #sendChanges(why?: 'pulse'): void {
-    clearTimeout(this.#soon);
-    this.#soon = undefined;
+    clearTimeout(this.#updateTimer);
+    this.#updateTimer = undefined;
     const changes = this.#shown === undefined ? {} : this.#changesFor(this.#shown);
     if (why === undefined && Object.keys(changes).length === 0) return;
     const message = JSON.stringify({ ...this.#times(), ...changes });
     for (const viewer of [...this.#viewers]) viewer(message);
   }
 
-  #whole(): PictureMessage {
-    return { ...this.#times(), isWhole: true, ...this.#changesFor(new Shown()) };
+  #fullState(): ClusterStateMessage {
+    return { ...this.#times(), isWhole: true, ...this.#changesFor(new SentState()) };
   }
 
-  #changesFor(shown: Shown): Partial<PictureMessage> {
+  #changesFor(shown: SentState): Partial<ClusterStateMessage> {
     const { handle, facts } = this.#options;
     const view = handle.view();
     return shown.changes(view, nodePart(view, facts(), this.#silent?.look(view, handle.now()) ?? []));
   }
 
-  #times(): Pick<PictureMessage, 'now' | 'wall'> {
+  #times(): Pick<ClusterStateMessage, 'now' | 'wall'> {
     return { now: Math.round(this.#options.handle.now()), wall: this.#options.wall() };
   }
 }
 
 /** The state that has been sent to the browsers. */
-class Shown {
+class SentState {
   #node = '';
   #map: ShardMap | undefined;
   #members: ReadonlyMap<string, MemberView> = new Map();
   #list: NodeView['members'] = [];
 
-  changes(view: NodeView, node: NodePart): Partial<PictureMessage> {
+  changes(view: NodeView, node: NodePart): Partial<ClusterStateMessage> {
     return { ...this.#nodeChange(node), ...this.#memberChanges(view), ...this.#mapChange(view) };
   }
 
-  #nodeChange(node: NodePart): Partial<PictureMessage> {
+  #nodeChange(node: NodePart): Partial<ClusterStateMessage> {
     const text = JSON.stringify(node);
     if (text === this.#node) return {};
     this.#node = text;
     return { node };
   }
 
-  #memberChanges({ members: list }: NodeView): Partial<PictureMessage> {
+  #memberChanges({ members: list }: NodeView): Partial<ClusterStateMessage> {
     if (list === this.#list) return {};
     this.#list = list;
     const before = this.#members;

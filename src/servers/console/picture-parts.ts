@@ -14,8 +14,8 @@ export interface NodeFacts {
 
 export function nodePart(view: NodeView, { version, certificate }: NodeFacts, silent: readonly string[]): NodePart {
   const { configuration, waiting, restartPermit: permit } = view;
-  const voters = namesOf([...configuration.voters, ...configuration.votersOutgoing]);
-  const learners = namesOf([...configuration.learners, ...configuration.learnersNext]);
+  const voters = formatNames([...configuration.voters, ...configuration.votersOutgoing]);
+  const learners = formatNames([...configuration.learners, ...configuration.learnersNext]);
   return {
     id: view.id,
     version,
@@ -52,7 +52,7 @@ function settingsPart({ pins, nodeWeights, shardCosts, excluded }: ShardSettings
   };
 }
 
-function namesOf(members: readonly MemberId[]): string[] {
+function formatNames(members: readonly MemberId[]): string[] {
   return [...new Set(members.map(nodeIdOf))].sort();
 }
 
@@ -85,25 +85,25 @@ function hasSameTags(a: ReadonlyMap<string, string>, b: ReadonlyMap<string, stri
 }
 
 export function mapPart(map: ShardMap): MapPart {
-  const places = new Map<number, number>();
+  const indexByEpoch = new Map<number, number>();
   const epochOf = Uint16Array.from(map.epochs, (epoch) => {
-    const place = places.get(epoch) ?? places.size;
-    places.set(epoch, place);
-    return place;
+    const index = indexByEpoch.get(epoch) ?? indexByEpoch.size;
+    indexByEpoch.set(epoch, index);
+    return index;
   });
   return {
     version: map.version,
     shardCount: map.shardCount,
     nextShardCount: map.nextShardCount ?? 0,
     owners: map.owners.map(({ node, workerId }) => ({ node, worker: workerId })),
-    ownerOf: base64Of(map.ownerOf),
-    epochs: [...places.keys()],
-    epochOf: base64Of(epochOf),
-    standbys: (map.standbys ?? []).map(base64Of),
+    ownerOf: encodeColumn(map.ownerOf),
+    epochs: [...indexByEpoch.keys()],
+    epochOf: encodeColumn(epochOf),
+    standbys: (map.standbys ?? []).map(encodeColumn),
   };
 }
 
-function base64Of(column: Uint16Array): string {
+function encodeColumn(column: Uint16Array): string {
   const bytes = Buffer.alloc(column.length * 2);
   for (const [at, value] of column.entries()) bytes.writeUInt16LE(value, at * 2);
   return bytes.toString('base64');

@@ -8,51 +8,51 @@ import type { Endpoint } from '../../model/endpoint.ts';
 import type { NodeView } from '../../model/node-view.ts';
 
 /** The probe timeout, which is longer than an intercontinental round trip. */
-const ANSWER_MS = 400;
+const PROBE_TIMEOUT_MS = 400;
 /** The interval between probes. A member may come back before gossip has noticed that it was down. */
-const AGAIN_MS = 1_000;
+const PROBE_INTERVAL_MS = 1_000;
 /** The maximum number of members being probed. Any others are left to gossip. */
-const DOUBTED_MAX = 16;
+const PROBED_MAX = 16;
 
 /** Resolves with whether the address accepts a connection. */
-export type Reach = (address: Endpoint) => Promise<boolean>;
+export type ReachabilityProbe = (address: Endpoint) => Promise<boolean>;
 
-interface Doubt {
+interface ProbeState {
   isSilent: boolean;
   nextAt: number;
 }
 
 export class SilentMembers {
   readonly #onChange: () => void;
-  readonly #reach: Reach;
-  readonly #doubted: Map<string, Doubt> = new Map();
+  readonly #reach: ReachabilityProbe;
+  readonly #probes: Map<string, ProbeState> = new Map();
   #before: NodeView | undefined;
 
-  constructor(onChange: () => void, reach: Reach = accepts) {
+  constructor(onChange: () => void, reach: ReachabilityProbe = accepts) {
     this.#onChange = onChange;
     this.#reach = reach;
   }
 
   /** Returns the members that do not respond although gossip considers them alive. */
   look(view: NodeView, now: number): readonly string[] {
-    for (const name of this.#before === undefined ? votersIn(view) : losersBetween(this.#before, view))
-      if (name !== view.id && !this.#doubted.has(name) && this.#doubted.size < DOUBTED_MAX)
-        this.#doubted.set(name, { isSilent: false, nextAt: now });
+    for (const name of this.#before === undefined ? votersIn(view) : findDemotedNodes(this.#before, view))
+      if (name !== view.id && !this.#probes.has(name) && this.#probes.size < PROBED_MAX)
+        this.#probes.set(name, { isSilent: false, nextAt: now });
     this.#before = view;
-    for (const [name, doubt] of this.#doubted) {
+    for (const [name, probe] of this.#probes) {
       const member = view.members.find((one) => one.name === name);
-      if (member?.status !== 'alive' || name === view.leader) this.#doubted.delete(name);
-      else if (now >= doubt.nextAt) {
-        doubt.nextAt = now + AGAIN_MS;
-        void this.#ask(name, member.address, doubt);
+      if (member?.status !== 'alive' || name === view.leader) this.#probes.delete(name);
+      else if (now >= probe.nextAt) {
+        probe.nextAt = now + PROBE_INTERVAL_MS;
+        void this.#ask(name, member.address, probe);
       }
     }
-    return [...this.#doubted].filter(([, { isSilent }]) => isSilent).map(([name]) => name);
+    return [...this.#probes].filter(([, { isSilent }]) => isSilent).map(([name]) => name);
   }
 
-  async #ask(name: string, address: Endpoint, doubt: Doubt): Promise<void> {
-    doubt.isSilent = !(await this.#reach(address));
-    if (!doubt.isSilent) this.#doubted.delete(name);
+  async #ask(name: string, address: Endpoint, probe: ProbeState): Promise<void> {
+    probe.isSilent = !(await this.#reach(address));
+    if (!probe.isSilent) this.#probes.delete(name);
     this.#onChange();
   }
 }
@@ -65,7 +65,7 @@ function votersIn({ members }: NodeView): readonly string[] {
   return members.filter(({ raft }) => raft === 'Voter').map(({ name }) => name);
 }
 
-function losersBetween(before: NodeView, after: NodeView): readonly string[] {
+function findDemotedNodes(before: NodeView, after: NodeView): readonly string[] {
   const led = before.leader === undefined || before.leader === after.leader ? [] : [before.leader];
   if (before.shardMap === after.shardMap) return led;
   const owning = new Set(after.shardMap?.owners.map(({ node }) => node));
@@ -73,7 +73,7 @@ function losersBetween(before: NodeView, after: NodeView): readonly string[] {
 }
 
 function accepts({ host, port }: Endpoint): Promise<boolean> {
-  const socket = connect({ host, port, timeout: ANSWER_MS }).unref();
+  const socket = connect({ host, port, timeout: PROBE_TIMEOUT_MS }).unref();
   return new Promise<boolean>((resolve) => {
     socket.once('connect', () => resolve(true));
     socket.on('error', () => resolve(false));

@@ -39,7 +39,7 @@ export async function readKeys(store: StoreAccess, query: StoreQuery): Promise<R
   return result.kind === 'range' ? { ...result, revision } : { kvs: [], count: 0, revision };
 }
 
-export async function tellKeys(store: StoreAccess, prefix: string, limit: number): Promise<KeysMessage> {
+export async function listKeysForPage(store: StoreAccess, prefix: string, limit: number): Promise<KeysMessage> {
   const range = { ...prefixRange(utf8(prefix)), limit, keysOnly: true, countOnly: false };
   const { kvs, count, revision } = await readKeys(store, range);
   return {

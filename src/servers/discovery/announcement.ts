@@ -6,7 +6,7 @@ import {
   type Identity,
   keyOfRecord,
   LEGACY_TTL_S,
-  recordsOf,
+  buildServiceRecords,
   SERVICE_TTL_S,
   SERVICE_TYPE,
   type ServiceKind,
@@ -41,7 +41,7 @@ export class Announcement {
     this.#services = (Object.entries(endpoints) as [ServiceKind, Endpoint | undefined][]).flatMap(
       ([kind, endpoint]) => {
         if (endpoint === undefined) return [];
-        const records = recordsOf(identity, kind, endpoint);
+        const records = buildServiceRecords(identity, kind, endpoint);
         if (records.address === undefined) return [records];
         const address = addresses.get(records.address.name) ?? records.address;
         addresses.set(address.name, address);

@@ -1,15 +1,15 @@
 /** Searches for mDNS services for a limited time. `funkctl` uses this. */
 import type { Random } from '../../base/random.ts';
-import type { MdnsInterface, Reach } from './links.ts';
+import type { MdnsInterface, InterfaceScope } from './links.ts';
 import { MdnsLinks } from './mdns-links.ts';
-import { ownerOf, SERVICE_TYPE, type ServiceKind } from './records.ts';
+import { parseInstanceLabel, SERVICE_TYPE, type ServiceKind } from './records.ts';
 import { Schedule } from './schedule.ts';
 import { type FoundService, ServiceTable } from './service-table.ts';
 
 export interface BrowseOptions {
   readonly interface: MdnsInterface;
   /** The interfaces to search on. The default is the interface that has the address. */
-  readonly reach?: Reach;
+  readonly reach?: InterfaceScope;
   readonly forMs: number;
   readonly random: Random;
   /** Restricts the search to this cluster. By default, services of all clusters are returned. */
@@ -94,7 +94,7 @@ function pause(ms: number, signals: readonly AbortSignal[]): Promise<void> {
 
 function isWanted(service: FoundService, { clusterName, kind }: BrowseOptions): boolean {
   if (clusterName === undefined) return true;
-  const owner = ownerOf(service.instance, clusterName, service.text);
+  const owner = parseInstanceLabel(service.instance, clusterName, service.text);
   return owner !== undefined && (kind === undefined || owner.kind === kind);
 }
 

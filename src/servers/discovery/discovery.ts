@@ -14,11 +14,11 @@ import type { Random } from '../../base/random.ts';
 import { type Endpoint, isLoopback, isRoutable } from '../../model/endpoint.ts';
 import type { Discovered } from '../../api/node-handle.ts';
 import { type AnnouncedEndpoints, Announcement, legacyReply } from './announcement.ts';
-import { keyOfLink, type MdnsInterface, type MdnsLink, type Reach } from './links.ts';
+import { keyOfLink, type MdnsInterface, type MdnsLink, type InterfaceScope } from './links.ts';
 import { type LinkChange, MdnsLinks } from './mdns-links.ts';
-import type { HeardQuery } from './mdns-socket.ts';
+import type { ReceivedQuery } from './mdns-socket.ts';
 import { RateLimit } from './rate-limit.ts';
-import { type DnsRecord, keyOfRecord, labelOf, ownerOf, SERVICE_TYPE, type ServiceKind } from './records.ts';
+import { type DnsRecord, keyOfRecord, labelOf, parseInstanceLabel, SERVICE_TYPE, type ServiceKind } from './records.ts';
 import { Schedule } from './schedule.ts';
 import { Stranded, type StrandedNode } from './stranded.ts';
 import { type FoundService, ServiceTable, type TableChanges } from './service-table.ts';
@@ -32,7 +32,7 @@ export interface FoundNode {
 export interface DiscoveryOptions {
   readonly interface: MdnsInterface;
   /** The interfaces to listen on. The default is the interface that has the address. */
-  readonly reach?: Reach;
+  readonly reach?: InterfaceScope;
   readonly clusterName: string;
   readonly nodeId: string;
   readonly random: Random;
@@ -98,10 +98,10 @@ export class Discovery implements AsyncDisposable {
   readonly #warned: Set<string> = new Set();
   readonly #packets: RateLimit = new RateLimit(PACKETS_PER_SECOND_MAX);
   readonly #legacy: RateLimit = new RateLimit(LEGACY_REPLIES_PER_SECOND_MAX);
-  readonly #again: RateLimit = new RateLimit(REPEATS_PER_SECOND_MAX);
+  readonly #reannouncements: RateLimit = new RateLimit(REPEATS_PER_SECOND_MAX);
   readonly #stranded: Stranded;
   /** Pending queries from other hosts, which are answered together. */
-  #asked: HeardQuery[] = [];
+  #pendingQueries: ReceivedQuery[] = [];
   #announcement: Announcement;
   #schedule: Schedule | undefined;
   #links: MdnsLinks | undefined;
@@ -123,7 +123,7 @@ export class Discovery implements AsyncDisposable {
    */
   async start(): Promise<void> {
     this.#links = await this.#open(this.#on);
-    this.#begin();
+    this.#startSearch();
   }
 
   /**
@@ -141,14 +141,14 @@ export class Discovery implements AsyncDisposable {
     this.#on = on;
     this.#schedule = undefined;
     this.#searched = false;
-    this.#asked = [];
+    this.#pendingQueries = [];
     this.#replaceAnnouncement(endpoints);
     const gone = this.#table.found();
     this.#table = tableFor(on);
     this.#apply({ found: [], gone });
     // Send the goodbye first, because on the same link it would withdraw the new announcement.
     if (!before.isEmpty) await left?.respond(before.goodbye());
-    if (links !== undefined && !this.#isStopping()) this.#begin();
+    if (links !== undefined && !this.#isStopping()) this.#startSearch();
     await left?.close();
   }
 
@@ -197,7 +197,7 @@ export class Discovery implements AsyncDisposable {
   async #open(on: MdnsInterface): Promise<MdnsLinks> {
     const isCurrent = (): boolean => links === undefined || links === this.#links;
     const listener = {
-      onQuery: (query: HeardQuery): void => {
+      onQuery: (query: ReceivedQuery): void => {
         if (isCurrent()) this.#onQuery(query);
       },
       onResponse: (records: readonly DnsRecord[], link: MdnsLink): void => {
@@ -223,7 +223,7 @@ export class Discovery implements AsyncDisposable {
     }
     // `AddressWatch` reports address changes.
     if (kind === 'renewed') this.#options.onNote?.(`interface ${name} was recreated: restarting discovery`);
-    if (kind !== 'left') this.#begin();
+    if (kind !== 'left') this.#startSearch();
   }
 
   #isStopping(): boolean {
@@ -231,7 +231,7 @@ export class Discovery implements AsyncDisposable {
   }
 
   /** Starts searching and announcing, provided that a link has the node's address. */
-  #begin(): void {
+  #startSearch(): void {
     if (this.#links?.isOpen !== true) {
       this.#warn(`no interface has the address ${this.#on.address} yet: mDNS is waiting for it`);
       return;
@@ -248,8 +248,8 @@ export class Discovery implements AsyncDisposable {
     if (this.#schedule.takeAnnouncement(now) && !this.#announcement.isEmpty) {
       void this.#links?.respond(this.#announcement.everything());
     }
-    if (this.#schedule.takeAnswer(now)) this.#giveAnswers();
-    if (this.#schedule.takeQuery(now)) this.#ask(now);
+    if (this.#schedule.takeAnswer(now)) this.#sendAnswers();
+    if (this.#schedule.takeQuery(now)) this.#sendQuery(now);
     // Wait two more event loop iterations, so that packets that arrived while this timer was delayed are read first.
     if (this.#schedule.takeSearched(now)) setImmediate(() => setImmediate(() => void this.#declareSearched()));
     this.#sleep();
@@ -262,7 +262,7 @@ export class Discovery implements AsyncDisposable {
     this.#timer = setTimeout(() => this.#turn(), delay);
   }
 
-  #ask(now: number): void {
+  #sendQuery(now: number): void {
     // Omit this node's own names, so that another process with the same names responds.
     const known = this.#table
       .knownPointers(now)
@@ -273,7 +273,7 @@ export class Discovery implements AsyncDisposable {
     this.#links?.query([{ name: SERVICE_TYPE, type: 'PTR' }, ...questions], known);
   }
 
-  #onQuery(query: HeardQuery): void {
+  #onQuery(query: ReceivedQuery): void {
     const now = performance.now();
     const { questions, known, from, isContinued } = query;
     const schedule = this.#schedule;
@@ -290,14 +290,14 @@ export class Discovery implements AsyncDisposable {
       if (this.#legacy.take(now)) this.#links?.respondTo(query, questions, legacyReply(reply));
       return;
     }
-    this.#asked.push(query);
+    this.#pendingQueries.push(query);
     schedule.answer(now, isContinued);
     this.#sleep();
   }
 
   /** Handles a packet that continues the known-answer list of a query (RFC 6762 §7.2). */
-  #onMoreKnown({ known, from, link }: HeardQuery, now: number): void {
-    this.#asked = this.#asked.map((asked) =>
+  #onMoreKnown({ known, from, link }: ReceivedQuery, now: number): void {
+    this.#pendingQueries = this.#pendingQueries.map((asked) =>
       asked.from.address === from.address && isSameLink(asked.link, link) && asked.known.length < KNOWN_ANSWERS_MAX
         ? { ...asked, known: [...asked.known, ...known] }
         : asked,
@@ -315,9 +315,9 @@ export class Discovery implements AsyncDisposable {
   }
 
   /** Answers all pending queries, with one packet per link. */
-  #giveAnswers(): void {
-    const asked = this.#asked;
-    this.#asked = [];
+  #sendAnswers(): void {
+    const asked = this.#pendingQueries;
+    this.#pendingQueries = [];
     for (const { link } of asked.filter(
       (query, at) => at === asked.findIndex((other) => isSameLink(other.link, query.link)),
     )) {
@@ -326,8 +326,8 @@ export class Discovery implements AsyncDisposable {
         .flatMap(({ questions, known }) => this.#announcement.answer(questions, known) ?? []);
       const answers = unique(replies.flatMap((reply) => reply.answers));
       const additionals = unique(replies.flatMap((reply) => reply.additionals));
-      const said = new Set(answers.map(keyOfRecord));
-      const rest = additionals.filter((record) => !said.has(keyOfRecord(record)));
+      const answerKeys = new Set(answers.map(keyOfRecord));
+      const rest = additionals.filter((record) => !answerKeys.has(keyOfRecord(record)));
       if (answers.length > 0) void this.#links?.respond({ answers, additionals: rest }, link);
     }
   }
@@ -337,12 +337,12 @@ export class Discovery implements AsyncDisposable {
     if (this.#isStopping() || !this.#packets.take(now)) return;
     if (!link.isOurs) {
       this.#stranded.hear(records, link, now);
-      this.#tellStranded();
+      this.#reportStranded();
     }
     if (!link.isOurs || this.#schedule === undefined) return;
     // Another process has withdrawn our records, so all caches will drop them within a second (RFC 6762 §10.1).
     // Announce them again.
-    if (this.#isOurGoodbye(records) && this.#again.take(now)) this.#schedule.announce(now);
+    if (this.#isOurGoodbye(records) && this.#reannouncements.take(now)) this.#schedule.announce(now);
     this.#apply(this.#table.take(records, now), link);
     this.#sleep();
   }
@@ -356,7 +356,7 @@ export class Discovery implements AsyncDisposable {
   }
 
   /** Reports unreachable nodes, but not during the first search, when this node may still move to their interface. */
-  #tellStranded(): void {
+  #reportStranded(): void {
     if (this.#searched) for (const node of this.#stranded.takeNews()) this.#options.onStranded?.(node);
   }
 
@@ -378,7 +378,7 @@ export class Discovery implements AsyncDisposable {
       this.#nodes.set(service.instance, node);
       this.#options.onFound?.(node);
     }
-    this.#tellStranded();
+    this.#reportStranded();
     if (isChanged) this.#report();
   }
 
@@ -388,11 +388,11 @@ export class Discovery implements AsyncDisposable {
   }
 
   #isOwnName(label: string): boolean {
-    return ownerOf(label, this.#options.clusterName, [])?.nodeId === this.#options.nodeId;
+    return parseInstanceLabel(label, this.#options.clusterName, [])?.nodeId === this.#options.nodeId;
   }
 
   #nodeOf(service: FoundService): FoundNode | undefined {
-    const owner = ownerOf(service.instance, this.#options.clusterName, service.text);
+    const owner = parseInstanceLabel(service.instance, this.#options.clusterName, service.text);
     const endpoint = this.#endpointOf(service);
     if (owner === undefined || endpoint === undefined) return undefined;
     const isOurs = owner.nodeId === this.#options.nodeId && this.#ownEndpoints.has(keyOfEndpoint(endpoint));
@@ -413,7 +413,7 @@ export class Discovery implements AsyncDisposable {
     if (this.#isStopping()) return;
     this.#searched = true;
     for (const node of stranded) this.#options.onStranded?.(node);
-    this.#tellStranded();
+    this.#reportStranded();
     this.#report();
   }
 

@@ -16,7 +16,7 @@ export interface MdnsInterface {
  * `own interface` uses only the interface that has the address, as with `--interface`. `every interface` is used for
  * searches and by nodes without `--interface`.
  */
-export type Reach = 'own interface' | 'every interface';
+export type InterfaceScope = 'own interface' | 'every interface';
 
 /** An interface combined with one IP version. RFC 6762 §20 treats IPv4 and IPv6 as separate links. */
 export interface MdnsLink {
@@ -49,7 +49,7 @@ export const LOOPBACK = 'loopback';
 const FOREIGN_LINKS_MAX = 16;
 
 export function machineInterfaces(): MachineInterfaces {
-  return { interfaces: networkInterfaces(), unsettled: unsettledAddresses(textOf('/proc/net/if_inet6')) };
+  return { interfaces: networkInterfaces(), unsettled: unsettledAddresses(readTextOrEmpty('/proc/net/if_inet6')) };
 }
 
 export function keyOfLink({ name, family }: MdnsLink): string {
@@ -60,7 +60,7 @@ export function keyOfLink({ name, family }: MdnsLink): string {
  * Returns the links to use, starting with those on which the node's address is reachable. There are no such links while
  * no interface has the address.
  */
-export function linksOf(on: MdnsInterface, machine: MachineInterfaces, reach: Reach): MdnsLink[] {
+export function findMdnsLinks(on: MdnsInterface, machine: MachineInterfaces, reach: InterfaceScope): MdnsLink[] {
   // Linux does not support IPv6 multicast on loopback, so nodes on ::1 use IPv4 there.
   if (isLoopback(on.address)) return [loopbackLink(isIPv6Address(on.address) ? '127.0.0.1' : on.address)];
   const usable = Object.entries(machine.interfaces).flatMap(([name, list]) => {
@@ -96,7 +96,7 @@ export function unsettledAddresses(table: string): Set<string> {
     .split('\n')
     .map((line) => line.trim().split(/\s+/))
     .filter(([, , , , flags]) => (Number.parseInt(flags ?? '0', 16) & (TENTATIVE | FAILED)) !== 0)
-    .map(([digits = '']) => shortened(digits.match(/.{4}/g) ?? []));
+    .map(([digits = '']) => formatIPv6(digits.match(/.{4}/g) ?? []));
   return new Set(unsettled);
 }
 
@@ -144,11 +144,11 @@ function neighboursOf(entries: readonly NetworkInterfaceInfo[]): BlockList {
 }
 
 /** Formats an IPv6 address in canonical form (RFC 5952). */
-function shortened(groups: readonly string[]): string {
+function formatIPv6(groups: readonly string[]): string {
   return new URL(`http://[${groups.join(':')}]`).hostname.slice(1, -1);
 }
 
-function textOf(path: string): string {
+function readTextOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'latin1');
   } catch {

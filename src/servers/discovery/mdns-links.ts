@@ -9,11 +9,11 @@ import type { Question, Reply } from './announcement.ts';
 import {
   keyOfLink,
   LOOPBACK,
-  linksOf,
+  findMdnsLinks,
   type MdnsInterface,
   type MdnsLink,
   machineInterfaces,
-  type Reach,
+  type InterfaceScope,
 } from './links.ts';
 import { type MdnsDrops, type MdnsListener, type MdnsSide, MdnsSocket, noDrops } from './mdns-socket.ts';
 import type { DnsRecord } from './records.ts';
@@ -35,17 +35,17 @@ export interface LinkChange {
 
 export interface LinksOptions {
   readonly on: MdnsInterface;
-  readonly reach: Reach;
+  readonly reach: InterfaceScope;
   readonly side?: MdnsSide;
   readonly listener: LinksListener;
 }
 
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 /**
  * The maximum fraction of time spent on checks. With hundreds of interfaces a check takes 50 ms, so it runs less often.
  */
-const LOOK_SHARE_MAX = 0.01;
-const LOOK_MS_MAX = 5_000;
+const CHECK_SHARE_MAX = 0.01;
+const CHECK_INTERVAL_MS_MAX = 5_000;
 
 export class MdnsLinks implements AsyncDisposable {
   readonly drops: MdnsDrops = noDrops();
@@ -56,7 +56,7 @@ export class MdnsLinks implements AsyncDisposable {
   readonly #mute: Set<string> = new Set();
   readonly #warned: Set<string> = new Set();
   #timer: NodeJS.Timeout | undefined;
-  #looking: Promise<void> = Promise.resolve();
+  #checking: Promise<void> = Promise.resolve();
   #isClosed = false;
 
   private constructor(options: LinksOptions) {
@@ -69,12 +69,12 @@ export class MdnsLinks implements AsyncDisposable {
    */
   static async open(options: LinksOptions): Promise<MdnsLinks> {
     const links = new MdnsLinks(options);
-    const problems = await links.#look(links.#links(), true);
+    const problems = await links.#reconcile(links.#links(), true);
     if (problems.length > 0 && !links.isOpen) {
       await links.close();
       throw problems[0];
     }
-    links.#lookAgain(LOOK_MS);
+    links.#scheduleCheck(CHECK_INTERVAL_MS);
     return links;
   }
 
@@ -97,14 +97,14 @@ export class MdnsLinks implements AsyncDisposable {
   }
 
   /** Sends a unicast response to a legacy query, echoing its ID and questions. */
-  respondTo(to: Asker, questions: readonly Question[], reply: Reply): void {
+  respondTo(to: QuerySender, questions: readonly Question[], reply: Reply): void {
     this.#sockets.get(keyOfLink(to.link))?.respondTo(to.from, to.id, questions, reply);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#timer);
-    await this.#looking;
+    await this.#checking;
     await Promise.all([...this.#sockets.values()].map((socket) => socket.close()));
     this.#sockets.clear();
   }
@@ -113,33 +113,33 @@ export class MdnsLinks implements AsyncDisposable {
     await this.close();
   }
 
-  #lookAgain(afterMs: number): void {
+  #scheduleCheck(afterMs: number): void {
     if (this.#isClosed) return;
     this.#timer = setTimeout(() => {
-      this.#looking = this.#watch();
+      this.#checking = this.#watch();
     }, afterMs);
   }
 
   async #watch(): Promise<void> {
-    const begunAt = performance.now();
+    const startedAt = performance.now();
     const links = this.#links();
-    const tookMs = performance.now() - begunAt;
-    for (const problem of await this.#look(links)) this.#warn(problem.message);
-    this.#lookAgain(Math.min(Math.max(LOOK_MS, tookMs / LOOK_SHARE_MAX), LOOK_MS_MAX));
+    const tookMs = performance.now() - startedAt;
+    for (const problem of await this.#reconcile(links)) this.#warn(problem.message);
+    this.#scheduleCheck(Math.min(Math.max(CHECK_INTERVAL_MS, tookMs / CHECK_SHARE_MAX), CHECK_INTERVAL_MS_MAX));
   }
 
   #isHome({ isOurs, family, name }: MdnsLink): boolean {
     return isOurs && (name === LOOPBACK || family === (isIPv6Address(this.#options.on.address) ? 'IPv6' : 'IPv4'));
   }
 
-  #tell(link: MdnsLink, kind: LinkChange['kind']): void {
+  #notify(link: MdnsLink, kind: LinkChange['kind']): void {
     if (link.isOurs && !this.#isClosed) this.#options.listener.onLink({ link, kind, isHome: this.#isHome(link) });
   }
 
   /** Returns the current links, or the previous ones if the interfaces cannot be listed. */
   #links(): readonly MdnsLink[] {
     try {
-      return linksOf(this.#options.on, machineInterfaces(), this.#options.reach);
+      return findMdnsLinks(this.#options.on, machineInterfaces(), this.#options.reach);
     } catch (error) {
       this.#warn(`failed to list the network interfaces: ${errorMessage(error)}`);
       return [...this.#sockets.values()].map(({ link }) => link);
@@ -147,16 +147,16 @@ export class MdnsLinks implements AsyncDisposable {
   }
 
   /** Opens, reopens and closes sockets to match `links`. Returns the errors on links with our address. */
-  async #look(links: readonly MdnsLink[], isFirst = false): Promise<Error[]> {
+  async #reconcile(links: readonly MdnsLink[], isFirst = false): Promise<Error[]> {
     const problems: Error[] = [];
     const gone = new Map(this.#sockets);
     for (const link of links) {
       const key = keyOfLink(link);
       gone.delete(key);
       const before = this.#sockets.get(key);
-      const isSound = before !== undefined && this.#isSound(key, before, link);
-      if (before !== undefined && isSound) before.link = link;
-      if (isSound || this.#isClosed) continue;
+      const isUsable = before !== undefined && this.#isWorking(key, before, link);
+      if (before !== undefined && isUsable) before.link = link;
+      if (isUsable || this.#isClosed) continue;
       try {
         const { listener, side } = this.#options;
         this.#sockets.set(key, await MdnsSocket.open(link, listener, side, this.drops));
@@ -165,11 +165,11 @@ export class MdnsLinks implements AsyncDisposable {
         continue;
       }
       await before?.close();
-      if (!isFirst) this.#tell(link, before === undefined ? 'came' : 'renewed');
+      if (!isFirst) this.#notify(link, before === undefined ? 'came' : 'renewed');
     }
     for (const [key, socket] of gone) {
       this.#sockets.delete(key);
-      this.#tell(socket.link, 'left');
+      this.#notify(socket.link, 'left');
       await socket.close();
     }
     return problems;
@@ -179,7 +179,7 @@ export class MdnsLinks implements AsyncDisposable {
    * Returns whether the socket still works, which means that its interface is unchanged, it is a member of the
    * multicast group, and it receives its own packets.
    */
-  #isSound(key: string, socket: MdnsSocket, link: MdnsLink): boolean {
+  #isWorking(key: string, socket: MdnsSocket, link: MdnsLink): boolean {
     if (socket.link.identity !== link.identity || !socket.isInGroup()) return false;
     if (!socket.isDeaf()) {
       if (socket.hasHeard) this.#mute.delete(key);
@@ -203,7 +203,7 @@ export class MdnsLinks implements AsyncDisposable {
   }
 }
 
-export interface Asker {
+export interface QuerySender {
   readonly from: RemoteInfo;
   readonly id: number;
   readonly link: MdnsLink;

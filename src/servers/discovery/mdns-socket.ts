@@ -37,14 +37,14 @@ export class DiscoveryError extends FunkError {
 export type MdnsSide = 'shared' | 'own';
 
 export interface MdnsListener {
-  onQuery(query: HeardQuery): void;
+  onQuery(query: ReceivedQuery): void;
   onResponse(records: readonly DnsRecord[], link: MdnsLink): void;
   onWarning(text: string): void;
   /** Reports an error that occurs while handling a packet. By default, the error is passed on as a warning. */
   readonly reportFailure?: ReportFailure | undefined;
 }
 
-export interface HeardQuery {
+export interface ReceivedQuery {
   readonly questions: readonly Question[];
   /** Answers that the sender already knows. */
   readonly known: readonly DnsRecord[];
@@ -75,7 +75,7 @@ export class MdnsSocket implements AsyncDisposable {
   #link: MdnsLink;
   /** Whether we have sent packets to the group and have received nothing since, not even our own packets. */
   #isEchoDue = false;
-  #looksWithoutEcho = 0;
+  #checksWithoutEcho = 0;
   #hasHeard = false;
   #isClosed = false;
 
@@ -120,7 +120,7 @@ export class MdnsSocket implements AsyncDisposable {
     const opened = new MdnsSocket(link, listener, side, drops);
     // The package may report an error twice, so this listener is never removed.
     let fail = (error: Error): void => opened.#listener.onWarning(`mDNS on ${nameOf(link)}: ${error.message}`);
-    const tell = fail;
+    const warn = fail;
     opened.#mdns.on('error', (error) => fail(error));
     try {
       await new Promise<void>((resolve, reject) => {
@@ -131,7 +131,7 @@ export class MdnsSocket implements AsyncDisposable {
       await opened.close();
       throw new DiscoveryError(`mDNS on ${nameOf(link)}: ${errorMessage(error)}`, { cause: error });
     }
-    fail = tell;
+    fail = warn;
     return opened;
   }
 
@@ -174,8 +174,8 @@ export class MdnsSocket implements AsyncDisposable {
    */
   isDeaf(): boolean {
     if (!this.#isEchoDue) return false;
-    this.#looksWithoutEcho += 1;
-    return this.#looksWithoutEcho > 2;
+    this.#checksWithoutEcho += 1;
+    return this.#checksWithoutEcho > 2;
   }
 
   /** Sends a query. The known answers may span several packets (RFC 6762 §7.2). */
@@ -283,7 +283,7 @@ export class MdnsSocket implements AsyncDisposable {
   #isFromLink(from: RemoteInfo): boolean {
     if (!this.#isClosed && isFrom(this.#link, from.address)) {
       this.#isEchoDue = false;
-      this.#looksWithoutEcho = 0;
+      this.#checksWithoutEcho = 0;
       this.#hasHeard = true;
       return true;
     }
@@ -372,8 +372,8 @@ function fromPacket(record: unknown): DnsRecord[] {
   }
   if (type !== 'SRV' || typeof data !== 'object' || data === null) return [];
   const { target, port, priority, weight } = data as Record<string, unknown>;
-  const isWhole = typeof target === 'string' && target !== '' && typeof port === 'number' && port > 0;
-  if (!isWhole) return [];
+  const isComplete = typeof target === 'string' && target !== '' && typeof port === 'number' && port > 0;
+  if (!isComplete) return [];
   return [{ type, ...shared, data: { target, port, priority: Number(priority), weight: Number(weight) } }];
 }
 

@@ -89,13 +89,13 @@ export function labelOf(name: string): string | undefined {
  * `x_serf_serf_a` can be node `serf_a` of cluster `x` or node `a` of cluster `x_serf`. The TXT record resolves the
  * ambiguity. Without it, only the prefix is checked, as in clusterfunk.
  */
-export function ownerOf(
+export function parseInstanceLabel(
   label: string,
   clusterName: string,
   text: readonly string[],
 ): { readonly kind: ServiceKind; readonly nodeId: string } | undefined {
-  const saidCluster = text.find((line) => line.startsWith('cluster='))?.slice('cluster='.length);
-  if (saidCluster !== undefined && saidCluster !== clusterName) return undefined;
+  const announcedCluster = text.find((line) => line.startsWith('cluster='))?.slice('cluster='.length);
+  if (announcedCluster !== undefined && announcedCluster !== clusterName) return undefined;
   for (const kind of ['serf', 'mgmt'] as const) {
     const prefix = `${clusterName}_${kind}_`;
     if (label.startsWith(prefix) && label.length > prefix.length) return { kind, nodeId: label.slice(prefix.length) };
@@ -103,7 +103,7 @@ export function ownerOf(
   return undefined;
 }
 
-export function recordsOf(identity: Identity, kind: ServiceKind, endpoint: Endpoint): ServiceRecords {
+export function buildServiceRecords(identity: Identity, kind: ServiceKind, endpoint: Endpoint): ServiceRecords {
   const name = `${instanceLabel(identity, kind)}.${SERVICE_TYPE}`;
   const family = isIP(endpoint.host);
   const target = family === 0 ? endpoint.host : hostName(identity, endpoint.host);

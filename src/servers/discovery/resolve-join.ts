@@ -47,7 +47,7 @@ export async function resolveJoin(
   const named = await Promise.all(
     addresses.map(async (name): Promise<JoinName> => {
       try {
-        const found = SRV_NAME.test(name) ? await endpointsOfService(name, names) : await endpointsOf(name, names);
+        const found = SRV_NAME.test(name) ? await resolveService(name, names) : await resolveHost(name, names);
         return { name, addresses: found };
       } catch (error) {
         const { code = '', message } = error as NodeJS.ErrnoException;
@@ -60,7 +60,7 @@ export async function resolveJoin(
   return { endpoints: [...unique.values()].slice(0, ENDPOINTS_MAX), failures, named };
 }
 
-async function endpointsOf(address: string, names: NameService): Promise<Endpoint[]> {
+async function resolveHost(address: string, names: NameService): Promise<Endpoint[]> {
   const parsed = parseEndpoint(address, GOSSIP_PORT);
   if (parsed === undefined) throw new Error('not host:port');
   const { host, port } = parsed;
@@ -68,12 +68,12 @@ async function endpointsOf(address: string, names: NameService): Promise<Endpoin
   return hosts.map((found) => ({ host: found, port }));
 }
 
-async function endpointsOfService(name: string, names: NameService): Promise<Endpoint[]> {
+async function resolveService(name: string, names: NameService): Promise<Endpoint[]> {
   const targets = await names.services(name);
   const lists = await Promise.all(
     targets
       .slice(0, ENDPOINTS_MAX)
-      .map((target) => endpointsOf(formatEndpoint({ host: target.name, port: target.port }), names)),
+      .map((target) => resolveHost(formatEndpoint({ host: target.name, port: target.port }), names)),
   );
   return lists.flat();
 }

@@ -35,13 +35,13 @@ const SEARCH_AFTER_LAST_MS = 250;
 export class Schedule {
   readonly #random: Random;
   readonly #startedAt: number;
-  #asked = 0;
-  #lastAskedAt = Number.NEGATIVE_INFINITY;
+  #queryCount = 0;
+  #lastQueryAt = Number.NEGATIVE_INFINITY;
   #nextQuery: number;
   #pause = FIRST_PAUSE_MS;
   #announceAt: number[] = [];
   #answerAt = Number.POSITIVE_INFINITY;
-  #lastSpokenAt = Number.NEGATIVE_INFINITY;
+  #lastResponseAt = Number.NEGATIVE_INFINITY;
   #isSearchOver = false;
 
   constructor(random: Random, now: number) {
@@ -65,7 +65,7 @@ export class Schedule {
   answer(now: number, isContinued = false): void {
     const [low, high] = isContinued ? CONTINUED_DELAY_MS : ANSWER_DELAY_MS;
     const at = now + randomBetween(this.#random, low, high);
-    this.#answerAt = Math.min(this.#answerAt, Math.max(at, this.#lastSpokenAt + ANSWER_PAUSE_MS));
+    this.#answerAt = Math.min(this.#answerAt, Math.max(at, this.#lastResponseAt + ANSWER_PAUSE_MS));
   }
 
   /**
@@ -73,7 +73,7 @@ export class Schedule {
    * This does not apply during the first search.
    */
   heardQuery(now: number): void {
-    if (this.#asked > FIRST_QUERIES_MS.length) this.#putOff(now);
+    if (this.#queryCount > FIRST_QUERIES_MS.length) this.#postponeQuery(now);
   }
 
   /** Schedules a query soon, because another node knows records that we do not have. */
@@ -84,11 +84,11 @@ export class Schedule {
   /** Returns whether to send a query now. The interval between queries increases over time. */
   takeQuery(now: number): boolean {
     if (now < this.#nextQuery) return false;
-    this.#asked++;
-    this.#lastAskedAt = now;
-    const planned = FIRST_QUERIES_MS[this.#asked];
+    this.#queryCount++;
+    this.#lastQueryAt = now;
+    const planned = FIRST_QUERIES_MS[this.#queryCount];
     if (planned !== undefined) this.#nextQuery = Math.max(this.#startedAt + planned, now + 50);
-    else this.#putOff(now);
+    else this.#postponeQuery(now);
     return true;
   }
 
@@ -96,7 +96,7 @@ export class Schedule {
   takeAnnouncement(now: number): boolean {
     if ((this.#announceAt[0] ?? Number.POSITIVE_INFINITY) > now) return false;
     this.#announceAt.shift();
-    this.#lastSpokenAt = now;
+    this.#lastResponseAt = now;
     this.#answerAt = Number.POSITIVE_INFINITY;
     return true;
   }
@@ -105,7 +105,7 @@ export class Schedule {
   takeAnswer(now: number): boolean {
     if (now < this.#answerAt) return false;
     this.#answerAt = Number.POSITIVE_INFINITY;
-    this.#lastSpokenAt = now;
+    this.#lastResponseAt = now;
     return true;
   }
 
@@ -125,15 +125,15 @@ export class Schedule {
     );
   }
 
-  #putOff(now: number): void {
+  #postponeQuery(now: number): void {
     this.#pause = Math.min(this.#pause * BACKOFF_FACTOR, PAUSE_MAX_MS);
     const low = this.#pause >= PAUSE_MIN_MS ? PAUSE_MIN_MS : this.#pause * 0.8;
     this.#nextQuery = now + randomBetween(this.#random, low, this.#pause);
   }
 
   #searchedAt(): number {
-    if (this.#isSearchOver || this.#asked < SEARCH_QUERIES) return Number.POSITIVE_INFINITY;
-    if (this.#asked > SEARCH_QUERIES) return this.#startedAt + SEARCH_MS;
-    return Math.max(this.#startedAt + SEARCH_MS, this.#lastAskedAt + SEARCH_AFTER_LAST_MS);
+    if (this.#isSearchOver || this.#queryCount < SEARCH_QUERIES) return Number.POSITIVE_INFINITY;
+    if (this.#queryCount > SEARCH_QUERIES) return this.#startedAt + SEARCH_MS;
+    return Math.max(this.#startedAt + SEARCH_MS, this.#lastQueryAt + SEARCH_AFTER_LAST_MS);
   }
 }

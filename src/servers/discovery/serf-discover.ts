@@ -9,7 +9,7 @@ import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import type { MdnsInterface } from './links.ts';
 import { MdnsLinks } from './mdns-links.ts';
-import type { HeardQuery } from './mdns-socket.ts';
+import type { ReceivedQuery } from './mdns-socket.ts';
 import { RateLimit } from './rate-limit.ts';
 import type { DnsRecord } from './records.ts';
 import { type SerfIdentity, serfAnswers, serfPeersIn, serfService } from './serf-records.ts';
@@ -43,7 +43,7 @@ export class SerfDiscover implements AsyncDisposable {
   readonly #packets: RateLimit = new RateLimit(PACKETS_PER_SECOND_MAX);
   readonly #replies: RateLimit = new RateLimit(REPLIES_PER_SECOND_MAX);
   #responder: MdnsLinks | undefined;
-  #asker: MdnsLinks | undefined;
+  #querier: MdnsLinks | undefined;
   #poll: NodeJS.Timeout | undefined;
   #quiet: NodeJS.Timeout | undefined;
   #polls = 0;
@@ -72,17 +72,17 @@ export class SerfDiscover implements AsyncDisposable {
         ...shared,
         onQuery: (query) => this.#onQuery(query),
         onLink: ({ kind }) => {
-          if (kind !== 'left') this.#askAnew();
+          if (kind !== 'left') this.#restartQueries();
         },
       },
     });
-    this.#asker = await MdnsLinks.open({
+    this.#querier = await MdnsLinks.open({
       on,
       reach: own,
       side: 'own',
       listener: { ...shared, onResponse: (records) => this.#onResponse(records) },
     });
-    this.#ask();
+    this.#sendQuery();
   }
 
   stop(): Promise<void> {
@@ -97,26 +97,26 @@ export class SerfDiscover implements AsyncDisposable {
   async #stop(): Promise<void> {
     clearTimeout(this.#poll);
     clearTimeout(this.#quiet);
-    await Promise.all([this.#asker?.close(), this.#responder?.close()]);
+    await Promise.all([this.#querier?.close(), this.#responder?.close()]);
   }
 
   /** Restarts the queries, to find agents that started while the interface was down. */
-  #askAnew(): void {
+  #restartQueries(): void {
     this.#polls = 0;
     clearTimeout(this.#poll);
     // The socket for queries is reopened within a second.
-    this.#poll = setTimeout(() => this.#ask(), POLLS_MS[1]);
+    this.#poll = setTimeout(() => this.#sendQuery(), POLLS_MS[1]);
   }
 
-  #ask(): void {
+  #sendQuery(): void {
     if (this.#stopping !== undefined) return;
-    this.#asker?.query([{ name: serfService(this.#options.name), type: 'PTR' }], []);
+    this.#querier?.query([{ name: serfService(this.#options.name), type: 'PTR' }], []);
     const [at, next] = [POLLS_MS[this.#polls], POLLS_MS[this.#polls + 1]];
     this.#polls += 1;
-    this.#poll = setTimeout(() => this.#ask(), at === undefined || next === undefined ? POLL_MS : next - at);
+    this.#poll = setTimeout(() => this.#sendQuery(), at === undefined || next === undefined ? POLL_MS : next - at);
   }
 
-  #onQuery(query: HeardQuery): void {
+  #onQuery(query: ReceivedQuery): void {
     const now = performance.now();
     if (this.#stopping !== undefined || !this.#packets.take(now)) return;
     const answers = query.questions.flatMap((question) => serfAnswers(this.#options, question));
@@ -130,8 +130,8 @@ export class SerfDiscover implements AsyncDisposable {
     for (const peer of serfPeersIn(records, name)) {
       const at = formatEndpoint(peer);
       // Records may contain addresses of both IP versions, but only those of our own version are reachable.
-      const isReached = isIP(peer.host) === (isIP(endpoint.host) || isIP(peer.host));
-      const isNews = at !== formatEndpoint(endpoint) && isReached && !isMember(peer);
+      const isReachable = isIP(peer.host) === (isIP(endpoint.host) || isIP(peer.host));
+      const isNews = at !== formatEndpoint(endpoint) && isReachable && !isMember(peer);
       if (isNews && this.#found.size < FOUND_MAX) this.#found.set(at, peer);
     }
     if (this.#found.size === 0) return;

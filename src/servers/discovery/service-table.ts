@@ -80,7 +80,7 @@ export class ServiceTable {
   /** Returns the instances whose SRV or address records are missing. An unusable address counts as present. */
   unresolved(): string[] {
     return [...this.#instances]
-      .filter(([, held]) => held.shown === undefined && !this.#isTold(held))
+      .filter(([, held]) => held.shown === undefined && !this.#hasAllRecords(held))
       .map(([label]) => label);
   }
 
@@ -92,7 +92,7 @@ export class ServiceTable {
     return [...this.#instances]
       .filter(
         ([, held]) =>
-          (held.shown !== undefined || this.#isTold(held)) && held.pointerUntil - now > held.pointerTtlMs / 2,
+          (held.shown !== undefined || this.#hasAllRecords(held)) && held.pointerUntil - now > held.pointerTtlMs / 2,
       )
       .filter(([, held]) => held.service !== undefined && held.service.until - now > (HOST_TTL_S * 1000) / 2)
       .map(([label, held]) => ({
@@ -220,7 +220,7 @@ export class ServiceTable {
   }
 
   /** Returns whether all of the instance's records have arrived. */
-  #isTold({ service }: Instance): boolean {
+  #hasAllRecords({ service }: Instance): boolean {
     return service !== undefined && (this.#hosts.get(service.target.toLowerCase())?.size ?? 0) > 0;
   }
 

@@ -4,7 +4,7 @@
  */
 import { formatEndpoint, isRoutable } from '../../model/endpoint.ts';
 import { addressTowards, machineInterfaces, type MdnsLink } from './links.ts';
-import { type DnsRecord, type Identity, ownerOf, type ServiceKind } from './records.ts';
+import { type DnsRecord, type Identity, parseInstanceLabel, type ServiceKind } from './records.ts';
 import { type FoundService, ServiceTable } from './service-table.ts';
 
 export interface StrandedNode {
@@ -52,7 +52,7 @@ export class Stranded {
 
   add(service: FoundService, on: string): void {
     const { clusterName, nodeId } = this.#identity;
-    const owner = ownerOf(service.instance, clusterName, service.text);
+    const owner = parseInstanceLabel(service.instance, clusterName, service.text);
     const key = `${service.instance} ${on}`;
     if (owner?.kind !== 'serf' || owner.nodeId === nodeId || this.#seen.has(key) || this.#seen.size >= STRANDED_MAX)
       return;

@@ -23,7 +23,7 @@ const ALLOWED: readonly (readonly [KeyPermission['allows'], 'READ' | 'WRITE' | '
 export function authService(context: ServiceContext): Service {
   const { store, header, logins, identity } = context;
   /** An empty password is stored as no password, with which nobody can log in. */
-  const hashOf = async (password: string, hashedPassword: string): Promise<string> => {
+  const hashPassword = async (password: string, hashedPassword: string): Promise<string> => {
     if (password === '' && hashedPassword !== '') throw new EtcdError('invalidArgument', NO_HASHES);
     if (password === '') return '';
     return await logins.hash(password).catch((error: unknown) => {
@@ -59,7 +59,7 @@ export function authService(context: ServiceContext): Service {
 
     ...unary('/etcdserverpb.Auth/UserAdd', async ({ name, password, hashedPassword, options }) => {
       if (name === '') throw new EtcdError('invalidArgument', AUTH_ERRORS.userEmpty);
-      const passwordHash = options?.noPassword === true ? '' : await hashOf(password, hashedPassword);
+      const passwordHash = options?.noPassword === true ? '' : await hashPassword(password, hashedPassword);
       return change({ kind: 'addUser', user: name, passwordHash });
     }),
     ...unary('/etcdserverpb.Auth/UserGet', async ({ name }) => {
@@ -74,7 +74,7 @@ export function authService(context: ServiceContext): Service {
     }),
     ...unary('/etcdserverpb.Auth/UserDelete', ({ name }) => change({ kind: 'deleteUser', user: name })),
     ...unary('/etcdserverpb.Auth/UserChangePassword', async ({ name, password, hashedPassword }) =>
-      change({ kind: 'setPassword', user: name, passwordHash: await hashOf(password, hashedPassword) }),
+      change({ kind: 'setPassword', user: name, passwordHash: await hashPassword(password, hashedPassword) }),
     ),
     ...unary('/etcdserverpb.Auth/UserGrantRole', ({ user, role }) => change({ kind: 'grantRole', user, role })),
     ...unary('/etcdserverpb.Auth/UserRevokeRole', ({ name, role }) => change({ kind: 'revokeRole', user: name, role })),

@@ -12,7 +12,7 @@ import { type Service, type ServiceContext, unary } from './service.ts';
 import { askStore, FRESH_READ } from './store-answers.ts';
 
 /** Returns the `host:port` part of each URL. */
-function endpointsOf(peerURLs: readonly string[]): string[] {
+function parsePeerUrls(peerURLs: readonly string[]): string[] {
   const endpoints = peerURLs.map((url) => /^https?:\/\/([^/]+:\d+)$/.exec(url)?.[1] ?? '');
   if (endpoints.length === 0 || endpoints.includes(''))
     throw new EtcdError('invalidArgument', 'etcdserver: given member URLs are invalid');
@@ -42,7 +42,7 @@ export function clusterService(context: ServiceContext): Service {
     }),
 
     ...leaderMethod('/etcdserverpb.Cluster/MemberAdd', context, async ({ peerURLs, isLearner }) => {
-      const wanted = endpointsOf(peerURLs);
+      const wanted = parsePeerUrls(peerURLs);
       if (isLearner) refuse('start a non-voting node with --role non-voter; it does not need to be added');
       const view = handle.view();
       const node: NodeId | undefined = nodeAt(view, wanted);
@@ -67,7 +67,7 @@ export function clusterService(context: ServiceContext): Service {
 
     ...unary('/etcdserverpb.Cluster/MemberUpdate', ({ ID, peerURLs }) => {
       const { node, name } = known(ID);
-      if (nodeAt(handle.view(), endpointsOf(peerURLs)) !== node)
+      if (nodeAt(handle.view(), parsePeerUrls(peerURLs)) !== node)
         refuse(`a funknode advertises its own address: restart ${name} with a different --raft-endpoint`);
       return reply();
     }),

@@ -8,17 +8,17 @@ import type { KeyValue, Revision } from '../../model/kv.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { decodeMessage, encodeMessage } from '../../wire/etcd/message-codec.ts';
 import { EtcdError, endWithError } from './etcd-error.ts';
-import { isStill, LockQueue, type Place } from './lock-queue.ts';
+import { compareCreateRevision, LockQueue, type LockWaiter } from './lock-queue.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
 
 export function electionService({ store, header }: ServiceContext): Service {
   /** Updates the candidate's value and returns the revision, or undefined if its key no longer exists. */
-  const proclaim = async (queue: LockQueue, place: Place, value: Uint8Array): Promise<Revision | undefined> => {
+  const proclaim = async (queue: LockQueue, place: LockWaiter, value: Uint8Array): Promise<Revision | undefined> => {
     const { key, lease } = place;
     const success = [{ kind: 'put', key, value, prevKv: false, lease }] as const;
     const { revision, result } = await queue.transact({
       kind: 'txn',
-      compares: [isStill(place)],
+      compares: [compareCreateRevision(place)],
       success,
       failure: [],
     });
@@ -63,14 +63,14 @@ export function electionService({ store, header }: ServiceContext): Service {
     }),
 
     ...unary('/v3electionpb.Election/Proclaim', async ({ leader, value }) => {
-      const { queue, place } = placeOf(leader);
+      const { queue, place } = parseLeaderKey(leader);
       const revision = await proclaim(queue, place, value);
       if (revision === undefined) throw new EtcdError('unknown', 'election: not leader');
       return { header: header.at(revision) };
     }),
 
     ...unary('/v3electionpb.Election/Resign', async ({ leader }) => {
-      const { queue, place } = placeOf(leader);
+      const { queue, place } = parseLeaderKey(leader);
       return { header: header.at(await queue.leave(place)) };
     }),
 
@@ -83,7 +83,7 @@ export function electionService({ store, header }: ServiceContext): Service {
     '/v3electionpb.Election/Observe': { kind: 'unary', handle: (call, request) => void observe(call, request) },
   };
 
-  function placeOf(leader: LeaderKey | undefined): { readonly queue: LockQueue; readonly place: Place } {
+  function parseLeaderKey(leader: LeaderKey | undefined): { readonly queue: LockQueue; readonly place: LockWaiter } {
     if (leader === undefined) throw new EtcdError('unknown', '"leader" field must be provided');
     const { name, key, rev, lease } = leader;
     return { queue: new LockQueue(store, name), place: { key, lease, createRevision: rev } };

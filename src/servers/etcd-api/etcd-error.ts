@@ -16,13 +16,13 @@ export class EtcdError extends Error {
 
 /** Ends a call with the status that corresponds to an error. Unexpected errors are also reported. */
 export function endWithError(call: GrpcCall, error: unknown): void {
-  const status = statusOf(error);
+  const status = toGrpcStatus(error);
   if (status === undefined) call.fail(error);
   else call.end(status);
 }
 
 /** Returns the gRPC status for an error, or undefined if the error is unexpected. */
-export function statusOf(error: unknown): GrpcStatus | undefined {
+export function toGrpcStatus(error: unknown): GrpcStatus | undefined {
   if (error instanceof EtcdError) return error.status;
   if (error instanceof DecodeError)
     return { code: STATUS.internal, message: `grpc: error unmarshalling request: proto: ${error.message}` };

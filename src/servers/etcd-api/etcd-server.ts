@@ -63,7 +63,7 @@ export class EtcdServer {
     );
     this.#http = createGateway({
       methods,
-      pages: pagesOf(store, metrics),
+      pages: createPages(store, metrics),
       access,
       identity,
       reportFailure: failures.reporter('etcd_http'),
@@ -123,7 +123,10 @@ const HEALTH: StoreRequest = {
   consistency: 'linearizable',
 };
 
-function pagesOf(store: StoreAccess, metrics: EtcdServerOptions['metrics']): ReadonlyMap<string, () => Promise<Page>> {
+function createPages(
+  store: StoreAccess,
+  metrics: EtcdServerOptions['metrics'],
+): ReadonlyMap<string, () => Promise<Page>> {
   const json = 'application/json';
   const pages = new Map<string, () => Promise<Page>>([
     [

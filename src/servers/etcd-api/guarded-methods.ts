@@ -5,7 +5,7 @@
 import type { Methods } from '../../gen/etcd-messages.ts';
 import { type AccessControl, decide } from '../../api/access/access-control.ts';
 import { callerOf } from '../../api/access/passed-caller.ts';
-import type { Caller, ManagementRight, Need } from '../../model/access.ts';
+import type { Caller, ManagementRight, AccessRequirement } from '../../model/access.ts';
 import type { GrpcCall, GrpcMethod, GrpcMethods } from '../../io/grpc/grpc-call.ts';
 import { STATUS } from '../../io/grpc/status.ts';
 import { decodeMessage } from '../../wire/etcd/message-codec.ts';
@@ -21,9 +21,9 @@ import type { ServiceContext } from './service.ts';
  * - `user`: any user of the cluster.
  * - `self`: the user that the request is about, or a user with the role that it is about.
  */
-type Demand = 'anybody' | 'user' | 'self' | ManagementRight;
+type RequiredAccess = 'anybody' | 'user' | 'self' | ManagementRight;
 
-const DEMANDS: Readonly<Record<keyof Methods, Demand>> = {
+const REQUIRED_ACCESS: Readonly<Record<keyof Methods, RequiredAccess>> = {
   '/etcdserverpb.Auth/AuthEnable': 'admin',
   '/etcdserverpb.Auth/AuthDisable': 'admin',
   '/etcdserverpb.Auth/AuthStatus': 'anybody',
@@ -79,7 +79,7 @@ const WATCH = '/etcdserverpb.Watch/Watch';
  * Long-running methods with a single request. They respond only after other holders have left, or they respond
  * repeatedly.
  */
-const LASTING: readonly string[] = [
+const LONG_RUNNING: readonly string[] = [
   '/v3lockpb.Lock/Lock',
   '/v3electionpb.Election/Campaign',
   '/v3electionpb.Election/Observe',
@@ -106,14 +106,14 @@ export function guardedMethods(
   const plain = methodsOf({ ...context, storeFor: (call) => storesOfStreams.get(call) });
   const grants = new LeaseGrants();
   const unchecked = new UncheckedCalls(access);
-  let ofCallers: Map<string, GrpcMethods> = new Map();
+  let methodsByCaller: Map<string, GrpcMethods> = new Map();
   const methodsFor = (caller: Caller): GrpcMethods =>
     methodsOf({ ...context, store: new GuardedStore(context.store, access, caller, grants) });
   const keptMethodsFor = (caller: Caller): GrpcMethods => {
     const name = nameOf(caller);
-    const methods = ofCallers.get(name) ?? methodsFor(caller);
-    if (ofCallers.size >= CALLERS_MAX) ofCallers = new Map();
-    ofCallers.set(name, methods);
+    const methods = methodsByCaller.get(name) ?? methodsFor(caller);
+    if (methodsByCaller.size >= CALLERS_MAX) methodsByCaller = new Map();
+    methodsByCaller.set(name, methods);
     return methods;
   };
 
@@ -134,9 +134,9 @@ export function guardedMethods(
         need === undefined || !access.isEnforced ? plain : isStream ? methodsFor(caller) : keptMethodsFor(caller);
       allowed(methods.get(path) as GrpcMethod);
     };
-    let need: Need | undefined;
+    let need: AccessRequirement | undefined;
     try {
-      need = needOf(path as keyof Methods, request, access, caller);
+      need = requiredPermission(path as keyof Methods, request, access, caller);
     } catch (error) {
       return endWithError(call, error);
     }
@@ -160,12 +160,12 @@ export function guardedMethods(
 
   function guarded(path: string, method: GrpcMethod): GrpcMethod {
     if (method.kind === 'unary') {
-      const isLasting = LASTING.includes(path);
+      const isLongRunning = LONG_RUNNING.includes(path);
       return {
         kind: 'unary',
         handle: (call, request) => {
           if (!access.isEnforced) {
-            if (isLasting) unchecked.add(call);
+            if (isLongRunning) unchecked.add(call);
             return method.handle(call, request);
           }
           guard(path, call, request, (own) => own.kind === 'unary' && own.handle(call, request));
@@ -227,15 +227,21 @@ class UncheckedCalls {
 
 /** Returns whether the method can be called without credentials. */
 export function isOpenToAnybody(path: keyof Methods): boolean {
-  return DEMANDS[path] === 'anybody';
+  return REQUIRED_ACCESS[path] === 'anybody';
 }
 
 /** Returns the permission that a call requires, or undefined if anyone may make it. */
-function needOf(path: keyof Methods, request: Uint8Array, access: AccessControl, caller: Caller): Need | undefined {
-  const demand = DEMANDS[path];
-  if (demand === 'anybody') return undefined;
-  if (demand === 'user' || (demand === 'self' && isAboutSelf(path, request, access, caller))) return { kind: 'known' };
-  return { kind: 'manage', right: demand === 'self' ? 'admin' : demand };
+function requiredPermission(
+  path: keyof Methods,
+  request: Uint8Array,
+  access: AccessControl,
+  caller: Caller,
+): AccessRequirement | undefined {
+  const required = REQUIRED_ACCESS[path];
+  if (required === 'anybody') return undefined;
+  if (required === 'user' || (required === 'self' && isAboutSelf(path, request, access, caller)))
+    return { kind: 'known' };
+  return { kind: 'manage', right: required === 'self' ? 'admin' : required };
 }
 
 function isAboutSelf(path: keyof Methods, request: Uint8Array, access: AccessControl, caller: Caller): boolean {

@@ -5,10 +5,10 @@
  */
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { unreachable } from '../../base/assert.ts';
-import { type AccessControl, decide, refusalOf } from '../../api/access/access-control.ts';
-import { leasesOf, needsOf } from '../../api/access/key-needs.ts';
+import { type AccessControl, decide, firstRefusal } from '../../api/access/access-control.ts';
+import { leasesOf, permissionsForOperation } from '../../api/access/key-needs.ts';
 import type { StoreAccess, StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
-import type { Caller, Need, Refusal } from '../../model/access.ts';
+import type { Caller, AccessRequirement, Refusal } from '../../model/access.ts';
 import type { AuthView } from '../../model/auth.ts';
 import type { LeaseId, Revision } from '../../model/kv.ts';
 import type { StoreAnswer, StoreRequest, WatchRequest } from '../../model/store-request.ts';
@@ -65,7 +65,7 @@ export class GuardedStore implements StoreAccess {
    * revoked later, the listener is notified and the watch is closed.
    */
   watch(request: WatchRequest, listener: (outcome: StoreWatchOutcome) => void): StoreWatch {
-    const need: Need = { kind: 'readKeys', range: request };
+    const need: AccessRequirement = { kind: 'readKeys', range: request };
     const refused = (): Refusal | undefined => {
       const refusal = this.#access.refusal(this.#caller, need);
       // Without a leader, the node does not know the users, and the data that it has was readable by everyone.
@@ -83,7 +83,7 @@ export class GuardedStore implements StoreAccess {
       close();
       // A caller whose credentials have become invalid can log in again, which clients do when their stream is closed.
       if (since.kind === 'unknown') listener({ kind: 'ended', reason: since.reason });
-      else listener({ kind: 'refused', reason: textOf(since, this.#caller) });
+      else listener({ kind: 'refused', reason: toEtcdMessage(since, this.#caller) });
     });
     const close = (): void => {
       forget();
@@ -105,19 +105,19 @@ export class GuardedStore implements StoreAccess {
     const { refusal } = answer;
     if (refusal.kind === 'unready') return { kind: 'refused', code: 'NO_LEADER', reason: refusal.reason };
     this.#access.record(this.#caller, methodOf(request), refusal);
-    return { kind: 'refused', code: 'INVALID', reason: textOf(refusal, this.#caller) };
+    return { kind: 'refused', code: 'INVALID', reason: toEtcdMessage(refusal, this.#caller) };
   }
 
   async #askChecked(request: StoreRequest): Promise<StoreAnswer | Refused> {
     const needs = needsOfRequest(request);
     const isStale = request.kind === 'store' && request.consistency === 'stale';
-    const refusal = isStale ? refusalOf(this.#access, this.#caller, needs) : await this.#decide(needs);
+    const refusal = isStale ? firstRefusal(this.#access, this.#caller, needs) : await this.#decide(needs);
     if (refusal !== undefined && !(isStale && refusal.kind === 'unready')) return { refusal };
     for (const lease of leasesWritten(request)) {
       const refused = await this.#refusalOfLease(lease);
       if (refused !== undefined) return refused;
     }
-    const answer = await this.#pass(request);
+    const answer = await this.#forward(request);
     if (request.kind === 'grantLease' && answer.kind === 'done' && answer.result.kind === 'lease') {
       const user = this.#userWithoutWrites();
       if (user !== undefined) this.#grants.add(answer.result.id, user);
@@ -125,22 +125,22 @@ export class GuardedStore implements StoreAccess {
     if (request.kind === 'readLease' && request.withKeys && answer.kind === 'done' && answer.result.kind === 'lease')
       return (await this.#refusalOfKeys(answer.result.keys, 'readKeys')) ?? answer;
     // Check again, because this node may only just have learned that a permission was revoked before the read started.
-    const since = isRead(request) ? refusalOf(this.#access, this.#caller, needs) : undefined;
+    const since = isRead(request) ? firstRefusal(this.#access, this.#caller, needs) : undefined;
     return since === undefined || since.kind === 'unready' ? answer : { refusal: since };
   }
 
-  #pass(request: StoreRequest): Promise<StoreAnswer> {
+  #forward(request: StoreRequest): Promise<StoreAnswer> {
     return new Promise((resolve) => this.#store.ask(request, resolve));
   }
 
-  #decide(needs: readonly Need[]): Promise<Refusal | undefined> {
+  #decide(needs: readonly AccessRequirement[]): Promise<Refusal | undefined> {
     return decide(this.#access, this.#caller, needs);
   }
 
   /** Revoking or renewing a lease, or attaching a key to it, requires write permission for all its keys, as in etcd. */
   async #refusalOfLease(id: LeaseId): Promise<StoreAnswer | Refused | undefined> {
-    if (refusalOf(this.#access, this.#caller, ADMIN) === undefined) return undefined;
-    const answer = await this.#pass({ kind: 'readLease', id, withKeys: true });
+    if (firstRefusal(this.#access, this.#caller, ADMIN) === undefined) return undefined;
+    const answer = await this.#forward({ kind: 'readLease', id, withKeys: true });
     if (answer.kind !== 'done') return answer;
     const { result } = answer;
     if (result.kind !== 'lease' || result.remainingSeconds < 0) return undefined;
@@ -170,23 +170,23 @@ export class GuardedStore implements StoreAccess {
 /** An access denial with a message that etcd clients recognize. */
 export class AccessError extends EtcdError {
   constructor(refusal: Refusal, caller: Caller) {
-    const text = textOf(refusal, caller);
+    const text = toEtcdMessage(refusal, caller);
     super(codeOf(text), text);
     this.name = 'AccessError';
   }
 }
 
-export function textOf({ kind }: Refusal, { token, identity }: Caller): string {
+export function toEtcdMessage({ kind }: Refusal, { token, identity }: Caller): string {
   if (kind === 'unready') return 'etcdserver: no leader';
   if (kind === 'forbidden') return AUTH_ERRORS.permissionDenied;
   // On `invalidToken`, clients log in again and retry the request.
   return token === undefined && identity === undefined ? AUTH_ERRORS.userEmpty : AUTH_ERRORS.invalidToken;
 }
 
-function needsOfRequest(request: StoreRequest): readonly Need[] {
+function needsOfRequest(request: StoreRequest): readonly AccessRequirement[] {
   switch (request.kind) {
     case 'store':
-      return request === FRESH_READ ? KNOWN : needsOf(request.operation);
+      return request === FRESH_READ ? KNOWN : permissionsForOperation(request.operation);
     case 'hash':
     case 'changeAuth':
     case 'compact':
@@ -204,8 +204,8 @@ function needsOfRequest(request: StoreRequest): readonly Need[] {
   }
 }
 
-const KNOWN: readonly Need[] = [{ kind: 'known' }];
-const ADMIN: readonly Need[] = [{ kind: 'manage', right: 'admin' }];
+const KNOWN: readonly AccessRequirement[] = [{ kind: 'known' }];
+const ADMIN: readonly AccessRequirement[] = [{ kind: 'manage', right: 'admin' }];
 
 /**
  * Returns the gRPC method that issues this request. If several methods issue the same request, one of them represents

@@ -9,7 +9,7 @@ import { writeKvReply } from './codec/kv-replies.ts';
 import { readDelete, readPut, readRange, readTransaction } from './codec/kv-requests.ts';
 import { endWithError } from './etcd-error.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
-import { askStore, errorOfAnswer } from './store-answers.ts';
+import { askStore, answerToEtcdError } from './store-answers.ts';
 
 export function kvService({ store, header, writer }: ServiceContext): Service {
   const answer = (call: GrpcCall, answered: StoreAnswer): void => {
@@ -17,7 +17,7 @@ export function kvService({ store, header, writer }: ServiceContext): Service {
     try {
       if (answered.kind === 'done')
         call.reply(writeKvReply(writer, header, answered.revision, answered.result as KvResult));
-      else call.end(errorOfAnswer(answered).status);
+      else call.end(answerToEtcdError(answered).status);
     } catch (error) {
       call.fail(error);
     }
@@ -36,8 +36,8 @@ export function kvService({ store, header, writer }: ServiceContext): Service {
   });
   return {
     '/etcdserverpb.KV/Range': method(readRange),
-    '/etcdserverpb.KV/Put': method((bytes) => writeOf(readPut(bytes))),
-    '/etcdserverpb.KV/DeleteRange': method((bytes) => writeOf(readDelete(bytes))),
+    '/etcdserverpb.KV/Put': method((bytes) => toWriteRequest(readPut(bytes))),
+    '/etcdserverpb.KV/DeleteRange': method((bytes) => toWriteRequest(readDelete(bytes))),
     '/etcdserverpb.KV/Txn': method(readTransaction),
     ...unary('/etcdserverpb.KV/Compact', async ({ revision }) => {
       const done = await askStore(store, { kind: 'compact', revision }, 'done');
@@ -46,6 +46,6 @@ export function kvService({ store, header, writer }: ServiceContext): Service {
   };
 }
 
-function writeOf(operation: StoreOperation): StoreRequest {
+function toWriteRequest(operation: StoreOperation): StoreRequest {
   return { kind: 'store', operation, consistency: 'linearizable' };
 }

@@ -12,7 +12,7 @@ import { EtcdError } from './etcd-error.ts';
 import type { RelayContext } from './leader-relay.ts';
 
 /** The call timeout, which is longer than the leader waits for a membership change. */
-const ANSWER_MS = 12_000;
+const CALL_TIMEOUT_MS = 12_000;
 
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
 type Response<Path extends keyof Methods> = Messages[Methods[Path]['response']];
@@ -65,17 +65,17 @@ function ask(
   const metadata = new Metadata();
   // gRPC allows only printable ASCII in metadata, whereas HTTP allows more. No valid token contains other characters.
   for (const [name, value] of Object.entries(headers)) metadata.set(name, value.replaceAll(/[^ -~]/g, '?'));
-  const deadline = deadlineIn(ANSWER_MS);
+  const deadline = deadlineIn(CALL_TIMEOUT_MS);
   return new Promise((resolve, reject) => {
     const answered = (error: ServiceError | null, response?: Buffer): void => {
       if (error === null) resolve(response ?? Buffer.alloc(0));
-      else reject(errorOf(error));
+      else reject(toEtcdError(error));
     };
     client.makeUnaryRequest(path, asIs, asIs, request, metadata, { deadline }, answered);
   });
 }
 
-function errorOf({ code, details }: ServiceError): EtcdError {
+function toEtcdError({ code, details }: ServiceError): EtcdError {
   const name = Object.entries(STATUS).find(([, number]) => number === code)?.[0] as keyof typeof STATUS | undefined;
   return new EtcdError(name ?? 'unknown', details);
 }

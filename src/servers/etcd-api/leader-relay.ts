@@ -1,8 +1,8 @@
 /** Forwards requests that only the leader can execute to the leader. */
 import type { Messages, Methods } from '../../gen/etcd-messages.ts';
 import { NotLeaderError } from '../../api/handle-errors.ts';
-import { callerOf, passedOn } from '../../api/access/passed-caller.ts';
-import type { Given } from '../../wire/etcd/message-codec.ts';
+import { callerOf, forwardingMetadata } from '../../api/access/passed-caller.ts';
+import type { MessageInit } from '../../wire/etcd/message-codec.ts';
 import { EtcdError } from './etcd-error.ts';
 import { asEtcdError } from './node-errors.ts';
 import { type Service, type ServiceContext, unary } from './service.ts';
@@ -24,9 +24,9 @@ export type RelayContext = Pick<ServiceContext, 'handle' | 'identity' | 'leaderC
 export function leaderMethod<Path extends keyof Methods>(
   path: Path,
   context: RelayContext,
-  answer: (request: Request<Path>) => Promise<Given<Response<Path>>>,
+  answer: (request: Request<Path>) => Promise<MessageInit<Response<Path>>>,
 ): Service {
-  return unary(path, async (request, call): Promise<Given<Response<Path>>> => {
+  return unary(path, async (request, call): Promise<MessageInit<Response<Path>>> => {
     try {
       return await answer(request);
     } catch (error) {
@@ -36,9 +36,9 @@ export function leaderMethod<Path extends keyof Methods>(
       if (!(relays < RELAYS_MAX)) throw new EtcdError('unavailable', 'etcdserver: leader changed');
       const { askLeader } = await import('./leader-call.ts');
       return (await askLeader(path, context, request, {
-        ...passedOn(caller),
+        ...forwardingMetadata(caller),
         [RELAYED_KEY]: String(relays + 1),
-      })) as Given<Response<Path>>;
+      })) as MessageInit<Response<Path>>;
     }
   });
 }

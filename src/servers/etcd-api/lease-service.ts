@@ -39,18 +39,18 @@ export function leaseService(context: ServiceContext): Service {
 
 /** Renews a lease for each request on the stream. Replies are sent in request order, because clients rely on it. */
 function keepAlive(call: GrpcCall, context: ServiceContext): void {
-  let under = 0;
+  let inFlight = 0;
   let isInputOver = false;
   let last: Promise<void> = Promise.resolve();
   const settle = (): void => {
-    under -= 1;
-    if (under === 0 && isInputOver) call.end();
+    inFlight -= 1;
+    if (inFlight === 0 && isInputOver) call.end();
     else call.resume();
   };
   call.onMessage = (message) => {
-    under += 1;
-    if (under >= RENEWALS_MAX) call.pause();
-    const reply = renewed(message, context);
+    inFlight += 1;
+    if (inFlight >= RENEWALS_MAX) call.pause();
+    const reply = renewAndEncode(message, context);
     const before = last;
     last = Promise.all([reply, before])
       .then(([bytes]) => {
@@ -61,12 +61,12 @@ function keepAlive(call: GrpcCall, context: ServiceContext): void {
   };
   call.onEnd = () => {
     isInputOver = true;
-    if (under === 0) call.end();
+    if (inFlight === 0) call.end();
   };
 }
 
 /** Renews a lease and encodes the reply. An unknown lease gets a TTL of 0 instead of an error. */
-async function renewed(message: Uint8Array, { store, header }: ServiceContext): Promise<Uint8Array> {
+async function renewAndEncode(message: Uint8Array, { store, header }: ServiceContext): Promise<Uint8Array> {
   const { ID } = decodeMessage('etcdserverpb.LeaseKeepAliveRequest', message);
   const { revision } = store;
   const { result } = await askStore(store, { kind: 'renewLease', id: ID }, 'lease');

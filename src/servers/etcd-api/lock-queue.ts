@@ -24,7 +24,7 @@ import { askStore } from './store-answers.ts';
 /** The TTL of the lease that is granted to a caller without one. As in etcd, it is not renewed. */
 const LEASE_SECONDS = 60;
 
-export interface Place {
+export interface LockWaiter {
   readonly key: Uint8Array;
   readonly lease: LeaseId;
   /** The revision at which the key was created. */
@@ -32,7 +32,7 @@ export interface Place {
 }
 
 export interface Joined {
-  readonly place: Place;
+  readonly place: LockWaiter;
   readonly revision: Revision;
   /** The existing key, if an earlier call with the same lease created one. */
   readonly before: KeyValue | undefined;
@@ -56,7 +56,7 @@ export class LockQueue {
       kind: 'txn',
       compares: [{ key, target: 'createRevision', relation: 'equal', operand: 0 }],
       success: [{ kind: 'put', key, value, prevKv: false, lease }],
-      failure: [{ kind: 'range', ...queryOf({ key, rangeEnd: EMPTY_BYTES }) }],
+      failure: [{ kind: 'range', ...firstKeyQuery({ key, rangeEnd: EMPTY_BYTES }) }],
     });
     const [found] = result.results;
     const before = found?.kind === 'range' ? found.kvs[0] : undefined;
@@ -70,7 +70,7 @@ export class LockQueue {
   async untilFirst(call: GrpcCall, { place, before }: Joined): Promise<Revision> {
     try {
       for (;;) {
-        const { revision, ahead } = await this.#lookAhead(place);
+        const { revision, ahead } = await this.#findPredecessor(place);
         if (ahead === undefined) return revision;
         const keys = [ahead.key, place.key].map((key) => ({ key, rangeEnd: EMPTY_BYTES }));
         await this.untilEvent(call, keys, revision + 1, ({ kind }) => kind === 'delete');
@@ -81,15 +81,20 @@ export class LockQueue {
   }
 
   /** Deletes the key if it still belongs to this waiter. */
-  async leave(place: Place): Promise<Revision> {
+  async leave(place: LockWaiter): Promise<Revision> {
     const { key } = place;
     const success: StoreOperation[] = [{ kind: 'delete', key, rangeEnd: EMPTY_BYTES, prevKv: false }];
-    return (await this.transact({ kind: 'txn', compares: [isStill(place)], success, failure: [] })).revision;
+    return (await this.transact({ kind: 'txn', compares: [compareCreateRevision(place)], success, failure: [] }))
+      .revision;
   }
 
   /** Returns the key at the front of the queue. */
   async first(): Promise<{ readonly revision: Revision; readonly kv: KeyValue | undefined }> {
-    const { revision, kvs } = await this.read({ ...queryOf(this.range), order: 'ascend', target: 'createRevision' });
+    const { revision, kvs } = await this.read({
+      ...firstKeyQuery(this.range),
+      order: 'ascend',
+      target: 'createRevision',
+    });
     return { revision, kv: kvs[0] };
   }
 
@@ -144,14 +149,17 @@ export class LockQueue {
    * Returns the waiter immediately ahead of this one. Each waiter watches only its predecessor, so a deletion wakes no
    * other waiter.
    */
-  async #lookAhead({ key, createRevision }: Place): Promise<{ revision: Revision; ahead: KeyValue | undefined }> {
+  async #findPredecessor({
+    key,
+    createRevision,
+  }: LockWaiter): Promise<{ revision: Revision; ahead: KeyValue | undefined }> {
     const { revision, result } = await this.transact({
       kind: 'txn',
       compares: [{ key, target: 'createRevision', relation: 'equal', operand: createRevision }],
       success: [
         {
           kind: 'range',
-          ...queryOf(this.range),
+          ...firstKeyQuery(this.range),
           order: 'descend',
           target: 'createRevision',
           maxCreateRevision: createRevision - 1,
@@ -165,11 +173,11 @@ export class LockQueue {
   }
 }
 
-export function isStill({ key, createRevision }: Place): StoreTransaction['compares'][number] {
+export function compareCreateRevision({ key, createRevision }: LockWaiter): StoreTransaction['compares'][number] {
   return { key, target: 'createRevision', relation: 'equal', operand: createRevision };
 }
 
 /** Returns a query for only the first key in the range. */
-function queryOf(range: KeyRange): StoreQuery {
+function firstKeyQuery(range: KeyRange): StoreQuery {
   return { ...range, limit: 1, keysOnly: false, countOnly: false };
 }

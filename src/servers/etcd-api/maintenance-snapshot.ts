@@ -15,7 +15,7 @@ const STALLED_MS_MAX = 30_000;
 /**
  * The number of bytes to send before yielding to the event loop. Computing their checksums takes a few milliseconds.
  */
-const BYTES_AT_ONCE: number = 1024 * 1024;
+const BYTES_PER_TURN: number = 1024 * 1024;
 
 export async function sendSnapshot({ handle, store, header }: ServiceContext, call: GrpcCall): Promise<void> {
   try {
@@ -28,7 +28,7 @@ export async function sendSnapshot({ handle, store, header }: ServiceContext, ca
       sinceTurn += blob.length;
       const response = { header: header.at(revision), remainingBytes, blob };
       if (!call.send(encodeMessage('etcdserverpb.SnapshotResponse', response))) await writable(call);
-      if (sinceTurn >= BYTES_AT_ONCE) {
+      if (sinceTurn >= BYTES_PER_TURN) {
         sinceTurn = 0;
         await nextTurn();
       }
@@ -46,11 +46,11 @@ function writable(call: GrpcCall): Promise<void> {
   return new Promise((resolve, reject) => {
     const stalled = (): void => reject(new EtcdError('resourceExhausted', 'the client is not reading the snapshot'));
     const timeout = setTimeout(stalled, STALLED_MS_MAX);
-    const goOn = (): void => {
+    const proceed = (): void => {
       clearTimeout(timeout);
       resolve();
     };
-    call.onWritable = goOn;
-    call.onCancel = goOn;
+    call.onWritable = proceed;
+    call.onCancel = proceed;
   });
 }

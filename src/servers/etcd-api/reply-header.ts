@@ -7,7 +7,7 @@ import { encodeMessage } from '../../wire/etcd/message-codec.ts';
 import type { MessageWriter } from '../../wire/etcd/message-writer.ts';
 
 /** The identity of the responding node, as far as the node knows it. */
-export interface Answering {
+export interface Responder {
   readonly id: NodeId;
   readonly clusterId: ClusterId | undefined;
   readonly term: Term;
@@ -24,29 +24,29 @@ export function etcdIdOf(id: ClusterId | NodeId): string {
 
 export class ReplyHeader {
   readonly #memberId: string;
-  #answering: Answering;
+  #responder: Responder;
   #clusterId = '0';
   /** The encoded form of the fields that rarely change. */
   #ids: Uint8Array = new Uint8Array(0);
   #term: Uint8Array = new Uint8Array(0);
 
-  constructor(answering: Answering) {
-    this.#memberId = etcdIdOf(answering.id);
-    this.#answering = answering;
+  constructor(responder: Responder) {
+    this.#memberId = etcdIdOf(responder.id);
+    this.#responder = responder;
     this.#encode();
   }
 
   /** Updates the header after the node has joined a cluster or the term has changed. */
-  update(answering: Answering): void {
-    const { clusterId, term } = this.#answering;
-    if (answering.clusterId === clusterId && answering.term === term) return;
-    this.#answering = answering;
+  update(responder: Responder): void {
+    const { clusterId, term } = this.#responder;
+    if (responder.clusterId === clusterId && responder.term === term) return;
+    this.#responder = responder;
     this.#encode();
   }
 
   /** Returns the header as an object for {@link encodeMessage}. */
   at(revision: Revision): ResponseHeader {
-    return { clusterId: this.#clusterId, memberId: this.#memberId, revision, raftTerm: this.#answering.term };
+    return { clusterId: this.#clusterId, memberId: this.#memberId, revision, raftTerm: this.#responder.term };
   }
 
   /** Writes the header as the first field of a reply. */
@@ -59,7 +59,7 @@ export class ReplyHeader {
   }
 
   #encode(): void {
-    const { clusterId, term } = this.#answering;
+    const { clusterId, term } = this.#responder;
     this.#clusterId = clusterId === undefined ? '0' : etcdIdOf(clusterId);
     const ids = { clusterId: this.#clusterId, memberId: this.#memberId };
     this.#ids = encodeMessage('etcdserverpb.ResponseHeader', ids);

@@ -5,7 +5,7 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import type { GrpcCall, GrpcMethod } from '../../io/grpc/grpc-call.ts';
-import { decodeMessage, encodeMessage, type Given } from '../../wire/etcd/message-codec.ts';
+import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
 import type { MessageWriter } from '../../wire/etcd/message-writer.ts';
 import { endWithError } from './etcd-error.ts';
 import type { ReplyHeader } from './reply-header.ts';
@@ -37,7 +37,7 @@ export interface ServiceContext {
 export type Service = Readonly<Partial<Record<keyof Methods, GrpcMethod>>>;
 
 type Request<Path extends keyof Methods> = Messages[Methods[Path]['request']];
-type Response<Path extends keyof Methods> = Given<Messages[Methods[Path]['response']]>;
+type Response<Path extends keyof Methods> = MessageInit<Messages[Methods[Path]['response']]>;
 
 /**
  * Creates a unary method whose request and response are decoded objects. To respond with an error, throw an

@@ -75,7 +75,7 @@ const REFUSALS: Readonly<Record<StoreRefusal, readonly [Code, string] | undefine
  * Converts a failed store response to an error. If etcd's message alone does not explain the failure, our reason is
  * appended.
  */
-export function errorOfAnswer(answer: Exclude<StoreAnswer, { kind: 'done' }>): EtcdError {
+export function answerToEtcdError(answer: Exclude<StoreAnswer, { kind: 'done' }>): EtcdError {
   const { reason } = answer;
   // Clients neither retry this code nor treat it as a rejection.
   if (answer.kind === 'unknown' && answer.isCommitted === true)
@@ -105,7 +105,7 @@ export async function askStore<Kind extends StoreResult['kind']>(
   kind: Kind,
 ): Promise<Done<Kind>> {
   const answer = await new Promise<StoreAnswer>((resolve) => store.ask(request, resolve));
-  if (answer.kind !== 'done') throw errorOfAnswer(answer);
+  if (answer.kind !== 'done') throw answerToEtcdError(answer);
   const { revision, result } = answer;
   assert(result.kind === kind, 'the result must match the kind of the request');
   return { revision, result: result as Extract<StoreResult, { kind: Kind }> };

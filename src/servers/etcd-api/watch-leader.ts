@@ -5,7 +5,7 @@
 import type { NodeHandle } from '../../api/node-handle.ts';
 
 /** This equals three of etcd's election timeouts. */
-const PATIENCE_MS = 3_000;
+const NO_LEADER_TIMEOUT_MS = 3_000;
 
 export class LeaderPresence {
   readonly #handle: Pick<NodeHandle, 'view' | 'subscribe'>;
@@ -42,7 +42,7 @@ export class LeaderPresence {
 
   #onLeader(isThere: boolean): void {
     clearTimeout(this.#timer);
-    if (!isThere) this.#timer = setTimeout(() => this.#end(), PATIENCE_MS).unref();
+    if (!isThere) this.#timer = setTimeout(() => this.#end(), NO_LEADER_TIMEOUT_MS).unref();
   }
 
   #end(): void {

@@ -14,7 +14,7 @@ const FRAGMENT_BYTES: number = 2 * 1024 * 1024;
 
 export type WatchedEvents = Extract<WatchOutcome, { kind: 'events' }>;
 
-export interface Addressee {
+export interface Recipient {
   /** The encoded watch ID from {@link WatchReplies.idField}. */
   readonly idField: Uint8Array;
   /** Whether the client reassembles fragmented replies. */
@@ -46,8 +46,8 @@ export class WatchReplies {
   }
 
   /** Calls `send` with each reply, in order. */
-  forEach(outcome: WatchedEvents, to: Addressee, send: Send): void {
-    if (this.#encoded?.outcome !== outcome) this.#encoded = { outcome, parts: this.#partsOf(outcome) };
+  forEach(outcome: WatchedEvents, to: Recipient, send: Send): void {
+    if (this.#encoded?.outcome !== outcome) this.#encoded = { outcome, parts: this.#splitIntoParts(outcome) };
     for (const part of this.#encoded.parts) {
       if (to.takesFragments && part.size >= FRAGMENT_BYTES && part.events.length > 1)
         this.#sendFragments(part, to, send);
@@ -61,7 +61,7 @@ export class WatchReplies {
   }
 
   /** Sends a batch in fragments. As in etcd, each fragment is as full as possible, and all but the last are marked. */
-  #sendFragments({ events, revision }: Part, { idField }: Addressee, send: Send): void {
+  #sendFragments({ events, revision }: Part, { idField }: Recipient, send: Send): void {
     let from = 0;
     while (from < events.length) {
       let size = 0;
@@ -80,7 +80,7 @@ export class WatchReplies {
     return encodeWatchReply(writer, header, { isFragment }, revision, events);
   }
 
-  #partsOf({ events, revision }: WatchedEvents): Part[] {
+  #splitIntoParts({ events, revision }: WatchedEvents): Part[] {
     const parts: Part[] = [];
     let encoded: Uint8Array[] = [];
     let size = 0;

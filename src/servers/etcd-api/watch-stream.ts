@@ -10,12 +10,12 @@ import type { KvEvent, Revision } from '../../model/kv.ts';
 import type { GrpcCall } from '../../io/grpc/grpc-call.ts';
 import { type GrpcStatus, STATUS } from '../../io/grpc/status.ts';
 import { STORE_ERRORS } from '../../wire/kv/store-errors.ts';
-import { decodeMessage, encodeMessage, type Given } from '../../wire/etcd/message-codec.ts';
+import { decodeMessage, encodeMessage, type MessageInit } from '../../wire/etcd/message-codec.ts';
 import { endWithError } from './etcd-error.ts';
 import { AccessError } from './guarded-store.ts';
 import type { ServiceContext } from './service.ts';
 import { codeOf, FRESH_READ } from './store-answers.ts';
-import type { Addressee, WatchReplies } from './watch-replies.ts';
+import type { Recipient, WatchReplies } from './watch-replies.ts';
 
 /** The watch ID for replies that apply to no watch or to several. */
 const NO_WATCH = -1;
@@ -29,7 +29,7 @@ const WATCHES_MAX = 100_000;
 /** The maximum number of queued client requests. At this limit, the stream is paused. */
 const WAITING_MAX = 1_000;
 /** The interval at which the watches are checked while a progress request is pending. */
-const PROGRESS_LOOK_MS = 20;
+const PROGRESS_CHECK_MS = 20;
 const ZERO: Uint8Array = Uint8Array.of(0);
 
 /** The cancel reasons, which use etcd's messages. */
@@ -39,7 +39,7 @@ const REASONS = {
   tooMany: `etcdserver: too many watches on one stream: the limit is ${WATCHES_MAX}`,
 } as const;
 
-interface OpenWatch extends Addressee {
+interface OpenWatch extends Recipient {
   readonly watchId: number;
   readonly watch: StoreWatch;
   readonly startRevision: Revision;
@@ -48,7 +48,7 @@ interface OpenWatch extends Addressee {
   isQuiet: boolean;
 }
 
-interface Waiting {
+interface QueuedRequest {
   isReady: boolean;
   readonly act: () => void;
 }
@@ -58,12 +58,12 @@ export class WatchStream {
   readonly #context: Pick<ServiceContext, 'store' | 'header'>;
   readonly #replies: WatchReplies;
   readonly #watches: Map<number, OpenWatch> = new Map();
-  #waiting: Waiting[] = [];
+  #waiting: QueuedRequest[] = [];
   #nextId = 0;
   /** The number of bytes sent since the client last caught up. */
   #unreadBytes = 0;
   #isPaused = false;
-  #progressLook: NodeJS.Timeout | undefined;
+  #progressTimer: NodeJS.Timeout | undefined;
   /** Called once when the stream closes, for any reason. */
   onClosed: (() => void) | undefined;
 
@@ -84,7 +84,7 @@ export class WatchStream {
   #close(): void {
     this.onClosed?.();
     this.onClosed = undefined;
-    clearTimeout(this.#progressLook);
+    clearTimeout(this.#progressTimer);
     this.#waiting = [];
     for (const { watch } of this.#watches.values()) watch.close();
     this.#watches.clear();
@@ -131,19 +131,19 @@ export class WatchStream {
     endWithError(this.#call, error);
   }
 
-  #wait(act: () => void, isReady = true): Waiting {
+  #wait(act: () => void, isReady = true): QueuedRequest {
     const waiting = { isReady, act };
     this.#waiting.push(waiting);
-    this.#goOn();
+    this.#processQueue();
     return waiting;
   }
 
-  #goOn(): void {
+  #processQueue(): void {
     while (this.#waiting[0]?.isReady === true) this.#waiting.shift()?.act();
-    this.#letTalk();
+    this.#updateBackpressure();
   }
 
-  #letTalk(): void {
+  #updateBackpressure(): void {
     if (this.#isPaused || this.#waiting.length >= WAITING_MAX) this.#call.pause();
     else this.#call.resume();
   }
@@ -162,14 +162,14 @@ export class WatchStream {
     this.#context.store.ask(FRESH_READ, (answer) => {
       now = answer.kind === 'done' ? answer.revision : this.#revision;
       waiting.isReady = true;
-      if (!this.#call.isOver) this.#guard(() => this.#goOn());
+      if (!this.#call.isOver) this.#guard(() => this.#processQueue());
     });
   }
 
   #open(request: WatchCreateRequest, startRevision: Revision): void {
     const key = request.key.length === 0 ? ZERO : request.key;
     const { rangeEnd, prevKv, filters, progressNotify: wantsProgress, fragment: takesFragments } = request;
-    const problem = this.#problemOf(key, request);
+    const problem = this.#findProblem(key, request);
     if (problem !== undefined) {
       this.#reply({ watchId: NO_WATCH, created: true, canceled: true, cancelReason: problem }, this.#revision);
       return;
@@ -196,7 +196,7 @@ export class WatchStream {
     this.#reply({ watchId, created: true }, request.startRevision === 0 ? startRevision - 1 : this.#revision);
   }
 
-  #problemOf(key: Uint8Array, { rangeEnd, watchId }: WatchCreateRequest): string | undefined {
+  #findProblem(key: Uint8Array, { rangeEnd, watchId }: WatchCreateRequest): string | undefined {
     const hasEnd = rangeEnd.length > 1 || (rangeEnd.length === 1 && rangeEnd[0] !== 0);
     if (hasEnd && compareBytes(key, rangeEnd) >= 0) return REASONS.emptyRange;
     if (this.#watches.size >= WATCHES_MAX) return REASONS.tooMany;
@@ -247,14 +247,14 @@ export class WatchStream {
     for (const open of this.#watches.values()) {
       if (hasReached(open, revision)) continue;
       // One response covers all progress requests that arrive in the meantime.
-      clearTimeout(this.#progressLook);
-      this.#progressLook = setTimeout(() => this.#guard(() => this.#answerProgress()), PROGRESS_LOOK_MS).unref();
+      clearTimeout(this.#progressTimer);
+      this.#progressTimer = setTimeout(() => this.#guard(() => this.#answerProgress()), PROGRESS_CHECK_MS).unref();
       return;
     }
     this.#reply({ watchId: NO_WATCH }, revision);
   }
 
-  #reply(reply: Given<WatchResponse>, revision: Revision): void {
+  #reply(reply: MessageInit<WatchResponse>, revision: Revision): void {
     this.#send(encodeMessage('etcdserverpb.WatchResponse', { header: this.#context.header.at(revision), ...reply }));
   }
 
@@ -264,7 +264,7 @@ export class WatchStream {
     if (this.#isPaused || this.#unreadBytes <= UNREAD_BYTES_MAX) return;
     this.#isPaused = true;
     for (const { watch } of this.#watches.values()) watch.pause();
-    this.#letTalk();
+    this.#updateBackpressure();
   };
 
   #onRead(): void {
@@ -272,7 +272,7 @@ export class WatchStream {
     if (!this.#isPaused) return;
     this.#isPaused = false;
     for (const { watch } of this.#watches.values()) watch.resume();
-    this.#letTalk();
+    this.#updateBackpressure();
   }
 }
 

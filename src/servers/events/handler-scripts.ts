@@ -82,9 +82,13 @@ export class HandlerScripts {
 
   async #run({ spec, event }: Run): Promise<void> {
     const { handle, logger } = this.#options;
-    const begunAt = performance.now();
-    const { output, cut, trouble } = await this.#execute(spec.script, environmentOf(event, handle), inputOf(event));
-    const tookMs = Math.round(performance.now() - begunAt);
+    const startedAt = performance.now();
+    const { output, cut, trouble } = await this.#execute(
+      spec.script,
+      buildEnvironment(event, handle),
+      formatStdin(event),
+    );
+    const tookMs = Math.round(performance.now() - startedAt);
     logger.log('debug', 'handlerRun', { script: spec.script, event: event.event, tookMs, output: output.toString() });
     if (tookMs > SLOW_MS) this.#warn(`handler ${spec.script} was slow: ${formatExactDuration(tookMs)}`);
     if (cut > 0)
@@ -178,7 +182,7 @@ class Tail {
   }
 }
 
-function environmentOf(event: AgentEvent, handle: NodeHandle): Record<string, string> {
+function buildEnvironment(event: AgentEvent, handle: NodeHandle): Record<string, string> {
   const { id, members } = handle.view();
   const tags = members.find(({ name }) => name === id)?.tags ?? new Map<string, string>();
   const env: Record<string, string> = {
@@ -198,7 +202,7 @@ function environmentOf(event: AgentEvent, handle: NodeHandle): Record<string, st
   return Object.fromEntries(Object.entries(env).map(([name, value]) => [name, value.replaceAll('\0', '\\0')]));
 }
 
-function inputOf(event: AgentEvent): string | Uint8Array {
+function formatStdin(event: AgentEvent): string | Uint8Array {
   if ('members' in event) return event.members.map(memberLine).join('');
   const { payload } = event;
   return payload.length === 0 || payload.at(-1) === 0x0a ? payload : Buffer.concat([payload, Buffer.from('\n')]);

@@ -72,8 +72,8 @@ export class HistoryFile implements History {
     const { folder } = this.#options;
     if (folder === undefined) return inOrder(this.#records);
     await this.written();
-    const texts = await Promise.all([oldFile(folder), newFile(folder)].map(textOf));
-    return inOrder([...texts.flatMap(recordsIn), ...this.#records]);
+    const texts = await Promise.all([oldFile(folder), newFile(folder)].map(readTextOrEmpty));
+    return inOrder([...texts.flatMap(parseRecords), ...this.#records]);
   }
 
   /** Resolves when all records so far have been written, or writing them has failed. */
@@ -154,7 +154,7 @@ async function sizeOf(path: string): Promise<number> {
   }
 }
 
-async function textOf(path: string): Promise<string> {
+async function readTextOrEmpty(path: string): Promise<string> {
   try {
     return await readFile(path, 'utf8');
   } catch (error) {
@@ -164,7 +164,7 @@ async function textOf(path: string): Promise<string> {
 }
 
 /** Parses the records in a file, skipping invalid lines such as one that was truncated by a crash. */
-function recordsIn(text: string): HistoryRecord[] {
+function parseRecords(text: string): HistoryRecord[] {
   return text.split('\n').flatMap((line) => {
     if (line === '') return [];
     try {

@@ -41,7 +41,7 @@ export function keepHistory(handle: Pick<NodeHandle, 'view' | 'now' | 'subscribe
   const unsubscribe = handle.subscribe((event) => {
     if (event.kind === 'warning' && isRepeated(event.text)) return;
     moves.onEvent(event, handle.now());
-    let note = noteOf(event, handle);
+    let note = toHistoryNote(event, handle);
     if (event.kind === 'shardMapChanged' && (!hasMap || !moves.isCaughtUp)) {
       const { shardCount, owners } = event.map;
       const text = `first shard map seen by this node: ${shardCount} shards on ${owners.length} nodes`;
@@ -76,7 +76,7 @@ function discoveryNote(event: NodeEvent, { id }: NodeView): Note | undefined {
   return { kind: 'leader', what: 'found', node, text: `this node found the leader, ${node}, in term ${term}` };
 }
 
-function noteOf(event: NodeEvent, handle: Pick<NodeHandle, 'view'>): Note | undefined {
+function toHistoryNote(event: NodeEvent, handle: Pick<NodeHandle, 'view'>): Note | undefined {
   switch (event.kind) {
     case 'memberJoined':
       return { kind: 'member', what: 'joined', node: event.member.name, text: `${event.member.name} joined` };
@@ -127,7 +127,7 @@ function noteOf(event: NodeEvent, handle: Pick<NodeHandle, 'view'>): Note | unde
         text: `gossip key ${event.operation}: the key count is now ${event.keys}`,
       };
     case 'storageRoomChanged':
-      return { kind: 'node', what: 'disk', text: ROOM_TEXTS[event.room] };
+      return { kind: 'node', what: 'disk', text: DISK_SPACE_TEXTS[event.room] };
     case 'ailmentChanged':
       return { kind: 'node', what: 'health', text: HEALTH_TEXTS[event.ailment ?? 'none'] };
     case 'warning':
@@ -139,7 +139,7 @@ function noteOf(event: NodeEvent, handle: Pick<NodeHandle, 'view'>): Note | unde
   }
 }
 
-const ROOM_TEXTS = {
+const DISK_SPACE_TEXTS = {
   enough: "this node's disk has enough free space again",
   low: "this node's disk is nearly full",
   full: "this node's disk is full: it accepts no writes",

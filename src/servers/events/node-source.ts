@@ -52,7 +52,7 @@ export class NodeSource implements ClusterSource {
 
   #onEvent(event: NodeEvent): void {
     if (event.kind === 'stopped') this.#hasStopped = true;
-    if (!changesPicture(event)) return;
+    if (!changesClusterState(event)) return;
     this.#picture = undefined;
     // Send one notification for all events in a turn.
     this.#soon ??= this.timers.soon(() => {
@@ -62,7 +62,7 @@ export class NodeSource implements ClusterSource {
   }
 }
 
-function changesPicture(event: NodeEvent): boolean {
+function changesClusterState(event: NodeEvent): boolean {
   switch (event.kind) {
     case 'memberJoined':
     case 'memberLeft':

@@ -6,7 +6,7 @@
  */
 import { createRequire } from 'node:module';
 import type { Observable, ReplaySubject, Subject } from 'rxjs';
-import { EndpointTable, endpointChangeOf, endpointsNow, type EndpointChange } from '../../model/endpoint-table.ts';
+import { EndpointTable, toEndpointChange, currentEndpoints, type EndpointChange } from '../../model/endpoint-table.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { NodeEvent } from '../../model/node-event.ts';
 import type { NodeState } from '../../model/node-state.ts';
@@ -118,7 +118,7 @@ class StreamFeed {
     this.leaders.next(view.leader);
     this.#publishShardMap(view.shardMap);
     this.members.next(view.members);
-    this.endpointTable = new EndpointTable(endpointsNow(view.members));
+    this.endpointTable = new EndpointTable(currentEndpoints(view.members));
     this.#unsubscribe = handle.subscribe((event) => this.#enqueue(event));
   }
 
@@ -170,7 +170,7 @@ class StreamFeed {
     this.#publishState(view.state);
     this.#publishLeader(view.leader);
     this.#publishShardMap(view.shardMap);
-    for (const change of this.endpointTable.replace(endpointsNow(view.members))) this.endpoints.next(change);
+    for (const change of this.endpointTable.replace(currentEndpoints(view.members))) this.endpoints.next(change);
   }
 
   #publish(event: NodeEvent): void {
@@ -188,7 +188,7 @@ class StreamFeed {
         this.#publishShardMap(event.map);
         break;
       case 'endpointChanged': {
-        const change = this.endpointTable.apply(endpointChangeOf(event));
+        const change = this.endpointTable.apply(toEndpointChange(event));
         if (change !== undefined) this.endpoints.next(change);
         break;
       }

@@ -1,5 +1,5 @@
 /** Validates node IDs and addresses in requests. */
-import { type Endpoint, noEndpoint, parseEndpoint } from '../../model/endpoint.ts';
+import { type Endpoint, invalidEndpointMessage, parseEndpoint } from '../../model/endpoint.ts';
 import { isNodeId, type NodeId } from '../../model/ids.ts';
 import { InvalidRequestError } from '../../api/management/errors.ts';
 
@@ -20,7 +20,7 @@ export function requireAddresses(texts: readonly string[]): readonly Endpoint[] 
     throw new InvalidRequestError(`more than ${ADDRESSES_MAX} addresses in one request`);
   return texts.map((text) => {
     const endpoint = parseEndpoint(text, GOSSIP_PORT);
-    if (endpoint === undefined || endpoint.port === 0) throw new InvalidRequestError(noEndpoint(text));
+    if (endpoint === undefined || endpoint.port === 0) throw new InvalidRequestError(invalidEndpointMessage(text));
     return endpoint;
   });
 }

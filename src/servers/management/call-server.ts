@@ -11,7 +11,7 @@ import { addHealth } from './health.ts';
 import { LeaderForwarder } from './leader-forwarder.ts';
 import { LocalMethods } from './local-methods.ts';
 import type { MapHistory } from './map-history.ts';
-import { checkingCalls } from './method-rights.ts';
+import { createAuthInterceptor } from './method-rights.ts';
 import { METHODS } from '../../api/management/methods.ts';
 import { loadProtos } from '../../api/management/protos.ts';
 import { addReflection } from './reflection.ts';
@@ -44,7 +44,9 @@ export class CallServer implements Disposable {
     const [forwarder, counts] = [new LeaderForwarder(handle, identity), this.#counts];
     const parts = { handle, forwarder, maps, protos, counts, access, logger, store, identity, issuer };
     const context: HandlerContext = { ...parts, history, reload, securing, reportFailure };
-    const interceptors = [checkingCalls(access, (call, metadata) => callerOf(call, metadata, identity), reportFailure)];
+    const interceptors = [
+      createAuthInterceptor(access, (call, metadata) => callerOf(call, metadata, identity), reportFailure),
+    ];
     const server = new Server({ ...SERVER_OPTIONS, interceptors });
     const host = containingHost(server, reportFailure);
     const handlers = createHandlers({ streams: this.#streams, exchanges: this.#exchanges, watchLimits: options.watch });

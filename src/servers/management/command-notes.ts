@@ -20,7 +20,7 @@ export function noteCommand(
   const named = NAMED.map((field) => fields[field]).filter((value) => typeof value === 'string' && value !== '');
   if (named[0] === 'list') return;
   const node = fields['nodeId'];
-  const text = [wordsOf(name), ...new Set(named)].join(' ');
+  const text = [methodToWords(name), ...new Set(named)].join(' ');
   history.note({
     kind: 'command',
     what: problem === undefined ? 'done' : 'failed',
@@ -41,6 +41,6 @@ function callerName(access: AccessControl, caller: Caller): string {
 }
 
 /** Converts a method name to words, for example `TakeRestartPermit` to "take restart permit". */
-function wordsOf(method: string): string {
+function methodToWords(method: string): string {
   return method.replaceAll(/(?<=.)([A-Z])/g, ' $1').toLowerCase();
 }

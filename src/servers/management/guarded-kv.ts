@@ -1,7 +1,7 @@
 /** Executes `funk.v1.Kv` requests, checking the caller's permissions for the keys that each one reads and writes. */
-import { errorOfRefusal } from '../../api/access/access-errors.ts';
-import { decide, refusalOf } from '../../api/access/access-control.ts';
-import { needsOfKvRequest, needsOfResult } from '../../api/access/key-needs.ts';
+import { toAccessError } from '../../api/access/access-errors.ts';
+import { decide, firstRefusal } from '../../api/access/access-control.ts';
+import { permissionsForKvRequest, permissionsForResult } from '../../api/access/key-needs.ts';
 import { type KvDone, ReplyGoneError } from '../../api/kv/kv-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Caller } from '../../model/access.ts';
@@ -41,22 +41,22 @@ async function askChecked(
     return { name: user === undefined ? `node ${node}` : `user ${user}`, keys: issuer?.gossipKeys ?? [], logIndex };
   };
   const hasSession = asked.kind === 'closeSession' || (asked.kind === 'mutate' && asked.session !== undefined);
-  const needs = needsOfKvRequest(asked);
+  const needs = permissionsForKvRequest(asked);
   const isStale = asked.kind === 'read' && asked.consistency === 'stale';
-  const refusal = isStale ? refusalOf(access, caller, needs) : await decide(access, caller, needs);
+  const refusal = isStale ? firstRefusal(access, caller, needs) : await decide(access, caller, needs);
   // Without a leader, the node does not know the users, and the data that it has was readable by everyone.
   if (refusal !== undefined && !(isStale && refusal.kind === 'unready')) {
     access.record(caller, `${KV_SERVICE}/${methodOf(asked)}`, refusal);
-    throw errorOfRefusal(refusal);
+    throw toAccessError(refusal);
   }
   // At this point the caller has been authenticated, even if it used a password.
   const done = await handle.kv(hasSession ? withOwnSession(asked, owner()) : asked, options);
   // Check again, because this node may only just have learned that a permission was revoked before the read started.
   // Also, a request that reuses another request's session and sequence number receives that request's stored reply.
-  const since = refusalOf(access, caller, asked.kind === 'read' ? needs : needsOfResult(done.result));
+  const since = firstRefusal(access, caller, asked.kind === 'read' ? needs : permissionsForResult(done.result));
   if (since !== undefined && since.kind !== 'unready') {
-    const hasLostPermission = asked.kind === 'mutate' && refusalOf(access, caller, needs) !== undefined;
-    if (!hasLostPermission) throw errorOfRefusal(since);
+    const hasLostPermission = asked.kind === 'mutate' && firstRefusal(access, caller, needs) !== undefined;
+    if (!hasLostPermission) throw toAccessError(since);
     throw new ReplyGoneError(
       `the request took effect by revision ${done.revision}; its result is withheld: ${since.reason}`,
     );

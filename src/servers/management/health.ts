@@ -11,14 +11,14 @@ const HEALTH_SERVICE = 'grpc.health.v1.Health';
 /** The service name that stands for the whole server. */
 const WHOLE_SERVER = '';
 
-interface Question {
+interface HealthRequest {
   readonly service: string;
 }
 type Status = 'SERVING' | 'NOT_SERVING' | 'SERVICE_UNKNOWN';
-interface Answer {
+interface HealthResponse {
   readonly status: Status;
 }
-type Watch = ServerWritableStream<Question, Answer>;
+type Watch = ServerWritableStream<HealthRequest, HealthResponse>;
 
 /** Adds the health service. Returns a function that notifies its watchers that the server is stopping. */
 export function addHealth(options: {
@@ -32,7 +32,7 @@ export function addHealth(options: {
   const watches: Map<Watch, Status> = new Map();
   let state = handle.view().state;
   const statusOf = (service: string): Status => (names.has(service) ? servingIn(state) : 'SERVICE_UNKNOWN');
-  const tell = (watch: Watch): void => {
+  const notify = (watch: Watch): void => {
     const now = statusOf(watch.request.service);
     if (watches.get(watch) === now) return;
     watches.set(watch, now);
@@ -40,10 +40,13 @@ export function addHealth(options: {
   };
   const enter = (next: NodeState): void => {
     state = next;
-    for (const watch of watches.keys()) tell(watch);
+    for (const watch of watches.keys()) notify(watch);
   };
   server.addService(serviceDefinition(HEALTH_SERVICE), {
-    Check: ({ request: { service } }: ServerUnaryCall<Question, Answer>, callback: sendUnaryData<Answer>): void => {
+    Check: (
+      { request: { service } }: ServerUnaryCall<HealthRequest, HealthResponse>,
+      callback: sendUnaryData<HealthResponse>,
+    ): void => {
       if (names.has(service)) callback(null, { status: statusOf(service) });
       else
         callback({ code: status.NOT_FOUND, details: boundedDetails(`Health status unknown for service ${service}`) });
@@ -61,7 +64,7 @@ export function addHealth(options: {
         leave();
         watches.delete(call);
       });
-      tell(call);
+      notify(call);
     },
   });
   const unsubscribe = handle.subscribe((event) => {

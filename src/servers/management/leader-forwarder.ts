@@ -9,7 +9,7 @@ import type { NodeId } from '../../model/ids.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../model/tags.ts';
 import { NotLeaderError, OutcomeUnknownError, StoppedError, UnknownNodeError } from '../../api/handle-errors.ts';
-import { passedOn } from '../../api/access/passed-caller.ts';
+import { forwardingMetadata } from '../../api/access/passed-caller.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { grpcClient } from '../../io/tls/grpc-client.ts';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';
@@ -26,7 +26,7 @@ import { CHANNEL_OPTIONS } from '../../api/management/grpc-options.ts';
 import { methodTimeoutMs } from '../../api/management/methods.ts';
 import { type HandlerContext, HOPS_KEY, type UnaryCall } from './rpc.ts';
 import { FUNK_CODE_KEY } from '../../api/management/status.ts';
-import { type CallableMethod, type CallTerms, callUnary } from '../../api/management/unary-call.ts';
+import { type CallableMethod, type UnaryCallOptions, callUnary } from '../../api/management/unary-call.ts';
 
 /** The timeout for establishing the connection. */
 const CONNECT_BOUND_MS = 2_000;
@@ -89,7 +89,7 @@ export class LeaderForwarder implements Disposable {
       throw new LeaderUnreachableError(known, `its management endpoint ${address} is not responding`, { cause: error });
     });
     if (call.signal.aborted) throw call.signal.reason as Error;
-    return await callUnary(client, method, request, this.#terms(call, deadline));
+    return await callUnary(client, method, request, this.#callOptions(call, deadline));
   }
 
   /**
@@ -107,9 +107,9 @@ export class LeaderForwarder implements Disposable {
     if (this.#closed) throw new StoppedError('the management server is stopping');
     const member = this.#handle.view().members.find(({ name }) => name === node);
     if (member === undefined) throw new UnknownNodeError(node, 'it is not a known gossip member');
-    const endpoint = managementOf(member.tags);
+    const endpoint = managementEndpoint(member.tags);
     if (endpoint === undefined) throw new NodeUnreachableError(node, 'it does not publish a management endpoint');
-    const closed = closedTo(this.#handle.view(), member.tags);
+    const closed = explainUnreachable(this.#handle.view(), member.tags);
     if (closed !== undefined) throw new NodeUnreachableError(node, closed);
     const address = formatEndpoint(endpoint);
     const client = grpcClient(this.#connect, grpcTarget(endpoint), CHANNEL_OPTIONS);
@@ -119,7 +119,7 @@ export class LeaderForwarder implements Disposable {
         throw new NodeUnreachableError(node, `its management endpoint ${address} is not responding`, { cause: error });
       });
       if (call.signal.aborted) throw call.signal.reason as Error;
-      return await callUnary(client, method, request, this.#terms(call, deadline));
+      return await callUnary(client, method, request, this.#callOptions(call, deadline));
     } finally {
       client.close();
     }
@@ -131,12 +131,12 @@ export class LeaderForwarder implements Disposable {
     this.#drop();
   }
 
-  #terms({ hops, signal, caller }: UnaryCall<unknown>, deadline: Date): CallTerms {
+  #callOptions({ hops, signal, caller }: UnaryCall<unknown>, deadline: Date): UnaryCallOptions {
     this.#forwarded += 1;
     const metadata = new Metadata();
     metadata.set(HOPS_KEY, String(hops + 1));
-    for (const [name, value] of Object.entries(passedOn(caller))) metadata.set(name, value);
-    return { deadline, signal, metadata, errorOf: refusalOf };
+    for (const [name, value] of Object.entries(forwardingMetadata(caller))) metadata.set(name, value);
+    return { deadline, signal, metadata, errorOf: toForwardingError };
   }
 
   #channelTo(leader: NodeId | undefined): LeaderChannel {
@@ -144,10 +144,10 @@ export class LeaderForwarder implements Disposable {
     const view = this.#handle.view();
     if (leader === undefined || leader === view.id) throw new NotLeaderError(undefined);
     const tags = view.members.find((member) => member.name === leader)?.tags;
-    const endpoint = tags === undefined ? undefined : managementOf(tags);
+    const endpoint = tags === undefined ? undefined : managementEndpoint(tags);
     if (endpoint === undefined)
       throw new LeaderUnreachableError(leader, 'it does not publish a management endpoint, or is not a known member');
-    const closed = closedTo(view, tags);
+    const closed = explainUnreachable(view, tags);
     if (closed !== undefined) throw new LeaderUnreachableError(leader, closed);
     const address = formatEndpoint(endpoint);
     const held = this.#channel;
@@ -170,7 +170,7 @@ export class LeaderForwarder implements Disposable {
   }
 }
 
-function managementOf(tags: ReadonlyMap<string, string>): Endpoint | undefined {
+function managementEndpoint(tags: ReadonlyMap<string, string>): Endpoint | undefined {
   const published = tags.get(TAG_EP_MANAGEMENT) ?? tags.get(TAG_EP_MANAGEMENT_OLD);
   return published === undefined ? undefined : parseEndpoint(published);
 }
@@ -179,8 +179,11 @@ function managementOf(tags: ReadonlyMap<string, string>): Endpoint | undefined {
  * Returns an explanation if another node's management endpoint is reachable only from its own machine and this node
  * runs elsewhere. Otherwise returns undefined.
  */
-function closedTo({ endpoints }: NodeView, tags: ReadonlyMap<string, string> | undefined): string | undefined {
-  const management = tags && managementOf(tags);
+function explainUnreachable(
+  { endpoints }: NodeView,
+  tags: ReadonlyMap<string, string> | undefined,
+): string | undefined {
+  const management = tags && managementEndpoint(tags);
   const [theirs, ours] = [parseEndpoint(tags?.get(TAG_EP_SERF) ?? ''), endpoints.get(TAG_EP_SERF)];
   if (management === undefined || !isLoopback(management.host)) return undefined;
   if (theirs === undefined || isLoopback(theirs.host) || theirs.host === ours?.host) return undefined;
@@ -228,7 +231,7 @@ export async function atLeader<Request, Response>(
  * Converts the error of a forwarded call. The request has been sent, so it may have taken effect if the other node did
  * not respond.
  */
-function refusalOf(error: ServiceError): Error {
+function toForwardingError(error: ServiceError): Error {
   const funkCode = String(error.metadata?.get(FUNK_CODE_KEY)[0] ?? '');
   if (funkCode === '') {
     if (error.code === status.CANCELLED) return new CallerGoneError('the caller cancelled the request');

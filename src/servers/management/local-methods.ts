@@ -1,18 +1,18 @@
 /** Lets this node's other servers call the management methods in-process, without a connection. */
 import { type ServiceDefinition, status } from '@grpc/grpc-js';
-import { errorOfRefusal } from '../../api/access/access-errors.ts';
+import { toAccessError } from '../../api/access/access-errors.ts';
 import type { LocalAnswer, LocalCall } from '../../api/local-calls.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
-import { refusalOfMethod } from './method-rights.ts';
-import { type HandlerContext, identifyCaller, reportUnforeseen, runUnary, type UnaryCall } from './rpc.ts';
+import { authorizeMethod } from './method-rights.ts';
+import { type HandlerContext, identifyCaller, reportIfUnexpected, runUnary, type UnaryCall } from './rpc.ts';
 import type { Handlers } from './services.ts';
 
 type Definition = ServiceDefinition[string];
 
 /** The timeout for a response from another node. */
-const OTHER_BOUND_MS = 4_000;
+const FORWARD_TIMEOUT_MS = 4_000;
 /** No other header is passed on. In particular, only a voter's gRPC call may name the user for whom it acts. */
 const CREDENTIAL_HEADERS: readonly string[] = ['authorization', 'token'];
 
@@ -49,8 +49,8 @@ export class LocalMethods {
     const sent = (name: string): string | undefined =>
       CREDENTIAL_HEADERS.includes(name) ? asker.sent(name) : undefined;
     const caller = identifyCaller({ ...asker, sent }, context.identity);
-    const refusal = await refusalOfMethod(context.access, caller, `/${method}`);
-    if (refusal !== undefined) return refused(statusResponse(errorOfRefusal(refusal)).code, refusal.reason);
+    const refusal = await authorizeMethod(context.access, caller, `/${method}`);
+    if (refusal !== undefined) return refused(statusResponse(toAccessError(refusal)).code, refusal.reason);
     let request: unknown;
     try {
       // Serialize and deserialize the request, so that absent fields get their defaults and invalid ones cause an
@@ -62,18 +62,18 @@ export class LocalMethods {
     const aborter = new AbortController();
     const call = { request, caller, hops: 0, deadline: Number.POSITIVE_INFINITY, signal: aborter.signal };
     if (node !== undefined && node !== context.handle.view().id)
-      return await this.#askOther(node as NodeId, definition, call);
+      return await this.#forward(node as NodeId, definition, call);
     const result = await runUnary(context, { method, handler }, call, aborter);
     if (result.failure !== undefined) return refused(result.failure.code, result.failure.details);
     return { kind: 'done', response: definition.responseDeserialize(definition.responseSerialize(result.response)) };
   }
 
-  async #askOther(node: NodeId, method: Definition, call: UnaryCall<unknown>): Promise<LocalAnswer> {
+  async #forward(node: NodeId, method: Definition, call: UnaryCall<unknown>): Promise<LocalAnswer> {
     try {
-      const to = { node, boundMs: OTHER_BOUND_MS };
+      const to = { node, boundMs: FORWARD_TIMEOUT_MS };
       return { kind: 'done', response: await this.#context.forwarder.forwardTo(call, to, method, call.request) };
     } catch (error) {
-      reportUnforeseen(this.#context, `forwarding ${method.path.slice(1)}`, error);
+      reportIfUnexpected(this.#context, `forwarding ${method.path.slice(1)}`, error);
       const { code, details } = statusResponse(error);
       return refused(code, details);
     }

@@ -23,9 +23,9 @@ const TAG_FILTERS_MAX = 64;
 export function memberFilter({ name, status, tags }: ListMembersRequest__Output): (member: Member) => boolean {
   if (tags.length > TAG_FILTERS_MAX)
     throw new InvalidRequestError(`a request may filter by at most ${TAG_FILTERS_MAX} tags`);
-  const isNamed = wholeOf('name', name);
-  const isInState = wholeOf('status', status);
-  const wanted = tags.map((tag) => [tag.name, wholeOf(`tag ${tag.name}`, tag.value)] as const);
+  const isNamed = compileFullMatch('name', name);
+  const isInState = compileFullMatch('status', status);
+  const wanted = tags.map((tag) => [tag.name, compileFullMatch(`tag ${tag.name}`, tag.value)] as const);
   return (member) =>
     isNamed(member.name ?? '') &&
     isInState(member.serfState ?? '') &&
@@ -33,7 +33,7 @@ export function memberFilter({ name, status, tags }: ListMembersRequest__Output)
 }
 
 /** Expressions come from the network, so they are matched without backtracking. */
-function wholeOf(what: string, expression: string): Test {
+function compileFullMatch(what: string, expression: string): Test {
   if (expression === '') return () => true;
   const test = compilePattern(`^(?:${expression})$`);
   if (test !== undefined) return test;

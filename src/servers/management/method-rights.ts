@@ -6,9 +6,9 @@ import {
   type ServerInterceptor,
   ServerListenerBuilder,
 } from '@grpc/grpc-js';
-import { errorOfRefusal } from '../../api/access/access-errors.ts';
+import { toAccessError } from '../../api/access/access-errors.ts';
 import { type AccessControl, decide } from '../../api/access/access-control.ts';
-import type { Caller, Need, Refusal } from '../../model/access.ts';
+import type { Caller, AccessRequirement, Refusal } from '../../model/access.ts';
 import { findPolicy, indexByMethod, type Permission } from '../../api/management/methods.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
@@ -25,7 +25,7 @@ const STANDARD_METHODS: ReadonlyMap<string, Permission> = indexByMethod<Permissi
  * Returns the permission that a method requires, or undefined if anyone may call it. `path` has the form
  * `/package.Service/Method`.
  */
-export function needOfMethod(path: string): Need | undefined {
+export function permissionForMethod(path: string): AccessRequirement | undefined {
   const method = path.slice(1);
   // An unknown method requires the highest permission.
   const permission = findPolicy(method)?.permission ?? STANDARD_METHODS.get(method) ?? 'admin';
@@ -40,26 +40,26 @@ export function whileAllowed(
   method: string,
   end: (error: Error) => void,
 ): () => void {
-  const need = needOfMethod(`/${method}`);
+  const need = permissionForMethod(`/${method}`);
   return access.onChange(() => {
     const refusal = need && access.refusal(caller, need);
-    if (refusal !== undefined && refusal.kind !== 'unready') end(errorOfRefusal(refusal));
+    if (refusal !== undefined && refusal.kind !== 'unready') end(toAccessError(refusal));
   });
 }
 
-function isChange(need: Need): boolean {
+function isChange(need: AccessRequirement): boolean {
   return need.kind === 'manage' && need.right !== 'read';
 }
 
 /**
  * Authorizes a call, and records denials and changes in the audit log. Resolves with undefined if the call is allowed.
  */
-export async function refusalOfMethod(
+export async function authorizeMethod(
   access: AccessControl,
   caller: Caller,
   path: string,
 ): Promise<Refusal | undefined> {
-  const need = access.isEnforced ? needOfMethod(path) : undefined;
+  const need = access.isEnforced ? permissionForMethod(path) : undefined;
   if (need === undefined) return undefined;
   const decided = await decide(access, caller, [need]);
   // Without a leader, the node cannot know whether the cluster has users, and a cluster without users must still be
@@ -73,21 +73,21 @@ export async function refusalOfMethod(
  * Creates an interceptor that rejects calls before their request is read or decoded. While authentication is not
  * enforced, calls pass through unchanged.
  */
-export function checkingCalls(
+export function createAuthInterceptor(
   access: AccessControl,
   callerOf: (call: ServerInterceptingCallInterface, metadata: Metadata) => Caller,
   reportFailure: ReportFailure,
 ): ServerInterceptor {
   return ({ path }, call) => {
-    const need = access.isEnforced ? needOfMethod(path) : undefined;
+    const need = access.isEnforced ? permissionForMethod(path) : undefined;
     // An unchecked call needs no wrapper, although the return type requires one.
     if (need === undefined) return call as ServerInterceptingCall;
     const listener = new ServerListenerBuilder()
       .withOnReceiveMetadata((metadata, next) => {
         const check = async (): Promise<void> => {
-          const refusal = await refusalOfMethod(access, callerOf(call, metadata), path);
+          const refusal = await authorizeMethod(access, callerOf(call, metadata), path);
           if (refusal === undefined) next(metadata);
-          else call.sendStatus(statusResponse(errorOfRefusal(refusal)));
+          else call.sendStatus(statusResponse(toAccessError(refusal)));
         };
         check().catch((error: unknown) => {
           reportFailure(error, `authorizing ${path.slice(1)}`);

@@ -38,7 +38,7 @@ export function indexOfSession(session: number): number {
 export function markedSession(session: number, { name, keys }: SessionOwner): number {
   const [key] = keys;
   if (key === undefined) return session;
-  return (session % SESSIONS) * MARKS + markOf(session, name, key);
+  return (session % SESSIONS) * MARKS + computeMark(session, name, key);
 }
 
 /**
@@ -59,11 +59,11 @@ function unmarked(marked: number, { name, keys, logIndex }: SessionOwner): numbe
   for (const candidate of [era, era - 1, era + 1]) {
     const session = ((candidate + ERAS) % ERAS) * SESSIONS + Math.floor(marked / MARKS);
     // Try every key, because the keys may have been rotated since the session was opened.
-    if (keys.some((key) => markOf(session, name, key) === marked % MARKS)) return session;
+    if (keys.some((key) => computeMark(session, name, key) === marked % MARKS)) return session;
   }
   throw new SessionExpiredError(`session ${marked} does not belong to ${name}: open a new one`);
 }
 
-function markOf(session: number, name: string, key: Uint8Array): number {
+function computeMark(session: number, name: string, key: Uint8Array): number {
   return createHmac('sha256', key).update(`${PURPOSE} ${session} ${name}`).digest().readUInt16BE(0);
 }

@@ -19,20 +19,20 @@ import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Securing } from '../../api/securing.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
-import { provenBy } from '../../io/tls/secure-names.ts';
+import { identifyPeer } from '../../io/tls/secure-names.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
 import type { CallCounts } from './call-counts.ts';
 import { noteCommand } from './command-notes.ts';
 import { CallerGoneError, StreamLimitError } from '../../api/management/errors.ts';
 import { methodTimeoutMs } from '../../api/management/methods.ts';
-import type { Asker } from '../../api/local-calls.ts';
+import type { LocalCaller } from '../../api/local-calls.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { whileAllowed } from './method-rights.ts';
 import type { MapHistory } from './map-history.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { Protos } from '../../api/management/protos.ts';
-import { grpcStatus, INTERNAL_ERROR, isForeseen, statusResponse } from '../../api/management/status.ts';
+import { grpcStatus, INTERNAL_ERROR, isExpectedError, statusResponse } from '../../api/management/status.ts';
 import type { ReportFailure } from '../../model/contained-failures.ts';
 
 /** The metadata key that counts how many times the call has been forwarded. */
@@ -133,7 +133,7 @@ export async function runUnary<Request, Response>(
     });
   } catch (error) {
     context.counts.add(method, status[grpcStatus(error)] ?? 'UNKNOWN');
-    reportUnforeseen(context, method, error);
+    reportIfUnexpected(context, method, error);
     noteCommand(context, method, call, errorMessage(error));
     return { failure: statusResponse(error) };
   } finally {
@@ -209,13 +209,13 @@ export function failStream(
 ): void {
   const { method, call, error } = failed;
   context.counts.add(method, status[grpcStatus(error)] ?? 'UNKNOWN');
-  reportUnforeseen(context, method, error);
+  reportIfUnexpected(context, method, error);
   call.emit('error', statusResponse(error));
 }
 
 /** Logs and counts errors that `status.ts` does not list. */
-export function reportUnforeseen(context: HandlerContext, method: string, error: unknown): void {
-  if (!isForeseen(error)) context.reportFailure(error, method);
+export function reportIfUnexpected(context: HandlerContext, method: string, error: unknown): void {
+  if (!isExpectedError(error)) context.reportFailure(error, method);
 }
 
 /**
@@ -240,12 +240,12 @@ export function callerOf(
 }
 
 /** Identifies a caller by its connection and its headers or metadata. `identity` is this node's TLS identity. */
-export function identifyCaller({ address, certificate, sent }: Asker, identity: TlsIdentity | undefined): Caller {
+export function identifyCaller({ address, certificate, sent }: LocalCaller, identity: TlsIdentity | undefined): Caller {
   const peer = {
     address: peerText(address),
     ...(certificate === undefined || identity === undefined
       ? { identity: undefined }
-      : provenBy(certificate, identity)),
+      : identifyPeer(certificate, identity)),
   };
   return callerFrom(peer, sent);
 }

@@ -9,7 +9,7 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { settledWithin } from '../../io/with-timeout.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
-import type { AskManagement, LocalAnswer, LocalCall } from '../../api/local-calls.ts';
+import type { CallManagement, LocalAnswer, LocalCall } from '../../api/local-calls.ts';
 import type { Securing } from '../../api/securing.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import type { CertificateIssuer } from '../../io/tls/certificate-issuer.ts';
@@ -80,7 +80,7 @@ export interface ManagementServer extends AsyncDisposable {
   take(socket: Socket): void;
   stats(): ManagementStats;
   /** Calls a method in-process, on behalf of another of the node's servers. */
-  readonly ask: AskManagement;
+  readonly ask: CallManagement;
   /** Ends all streams, and waits up to `stopGraceMs` for open calls. Repeated calls return the same promise. */
   close(): Promise<void>;
 }
@@ -88,7 +88,7 @@ export interface ManagementServer extends AsyncDisposable {
 /** Binds and serves. Rejects with EndpointUnusableError, which names endpoint and reason; then nothing is left open. */
 export async function createManagementServer(options: ManagementServerOptions): Promise<ManagementServer> {
   const maps = new MapHistory(options.handle);
-  const calls = new LoadedCalls(options, maps);
+  const calls = new LazyCallServer(options, maps);
   try {
     const { endpoint, logger, identity, admit } = options;
     const malformed = new MalformedConnections(logger);
@@ -113,7 +113,7 @@ export async function createManagementServer(options: ManagementServerOptions): 
 const UNAVAILABLE = 14;
 
 /** Loads the call server lazily, when the first connection arrives. */
-class LoadedCalls {
+class LazyCallServer {
   readonly #options: ManagementServerOptions;
   readonly #maps: MapHistory;
   #loading: Promise<void> | undefined;
@@ -175,40 +175,40 @@ class LoadedCalls {
   }
 }
 
-interface RunningParts {
+interface RunningServerDependencies {
   readonly options: ManagementServerOptions;
   readonly maps: MapHistory;
-  readonly calls: LoadedCalls;
+  readonly calls: LazyCallServer;
   readonly listener: TcpListener;
   readonly malformed: MalformedConnections;
 }
 
 class RunningServer implements ManagementServer {
-  readonly #parts: RunningParts;
+  readonly #dependencies: RunningServerDependencies;
   #closing: Promise<void> | undefined;
 
-  constructor(parts: RunningParts) {
-    this.#parts = parts;
+  constructor(dependencies: RunningServerDependencies) {
+    this.#dependencies = dependencies;
   }
 
   get endpoint(): Endpoint {
-    return this.#parts.listener.local;
+    return this.#dependencies.listener.local;
   }
 
   async moveTo(endpoint: Endpoint): Promise<void> {
-    await this.#parts.listener.moveTo(endpoint);
+    await this.#dependencies.listener.moveTo(endpoint);
   }
 
   take(socket: Socket): void {
-    this.#parts.listener.take(socket);
+    this.#dependencies.listener.take(socket);
   }
 
   ask(call: LocalCall): Promise<LocalAnswer> {
-    return this.#parts.calls.ask(call);
+    return this.#dependencies.calls.ask(call);
   }
 
   stats(): ManagementStats {
-    const { calls, listener, malformed } = this.#parts;
+    const { calls, listener, malformed } = this.#dependencies;
     return {
       requests: calls.loaded?.requests() ?? [],
       forwarded: calls.loaded?.forwarded ?? 0,
@@ -230,7 +230,7 @@ class RunningServer implements ManagementServer {
   }
 
   async #stop(): Promise<void> {
-    const { calls, listener, maps, options } = this.#parts;
+    const { calls, listener, maps, options } = this.#dependencies;
     const graceMs = options.stopGraceMs ?? STOP_GRACE_MS;
     const connectionsEnded = listener.close();
     calls.end();

@@ -37,7 +37,7 @@ export function planMessage(report: ShardPlanReport, leaderId: NodeId): PlanShar
 }
 
 /** Parses a settings change. Throws {@link InvalidRequestError} if it is malformed. The leader validates the values. */
-export function changeOfMessage(message: ShardSettingsChange__Output | null): ShardSettingsChange {
+export function parseSettingsChange(message: ShardSettingsChange__Output | null): ShardSettingsChange {
   if (message === null) return {};
   return {
     ...(message.replicas !== undefined && { replicas: message.replicas }),
@@ -47,17 +47,17 @@ export function changeOfMessage(message: ShardSettingsChange__Output | null): Sh
       message.nodeWeights.map(({ nodeId, weight }) => [requireNodeId(nodeId), weight === 0 ? undefined : weight]),
     ),
     shardCosts: message.shardCosts,
-    pin: message.pin.map(ruleOf),
+    pin: message.pin.map(parseShardRule),
     unpin: message.unpin,
-    avoid: message.avoid.map(avoidedOf),
-    unavoid: message.unavoid.map(avoidedOf),
+    avoid: message.avoid.map(parseAvoidRule),
+    unavoid: message.unavoid.map(parseAvoidRule),
     exclude: message.exclude.map(requireNodeId),
     include: message.include.map(requireNodeId),
-    ...(message.resize !== '' && { resize: resizeOf(message) }),
+    ...(message.resize !== '' && { resize: parseResize(message) }),
   };
 }
 
-function resizeOf({ resize, resizeTo }: ShardSettingsChange__Output): ShardResize {
+function parseResize({ resize, resizeTo }: ShardSettingsChange__Output): ShardResize {
   if (resize === 'begin') return { kind: 'begin', to: resizeTo };
   if (resize === 'done' || resize === 'abort') return { kind: resize };
   throw new InvalidRequestError(`resize must be begin, done or abort, not "${resize}"`);
@@ -68,10 +68,10 @@ function ruleMessage({ from, to, node }: ShardRule): { from: number; to: number;
 }
 
 /** Parses an avoidance rule, which can also select nodes by tag. */
-function avoidedOf({ from, to, nodeId }: { from: number; to: number; nodeId: string }): ShardRule {
+function parseAvoidRule({ from, to, nodeId }: { from: number; to: number; nodeId: string }): ShardRule {
   return { from, to, node: selectorId(nodeId) ?? requireNodeId(nodeId) };
 }
 
-function ruleOf({ from, to, nodeId }: { from: number; to: number; nodeId: string }): ShardRule {
+function parseShardRule({ from, to, nodeId }: { from: number; to: number; nodeId: string }): ShardRule {
   return { from, to, node: requireNodeId(nodeId) };
 }

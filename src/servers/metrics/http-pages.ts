@@ -48,7 +48,7 @@ export function knownPath(pathname: string): HttpPath {
 }
 
 /** Renders a page. `accept` is the request's Accept header. */
-export async function pageOf(path: HttpPath, accept: string, sources: PageSources): Promise<Page> {
+export async function renderPage(path: HttpPath, accept: string, sources: PageSources): Promise<Page> {
   switch (path) {
     case '/':
       return indexPage(sources.handle);
@@ -97,7 +97,7 @@ function healthPage({ loop, lease }: PageSources): Page {
 }
 
 /** Returns only the readiness and the state, for callers that are not allowed to see the details. */
-export function readinessAlone({ handle }: PageSources): Page {
+export function minimalReadyPage({ handle }: PageSources): Page {
   const { status } = readyPage(handle);
   const body = JSON.stringify({ ready: status === 200, state: handle.view().state });
   return { status, contentType: JSON_TYPE, body: `${body}\n` };

@@ -12,9 +12,9 @@ import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { TcpListener } from '../../io/transport/tcp-listener.ts';
 import { type AccessControl, OPEN_ACCESS } from '../../api/access/access-control.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { AUTHENTICATE, maySeeAll, refusalOfPage } from '../../api/access/page-access.ts';
+import { AUTHENTICATE, maySeeAll, checkPageAccess } from '../../api/access/page-access.ts';
 import { type GarbageReason, HttpCounts, type HttpPath } from './http-counts.ts';
-import { knownPath, pageOf, type Page, type PageSources, readinessAlone } from './http-pages.ts';
+import { knownPath, renderPage, type Page, type PageSources, minimalReadyPage } from './http-pages.ts';
 import { LeaseWatch } from './lease-watch.ts';
 import { LoopWatch } from './loop-watch.ts';
 import type { MetricsSource } from './metrics-source.ts';
@@ -24,9 +24,9 @@ import type { ReportFailure } from '../../model/contained-failures.ts';
 import type { AdmitConnection } from '../../model/connection-budget.ts';
 
 /** Pages that another component of the node serves on the same port. */
-export interface MorePages {
+export interface ExtraPages {
   /** Returns whether this component handles the request. */
-  takes(request: IncomingMessage): boolean;
+  canHandle(request: IncomingMessage): boolean;
   /** Handles the request and resolves with the HTTP status code. */
   answer(request: IncomingMessage, response: ServerResponse): Promise<number>;
   /** Ends responses that would otherwise stream indefinitely. */
@@ -51,7 +51,7 @@ export interface HttpServerOptions {
   readonly leaselessMs?: number;
   /** The TLS identity, if the node is secured. */
   readonly identity?: TlsIdentity | undefined;
-  readonly console?: MorePages | undefined;
+  readonly console?: ExtraPages | undefined;
 }
 
 export interface HttpServer extends AsyncDisposable {
@@ -181,7 +181,7 @@ class RunningServer implements HttpServer {
     const path = knownPath(pathnameOf(request.url ?? '/'));
     const { console } = this.#options;
     const answer = async (): Promise<void> => {
-      if (console?.takes(request) === true) {
+      if (console?.canHandle(request) === true) {
         this.#counts.onRequest('/console', await console.answer(request, response));
         return;
       }
@@ -215,11 +215,11 @@ class RunningServer implements HttpServer {
   async #pageFor(path: HttpPath, { headers, socket }: IncomingMessage): Promise<Page> {
     const { access = OPEN_ACCESS, identity } = this.#options;
     const peer = (): Peer => peerOf(socket, identity);
-    if (path === '/readyz' && !maySeeAll(access, peer, headers)) return readinessAlone(this.#sources);
+    if (path === '/readyz' && !maySeeAll(access, peer, headers)) return minimalReadyPage(this.#sources);
     const isOpen = path === '/healthz' || path === '/readyz';
-    const refused = isOpen ? undefined : await refusalOfPage(access, peer, headers, path);
+    const refused = isOpen ? undefined : await checkPageAccess(access, peer, headers, path);
     if (refused !== undefined) return { ...refused, contentType: 'text/plain; charset=utf-8' };
-    return await pageOf(path, headers.accept ?? '', this.#sources);
+    return await renderPage(path, headers.accept ?? '', this.#sources);
   }
 
   #onClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
@@ -251,7 +251,7 @@ class GarbageLog {
   readonly #logger: Logger;
   readonly #handle: NodeHandle;
   #silentUntil = Number.NEGATIVE_INFINITY;
-  #unsaid = 0;
+  #unlogged = 0;
 
   constructor(logger: Logger, handle: NodeHandle) {
     this.#logger = logger;
@@ -259,12 +259,12 @@ class GarbageLog {
   }
 
   note(reason: string): void {
-    this.#unsaid += 1;
+    this.#unlogged += 1;
     const now = this.#handle.now();
     if (now < this.#silentUntil) return;
     this.#silentUntil = now + GARBAGE_LOG_MS;
-    this.#logger.log('warn', 'httpGarbage', { reason, count: this.#unsaid });
-    this.#unsaid = 0;
+    this.#logger.log('warn', 'httpGarbage', { reason, count: this.#unlogged });
+    this.#unlogged = 0;
   }
 }
 

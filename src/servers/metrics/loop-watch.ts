@@ -4,34 +4,34 @@
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
 
-const LOOK_EVERY_MS = 2_500;
-const LOOKS_WITHOUT_A_TURN_MAX = 4;
+const CHECK_INTERVAL_MS = 2_500;
+const STALLED_CHECKS_MAX = 4;
 
 export class LoopWatch {
   readonly #handle: NodeHandle;
   readonly #timer: NodeJS.Timeout;
   readonly #unsubscribe: () => void;
   #turns: number;
-  #still = 0;
+  #stalledChecks = 0;
   #stopped = false;
 
   constructor(handle: NodeHandle) {
     this.#handle = handle;
     this.#turns = handle.stats().loop.turns;
-    this.#timer = setInterval(() => this.look(), LOOK_EVERY_MS).unref();
+    this.#timer = setInterval(() => this.look(), CHECK_INTERVAL_MS).unref();
     this.#unsubscribe = handle.subscribe((event) => {
       if (event.kind === 'stopped') this.#stopped = true;
     });
   }
 
   get turns(): boolean {
-    return !this.#stopped && this.#still < LOOKS_WITHOUT_A_TURN_MAX;
+    return !this.#stopped && this.#stalledChecks < STALLED_CHECKS_MAX;
   }
 
   /** Performs one check. A timer calls this every 2.5 seconds. */
   look(): void {
     const { turns } = this.#handle.stats().loop;
-    this.#still = turns === this.#turns ? this.#still + 1 : 0;
+    this.#stalledChecks = turns === this.#turns ? this.#stalledChecks + 1 : 0;
     this.#turns = turns;
   }
 

@@ -5,7 +5,7 @@ import type { Families } from './families.ts';
 /** There are at most seven voters and one learner at a time, so exceeding this limit would be a bug. */
 const FOLLOWERS_MAX = 16;
 
-const AILMENT_VALUES = { none: 0, loop: 1, disk: 2 } as const;
+const HEALTH_PROBLEM_VALUES = { none: 0, loop: 1, disk: 2 } as const;
 
 export function registerRaft(families: Families): void {
   families.gauge('funknode_raft_term', 'Current term.', ({ stats }) => stats.raft?.term);
@@ -52,7 +52,7 @@ export function registerRaft(families: Families): void {
     'funknode_raft_ailment',
     'Why this node should not be the leader: 0 healthy, 1 its event loop ' +
       'is lagging, 2 a log write has been stalled for 5 s.',
-    ({ stats, view }) => (stats.raft === undefined ? undefined : AILMENT_VALUES[view.ailment ?? 'none']),
+    ({ stats, view }) => (stats.raft === undefined ? undefined : HEALTH_PROBLEM_VALUES[view.ailment ?? 'none']),
   );
   registerElectionsAndTraffic(families);
 }

@@ -2,7 +2,7 @@
 import type { DiskSpace } from '../../model/disk-space.ts';
 import type { Families } from './families.ts';
 
-const ROOM_VALUES: Readonly<Record<DiskSpace, number>> = { enough: 2, low: 1, full: 0 };
+const DISK_SPACE_VALUES: Readonly<Record<DiskSpace, number>> = { enough: 2, low: 1, full: 0 };
 
 export function registerStorage(families: Families): void {
   families.counter(
@@ -19,7 +19,7 @@ export function registerStorage(families: Families): void {
   families.gauge(
     'funknode_storage_room',
     'Free space for the log: 2 enough, 1 low (no new segment can be created), 0 full (no entries are accepted).',
-    ({ stats, view }) => (stats.storage === undefined ? undefined : ROOM_VALUES[view.room]),
+    ({ stats, view }) => (stats.storage === undefined ? undefined : DISK_SPACE_VALUES[view.room]),
   );
   families.histogram(
     'funknode_storage_sync_duration_seconds',

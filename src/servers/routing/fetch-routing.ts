@@ -4,7 +4,7 @@ import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
 import type { ReadableStream as NodeReadableStream } from 'node:stream/web';
 import type { Ownership } from '../../model/shard-map.ts';
-import { addForwardedFor, endToEnd, flatHeaders, pairsOf, reasonPhrase } from './http-headers.ts';
+import { addForwardedFor, endToEnd, flatHeaders, toHeaderPairs, reasonPhrase } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, RequestHead, ShardOf } from './http-routing.ts';
 import type { RequestBody } from './owner-exchange.ts';
@@ -36,7 +36,7 @@ const BODYLESS: readonly number[] = [204, 205, 304];
  * The status for a caller that has closed the connection (nginx's "client closed request"). This response is never
  * delivered.
  */
-const GONE = 499;
+const CLIENT_CLOSED_REQUEST = 499;
 
 /**
  * Serves a request. Rejects only with an error from `handle`, which the server or framework turns into its own error
@@ -52,19 +52,19 @@ export async function serveFetch(
   let head: RequestHead;
   let here: Here | undefined;
   try {
-    head = headOf(call, shardOf);
-    const brought = await bring(head);
-    if (brought.kind === 'answered') return responseOf(brought.answer.message, request.method);
-    if (brought.kind === 'here') here = brought;
+    head = toRequestHead(call, shardOf);
+    const routed = await bring(head);
+    if (routed.kind === 'answered') return toFetchResponse(routed.answer.message, request.method);
+    if (routed.kind === 'here') here = routed;
   } catch (error) {
-    if (error instanceof RouteAbandonedError) return new Response(null, { status: GONE });
+    if (error instanceof RouteAbandonedError) return new Response(null, { status: CLIENT_CLOSED_REQUEST });
     const refusal = error instanceof RouteError ? error : router.failures.inForwarding(error, request.method);
     const { status, headers, body } = httpRefusal(refusal);
     return new Response(body, { status, headers });
   }
   try {
     const response = await RequestTrace.continued(head.header, () => handle(request, here?.ownership));
-    return signed(response, servedHeaders(router.self, here?.ownership));
+    return withHeaders(response, servedHeaders(router.self, here?.ownership));
   } catch (error) {
     router.failures.inHandler(error, request.method);
     throw error;
@@ -74,7 +74,7 @@ export async function serveFetch(
   }
 }
 
-function headOf(call: FetchCall, shardOf: ShardOf<Request>): RequestHead {
+function toRequestHead(call: FetchCall, shardOf: ShardOf<Request>): RequestHead {
   const { request } = call;
   const { pathname, search, host } = new URL(request.url);
   const headers = endToEnd(request.headers);
@@ -118,14 +118,14 @@ function callerAddress({ request, connection }: FetchCall): string | undefined {
  *
  * @throws {RangeError} if the status is outside the range of 200 to 599 that a `Response` allows.
  */
-function responseOf(message: IncomingMessage, method: string): Response {
+function toFetchResponse(message: IncomingMessage, method: string): Response {
   const status = message.statusCode ?? 502;
   const isBodyless = method === 'HEAD' || BODYLESS.includes(status);
   if (isBodyless) message.resume();
   try {
     const headers = new Headers();
     // A Response has no trailers.
-    for (const [name, value] of flatHeaders(endToEnd(pairsOf(message.rawHeaders))))
+    for (const [name, value] of flatHeaders(endToEnd(toHeaderPairs(message.rawHeaders))))
       if (name !== 'trailer') headers.append(name, value);
     const statusText = reasonPhrase(status, message.statusMessage);
     return new Response(isBodyless ? null : webStream(message), { status, statusText, headers });
@@ -155,7 +155,7 @@ function webStream(message: IncomingMessage): ReadableStream<Uint8Array> {
  * Returns a copy of the response with additional headers, because a `Response`'s headers may be immutable. A network
  * error or a protocol switch cannot be copied, and is returned unchanged.
  */
-function signed(response: Response, headers: Readonly<Record<string, string>>): Response {
+function withHeaders(response: Response, headers: Readonly<Record<string, string>>): Response {
   if (response.status < 200 || response.status > 599) return response;
   const all = new Headers(response.headers);
   for (const [name, value] of Object.entries(headers)) all.set(name, value);

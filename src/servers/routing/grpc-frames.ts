@@ -9,7 +9,7 @@ const NO_BYTES: Buffer = Buffer.alloc(0);
 /** The body is not a sequence of messages that can be forwarded. */
 export class FrameError extends Error {}
 
-export function frameOf(message: Uint8Array): Buffer {
+export function encodeGrpcFrame(message: Uint8Array): Buffer {
   const frame = Buffer.allocUnsafe(HEAD_BYTES + message.length);
   frame[0] = 0;
   frame.writeUInt32BE(message.length, 1);

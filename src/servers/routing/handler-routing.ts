@@ -3,7 +3,7 @@ import type { IncomingMessage, InformationEvent, ServerResponse } from 'node:htt
 import type { Socket } from 'node:net';
 import { finished } from 'node:stream';
 import type { Ownership } from '../../model/shard-map.ts';
-import { endToEnd, flatHeaders, formatHead, pairsOf, reasonPhrase } from './http-headers.ts';
+import { endToEnd, flatHeaders, formatHead, toHeaderPairs, reasonPhrase } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, ShardOf } from './http-routing.ts';
 import { incomingHead } from './incoming-head.ts';
@@ -54,10 +54,10 @@ export async function serveRequest(
     const wasFlowing = request.readableFlowing === true;
     if (wasFlowing) request.pause();
     const head = incomingHead(request, shardOf, { signal, withBody: true });
-    const brought = await bring({ ...head, onInformation: (information) => inform(exchange, information) });
-    if (brought.kind === 'answered') return relay(brought.answer.message, exchange, fail);
-    const ownership = brought.kind === 'here' ? brought.ownership : undefined;
-    if (brought.kind === 'here') whenOver(brought.end);
+    const routed = await bring({ ...head, onInformation: (information) => inform(exchange, information) });
+    if (routed.kind === 'answered') return relay(routed.answer.message, exchange, fail);
+    const ownership = routed.kind === 'here' ? routed.ownership : undefined;
+    if (routed.kind === 'here') whenOver(routed.end);
     for (const [name, value] of Object.entries(servedHeaders(router.self, ownership))) response.setHeader(name, value);
     if (wasFlowing) request.resume();
     isHandled = true;
@@ -123,12 +123,12 @@ function inform({ request, response }: Exchange, { statusCode, statusMessage, ra
   const { socket } = response;
   if (statusCode === 100 || request.httpVersion !== '1.1' || response.headersSent) return;
   if (socket === null || !socket.writable || socket.writableNeedDrain) return;
-  socket.write(formatHead(statusCode, statusMessage, flatHeaders(endToEnd(pairsOf(rawHeaders)))));
+  socket.write(formatHead(statusCode, statusMessage, flatHeaders(endToEnd(toHeaderPairs(rawHeaders)))));
 }
 
 function relay(answer: IncomingMessage, { request, response }: Exchange, fail: (error: unknown) => void): void {
   const { statusCode = 502, statusMessage } = answer;
-  const headers = endToEnd(pairsOf(answer.rawHeaders));
+  const headers = endToEnd(toHeaderPairs(answer.rawHeaders));
   const hasBody = request.method !== 'HEAD' && statusCode !== 204 && statusCode !== 304;
   const coding = answer.headers['transfer-encoding'] ?? '';
   // Only a chunked body can have trailers, and Node.js throws if any other response has this header.
@@ -148,7 +148,7 @@ function relay(answer: IncomingMessage, { request, response }: Exchange, fail: (
     // A truncated response must not look complete.
     if (broken) return void response.destroy();
     try {
-      if (answer.rawTrailers.length > 0) response.addTrailers(pairsOf(answer.rawTrailers));
+      if (answer.rawTrailers.length > 0) response.addTrailers(toHeaderPairs(answer.rawTrailers));
       response.end();
     } catch (error) {
       fail(error);

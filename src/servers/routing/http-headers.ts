@@ -51,7 +51,7 @@ export function addForwardedFor(headers: HeaderValues, address: string | undefin
 }
 
 /** Returns the name-value pairs from Node's `rawHeaders` or `rawTrailers`. */
-export function pairsOf(raw: readonly string[]): [string, string][] {
+export function toHeaderPairs(raw: readonly string[]): [string, string][] {
   const pairs: [string, string][] = [];
   for (let at = 0; at + 1 < raw.length; at += 2) pairs.push([raw[at] as string, raw[at + 1] as string]);
   return pairs;

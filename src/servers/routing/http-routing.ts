@@ -30,8 +30,8 @@ import { HTTP_ARGUMENTS, HTTP_OPTIONS } from './routing-arguments.ts';
 import {
   type Here,
   OwnerUnreachableError,
-  repeated,
-  repeatPauseMs,
+  forRetry,
+  retryBackoffMs,
   type RouteAsk,
   type ShardRouter,
 } from './shard-router.ts';
@@ -82,7 +82,7 @@ export interface RequestHead {
 /** The interface that {@link HttpRouting} provides to each kind of server. */
 export interface HttpHost {
   readonly router: ShardRouter;
-  bring(head: RequestHead): Promise<Brought>;
+  bring(head: RequestHead): Promise<RoutingOutcome>;
 }
 
 /**
@@ -92,7 +92,7 @@ export interface HttpHost {
  * - `unrouted`: it belongs to no shard.
  * - `answered`: its owner has started to respond.
  */
-export type Brought =
+export type RoutingOutcome =
   | Here
   | { readonly kind: 'unrouted' }
   | { readonly kind: 'answered'; readonly away: Away; readonly answer: OwnerAnswer };
@@ -184,7 +184,7 @@ export class HttpRouting implements Disposable {
    * Routes a request. Resolves once it is known that this node serves the request, or when the owner starts to respond.
    * Rejects with `RouteError` or `RouteAbandonedError`.
    */
-  async bring(head: RequestHead): Promise<Brought> {
+  async bring(head: RequestHead): Promise<RoutingOutcome> {
     let ask: RouteAsk | undefined;
     try {
       ask = this.#ask(head);
@@ -197,11 +197,11 @@ export class HttpRouting implements Disposable {
     }
   }
 
-  async #bring(head: RequestHead, first: RouteAsk): Promise<Brought> {
+  async #bring(head: RequestHead, first: RouteAsk): Promise<RoutingOutcome> {
     const router = this.#router;
     const { trace } = first;
     let ask = first;
-    if (isOfNoShard(head, router.shardCount)) return { kind: 'unrouted' };
+    if (hasNoShard(head, router.shardCount)) return { kind: 'unrouted' };
     for (let repeats = 0; ; repeats++) {
       const placed = await router.place(ask);
       if (placed.kind === 'here') return placed;
@@ -221,12 +221,12 @@ export class HttpRouting implements Disposable {
         answer.message.resume();
         router.counts.onRetried(placed.owner);
         trace?.isRefused(reason, placed);
-        ask = repeated(ask, map);
-        await router.pause(ask, placed, repeatPauseMs(repeats), reason);
+        ask = forRetry(ask, map);
+        await router.pause(ask, placed, retryBackoffMs(repeats), reason);
       } catch (error) {
         if (!(error instanceof OwnerUnreachableError)) throw error;
         trace?.isRefused('unreachable', placed);
-        await router.pause(ask, placed, Math.max(error.retryInMs, repeatPauseMs(repeats)));
+        await router.pause(ask, placed, Math.max(error.retryInMs, retryBackoffMs(repeats)));
       }
     }
   }
@@ -308,7 +308,7 @@ function routeAnswerOf(message: IncomingMessage): ReturnType<typeof readRouteAns
   return readRouteAnswer((name) => message.headers[name]?.toString());
 }
 
-function isOfNoShard(head: RequestHead, shardCount: number): boolean {
+function hasNoShard(head: RequestHead, shardCount: number): boolean {
   try {
     return synchronous(head.shardOf(shardCount)) === undefined;
   } catch {

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
-import { addForwardedFor, endToEnd, pairsOf } from './http-headers.ts';
+import { addForwardedFor, endToEnd, toHeaderPairs } from './http-headers.ts';
 import type { RequestHead, ShardOf } from './http-routing.ts';
 import type { RequestBody } from './owner-exchange.ts';
 import { encodeParsedBody } from './parsed-body.ts';
@@ -20,7 +20,7 @@ export function incomingHead(
   const { originalUrl } = request as { readonly originalUrl?: unknown };
   const coding = headers['transfer-encoding'];
   const hasBody = withBody && (coding !== undefined || Number(headers['content-length'] ?? 0) > 0);
-  const kept = endToEnd(pairsOf(rawHeaders));
+  const kept = endToEnd(toHeaderPairs(rawHeaders));
   addForwardedFor(kept, request.socket.remoteAddress);
   // Node.js removes only the chunked encoding. Any other transfer codings still apply to the body.
   if (hasBody && kept['content-length'] === undefined)
@@ -38,7 +38,7 @@ export function incomingHead(
 }
 
 function takeBody(request: IncomingMessage): RequestBody {
-  const trailers = (): [string, string][] => pairsOf(request.rawTrailers);
+  const trailers = (): [string, string][] => toHeaderPairs(request.rawTrailers);
   // Drain a discarded body, because otherwise the caller could not finish sending and might never read the response.
   if (!request.readableDidRead) return { stream: request, trailers, discard: () => request.resume() };
   const { bytes, contentType } = encodeParsedBody(request);

@@ -5,7 +5,7 @@
 import { type Metadata, Metadata as GrpcMetadata, status as Status, type StatusObject } from '@grpc/grpc-js';
 import { type ClientHttp2Session, type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'node:http2';
 import { errorMessage } from '../../model/text/error-text.ts';
-import { FrameReader, frameOf } from './grpc-frames.ts';
+import { FrameReader, encodeGrpcFrame } from './grpc-frames.ts';
 
 export interface OwnerCallEvents {
   metadata(metadata: Metadata): void;
@@ -68,7 +68,7 @@ export class OwnerCall {
   constructor(session: ClientHttp2Session, request: OwnerCallRequest, events: OwnerCallEvents) {
     this.#events = events;
     this.#frames = new FrameReader(request.messageBytesMax);
-    this.#stream = session.request(headersOf(request), { endStream: false });
+    this.#stream = session.request(buildHeaders(request), { endStream: false });
     this.#stream.on('response', (headers) => this.#onHeaders(headers));
     this.#stream.on('data', (chunk: Buffer) => this.#onData(chunk));
     this.#stream.on('trailers', (headers) => {
@@ -91,7 +91,7 @@ export class OwnerCall {
   /** Calls `sent` when the next message can be sent. */
   send(message: Uint8Array, sent: () => void): void {
     if (this.#stream.destroyed || this.#stream.writableEnded) return;
-    if (this.#stream.write(frameOf(message))) sent();
+    if (this.#stream.write(encodeGrpcFrame(message))) sent();
     else this.#stream.once('drain', sent);
   }
 
@@ -124,7 +124,7 @@ export class OwnerCall {
       return;
     }
     this.#hasMetadata = true;
-    if (!this.#isOver) this.#events.metadata(metadataOf(headers));
+    if (!this.#isOver) this.#events.metadata(toMetadata(headers));
   }
 
   #onData(chunk: Buffer): void {
@@ -134,7 +134,11 @@ export class OwnerCall {
       messages = this.#frames.push(chunk);
     } catch (error) {
       const details = errorMessage(error);
-      this.#end({ status: statusOf(Status.RESOURCE_EXHAUSTED, details), how: 'answered', isBare: !this.#hasMetadata });
+      this.#end({
+        status: createStatus(Status.RESOURCE_EXHAUSTED, details),
+        how: 'answered',
+        isBare: !this.#hasMetadata,
+      });
       return;
     }
     this.#untaken += messages.length;
@@ -153,7 +157,7 @@ export class OwnerCall {
     if (trailers === undefined || !this.#hasBody || this.#isOver) return;
     if (this.#frames.isInside) {
       const details = 'the response ended in the middle of a message';
-      this.#end({ status: statusOf(Status.INTERNAL, details), how: 'answered', isBare: !this.#hasMetadata });
+      this.#end({ status: createStatus(Status.INTERNAL, details), how: 'answered', isBare: !this.#hasMetadata });
       return;
     }
     this.#end({ status: statusOfTrailers(trailers), how: 'answered', isBare: !this.#hasMetadata });
@@ -180,7 +184,7 @@ export class OwnerCall {
   }
 }
 
-function headersOf(request: OwnerCallRequest): Record<string, string | number | string[]> {
+function buildHeaders(request: OwnerCallRequest): Record<string, string | number | string[]> {
   const timeout = request.timeoutMs === undefined ? {} : { 'grpc-timeout': timeoutText(request.timeoutMs) };
   const metadata = trimmed(request.metadata).toHttp2Headers() as Record<string, string[]>;
   // The length changes when a message is decompressed, and Node.js refuses to send `http2-settings`.
@@ -208,7 +212,7 @@ function timeoutText(ms: number): string {
   return `${Math.min(TIMEOUT_DIGITS_MAX, Math.ceil(whole / 1_000))}S`;
 }
 
-function metadataOf(headers: IncomingHttpHeaders): Metadata {
+function toMetadata(headers: IncomingHttpHeaders): Metadata {
   const metadata = GrpcMetadata.fromHttp2Headers(headers);
   for (const name of TRANSPORT_HEADERS) metadata.remove(name);
   return trimmed(metadata);
@@ -230,7 +234,7 @@ function statusOfTrailers(trailers: IncomingHttpHeaders): StatusObject {
   return {
     code: Number.isInteger(code) ? code : Status.UNKNOWN,
     details: percentDecoded(text),
-    metadata: metadataOf(trailers),
+    metadata: toMetadata(trailers),
   };
 }
 
@@ -256,23 +260,23 @@ function statusOfHttp(code: number): StatusObject {
     503: Status.UNAVAILABLE,
     504: Status.UNAVAILABLE,
   };
-  return statusOf(codes[code] ?? Status.UNKNOWN, `the owner responded with HTTP status ${code}`);
+  return createStatus(codes[code] ?? Status.UNKNOWN, `the owner responded with HTTP status ${code}`);
 }
 
 /** Returns the status for a stream that was reset (gRPC over HTTP/2, "Errors"). A lost connection is UNAVAILABLE. */
 function statusOfReset(code: number): StatusObject {
   switch (code) {
     case constants.NGHTTP2_CANCEL:
-      return statusOf(Status.CANCELLED, 'the owner cancelled the call');
+      return createStatus(Status.CANCELLED, 'the owner cancelled the call');
     case constants.NGHTTP2_ENHANCE_YOUR_CALM:
-      return statusOf(Status.RESOURCE_EXHAUSTED, 'the owner is limiting the call rate');
+      return createStatus(Status.RESOURCE_EXHAUSTED, 'the owner is limiting the call rate');
     case constants.NGHTTP2_INADEQUATE_SECURITY:
-      return statusOf(Status.PERMISSION_DENIED, 'the owner requires stronger transport security');
+      return createStatus(Status.PERMISSION_DENIED, 'the owner requires stronger transport security');
     default:
-      return statusOf(Status.UNAVAILABLE, 'the connection to the owner was lost; the call may have taken effect');
+      return createStatus(Status.UNAVAILABLE, 'the connection to the owner was lost; the call may have taken effect');
   }
 }
 
-function statusOf(code: Status, details: string): StatusObject {
+function createStatus(code: Status, details: string): StatusObject {
   return { code, details, metadata: new GrpcMetadata() };
 }

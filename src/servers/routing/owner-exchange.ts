@@ -69,19 +69,19 @@ export function askOwner(
   router: ShardRouter,
   agents: OwnerAgents,
   away: Away,
-  asked: OwnerRequest,
+  ownerRequest: OwnerRequest,
 ): Promise<OwnerAnswer> {
   return new Promise((resolve, reject) => {
-    if (asked.signal.aborted) throw new RouteAbandonedError('the caller cancelled the request');
+    if (ownerRequest.signal.aborted) throw new RouteAbandonedError('the caller cancelled the request');
     const release = agents.reserve(away.owner);
     let request: ClientRequest;
     try {
-      request = begin(router, away, asked);
+      request = createRequest(router, away, ownerRequest);
     } catch (error) {
       release();
       throw error;
     }
-    new OwnerExchange(request, away, asked, { resolve, reject, release }).start(router.tls !== undefined);
+    new OwnerExchange(request, away, ownerRequest, { resolve, reject, release }).start(router.tls !== undefined);
   });
 }
 
@@ -95,23 +95,23 @@ interface Outcome {
 class OwnerExchange {
   readonly #request: ClientRequest;
   readonly #away: Away;
-  readonly #asked: OwnerRequest;
+  readonly #ownerRequest: OwnerRequest;
   readonly #outcome: Outcome;
   #timer: NodeJS.Timeout | undefined;
   #isSent = false;
   #isSettled = false;
   #tunnel: Socket | undefined;
 
-  constructor(request: ClientRequest, away: Away, asked: OwnerRequest, outcome: Outcome) {
+  constructor(request: ClientRequest, away: Away, ownerRequest: OwnerRequest, outcome: Outcome) {
     this.#request = request;
     this.#away = away;
-    this.#asked = asked;
+    this.#ownerRequest = ownerRequest;
     this.#outcome = outcome;
   }
 
   start(isTls: boolean): void {
     const request = this.#request;
-    const { signal, onInformation } = this.#asked;
+    const { signal, onInformation } = this.#ownerRequest;
     const onAbort = (): void => this.#fail(new RouteAbandonedError('the caller cancelled the request'));
     signal.addEventListener('abort', onAbort, { once: true });
     this.#timer = setTimeout(() => this.#onLost(undefined), CONNECT_MS);
@@ -136,7 +136,7 @@ class OwnerExchange {
     this.#isSent = true;
     clearTimeout(this.#timer);
     try {
-      const body = this.#asked.body?.();
+      const body = this.#ownerRequest.body?.();
       if (body === undefined) this.#end([]);
       else this.#sendBody(body);
     } catch (error) {
@@ -205,7 +205,7 @@ class OwnerExchange {
   #awaitOwner(): void {
     clearTimeout(this.#timer);
     if (this.#isSettled) return;
-    const { answerTimeoutMs } = this.#asked;
+    const { answerTimeoutMs } = this.#ownerRequest;
     this.#timer = setTimeout(
       () =>
         this.#fail(
@@ -222,7 +222,7 @@ class OwnerExchange {
     this.#tunnel = socket;
     // Node.js has removed its own error listener. A `close` event follows.
     socket.on('error', () => undefined);
-    if (this.#asked.headers['upgrade'] !== undefined) {
+    if (this.#ownerRequest.headers['upgrade'] !== undefined) {
       this.#answer({ kind: 'upgrade', message, socket, head });
       return;
     }
@@ -259,9 +259,9 @@ class OwnerExchange {
   }
 }
 
-function begin(router: ShardRouter, away: Away, asked: OwnerRequest): ClientRequest {
+function createRequest(router: ShardRouter, away: Away, ownerRequest: OwnerRequest): ClientRequest {
   const { host, port } = away.endpoint;
-  const { method, path, headers, agent } = asked;
+  const { method, path, headers, agent } = ownerRequest;
   const options = {
     host,
     port,

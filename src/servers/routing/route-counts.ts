@@ -22,22 +22,22 @@ interface Row {
 
 export class RouteCounts implements Disposable {
   readonly #service: string;
-  readonly #tell: (report: RoutingReport) => void;
+  readonly #sendReport: (report: RoutingReport) => void;
   #rows: Map<string, Row> = new Map();
   #refusals: Map<RouteReason, number> = new Map();
   #troubles: DestinationTroubles = new DestinationTroubles();
   #retries = 0;
   #waiting = 0;
   #connections = 0;
-  #toldWaiting = 0;
-  #toldConnections = 0;
+  #reportedWaiting = 0;
+  #reportedConnections = 0;
   #waits: { sum: number; count: number; counts: number[] } = noWaits();
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
 
-  constructor(service: string, tell: (report: RoutingReport) => void) {
+  constructor(service: string, sendReport: (report: RoutingReport) => void) {
     this.#service = service;
-    this.#tell = tell;
+    this.#sendReport = sendReport;
   }
 
   get connections(): number {
@@ -103,13 +103,13 @@ export class RouteCounts implements Disposable {
 
   #report(): void {
     this.#timer = undefined;
-    this.#tell({
+    this.#sendReport({
       service: this.#service,
       requests: [...this.#rows.values()],
       refusals: [...this.#refusals].map(([reason, count]) => ({ reason, count })),
       retries: this.#retries,
-      waiting: this.#waiting - this.#toldWaiting,
-      connections: this.#connections - this.#toldConnections,
+      waiting: this.#waiting - this.#reportedWaiting,
+      connections: this.#connections - this.#reportedConnections,
       waits: this.#waits,
       troubles: this.#troubles.rows(),
     });
@@ -117,8 +117,8 @@ export class RouteCounts implements Disposable {
     this.#rows = new Map();
     this.#refusals = new Map();
     this.#retries = 0;
-    this.#toldWaiting = this.#waiting;
-    this.#toldConnections = this.#connections;
+    this.#reportedWaiting = this.#waiting;
+    this.#reportedConnections = this.#connections;
     this.#waits = noWaits();
   }
 }

@@ -37,7 +37,7 @@ import {
   type RouteRequest,
 } from '../../api/routing/route-headers.ts';
 import { RequestTrace } from '../../api/routing/request-trace.ts';
-import { type Here, repeated, repeatPauseMs, type RouteAsk, type ShardRouter } from './shard-router.ts';
+import { type Here, forRetry, retryBackoffMs, type RouteAsk, type ShardRouter } from './shard-router.ts';
 
 /** A routed method. */
 export interface GrpcRoute {
@@ -83,12 +83,12 @@ export class RoutedCall extends ServerInterceptingCall {
   #held: RawMessage[] = [];
   /** Whether the caller has sent its last message, and whether the handler has been notified of that. */
   #isHalfClosed = false;
-  #isHalfCloseTold = false;
+  #isHalfCloseReported = false;
   /** Whether the handler's side of the call has been started on this node. */
   #isServed = false;
   #hasSentMetadata = false;
-  #isRepeatable = true;
-  #repeats = 0;
+  #isRetryable = true;
+  #retries = 0;
   #trace: RequestTrace | undefined;
 
   constructor(host: RoutedCallHost, route: GrpcRoute, next: ServerInterceptingCallInterface) {
@@ -120,7 +120,7 @@ export class RoutedCall extends ServerInterceptingCall {
   // The following methods are called by the handler, which runs only for shards that this node owns.
 
   override startRead(): void {
-    // A stream that receives a message during its own read emits it later, when `#tell` can no longer catch a
+    // A stream that receives a message during its own read emits it later, when `#notifyHandler` can no longer catch a
     // listener's exception.
     if (this.#route.requestStream) queueMicrotask(() => this.#guard(() => this.#read()));
     else this.#read();
@@ -130,14 +130,14 @@ export class RoutedCall extends ServerInterceptingCall {
     if (this.#phase.kind !== 'here') return;
     const held = this.#held.shift();
     if (held !== undefined) this.#deliver(held);
-    else if (this.#isHalfClosed) this.#tellHalfClose();
+    else if (this.#isHalfClosed) this.#notifyHalfClose();
     else this.#next.startRead();
   }
 
   override sendMetadata(metadata: Metadata): void {
     if (this.#hasSentMetadata) return;
     this.#hasSentMetadata = true;
-    this.#next.sendMetadata(this.#signed(metadata));
+    this.#next.sendMetadata(this.#withOwnerHeaders(metadata));
   }
 
   override sendMessage(message: unknown, callback: () => void): void {
@@ -151,7 +151,7 @@ export class RoutedCall extends ServerInterceptingCall {
 
   override sendStatus(status: PartialStatus): void {
     if (this.#phase.kind === 'over') return;
-    const metadata = this.#hasSentMetadata ? (status.metadata ?? null) : this.#signed(status.metadata);
+    const metadata = this.#hasSentMetadata ? (status.metadata ?? null) : this.#withOwnerHeaders(status.metadata);
     this.#end();
     this.#next.sendStatus({ ...status, details: wellFormed(status.details), metadata });
   }
@@ -166,7 +166,7 @@ export class RoutedCall extends ServerInterceptingCall {
       () => ({ ...grpcRequest(this.#route.path), service: this.#host.router.service, hops: this.#request.hops }),
       read,
     );
-    if ('shardOfMetadata' in this.#route.route) void this.#bring(this.#ask(undefined));
+    if ('shardOfMetadata' in this.#route.route) void this.#dispatch(this.#ask(undefined));
     else this.#next.startRead();
   }
 
@@ -175,7 +175,7 @@ export class RoutedCall extends ServerInterceptingCall {
     switch (phase.kind) {
       case 'opening':
         this.#held.push(message);
-        this.#decodeAndBring(message);
+        this.#decodeAndDispatch(message);
         return;
       case 'placing':
         this.#held.push(message);
@@ -187,7 +187,7 @@ export class RoutedCall extends ServerInterceptingCall {
         return;
       case 'away':
         // The call cannot be retried after a second message, so no messages are kept.
-        this.#isRepeatable = false;
+        this.#isRetryable = false;
         this.#held = [];
         phase.call.send(message.bytes, () => this.#next.startRead());
         return;
@@ -204,7 +204,7 @@ export class RoutedCall extends ServerInterceptingCall {
         this.#refuse(new RouteError('bad-key', 'cannot determine the shard of a call without a message'));
         return;
       case 'here':
-        this.#tellHalfClose();
+        this.#notifyHalfClose();
         return;
       case 'away':
         phase.call.halfClose();
@@ -224,13 +224,13 @@ export class RoutedCall extends ServerInterceptingCall {
     if (phase.kind !== 'here') this.#phase = { kind: 'over' };
     // Only a unary handler that has been called is sure to respond. Any other might never finish, which would block a
     // handover.
-    else if (this.#route.requestStream || this.#route.responseStream || !this.#isHalfCloseTold) phase.served.end();
-    if (this.#isServed) this.#tell(() => this.#listener?.onCancel());
+    else if (this.#route.requestStream || this.#route.responseStream || !this.#isHalfCloseReported) phase.served.end();
+    if (this.#isServed) this.#notifyHandler(() => this.#listener?.onCancel());
   }
 
-  #decodeAndBring(message: RawMessage): void {
+  #decodeAndDispatch(message: RawMessage): void {
     const decoded = this.#decode(message);
-    if (decoded !== undefined) void this.#bring(this.#ask(decoded.request));
+    if (decoded !== undefined) void this.#dispatch(this.#ask(decoded.request));
   }
 
   /** Decodes a message. If it is malformed, the call ends with the same status that grpc-js uses. */
@@ -247,11 +247,11 @@ export class RoutedCall extends ServerInterceptingCall {
    * Routes the call, and never rejects. `after` is an owner that has just rejected the call, which causes a back-off
    * before the retry.
    */
-  async #bring(ask: RouteAsk, after?: Away, cause?: RouteReason): Promise<void> {
+  async #dispatch(ask: RouteAsk, after?: Away, cause?: RouteReason): Promise<void> {
     const { router, sessions } = this.#host;
     this.#phase = { kind: 'placing' };
     try {
-      if (after !== undefined) await router.pause(ask, after, repeatPauseMs(this.#repeats++), cause);
+      if (after !== undefined) await router.pause(ask, after, retryBackoffMs(this.#retries++), cause);
       const placed = await router.bring<CallSlot>(ask, (away) => sessions.reach(away));
       // The call may have ended in the meantime.
       if (this.#phase.kind !== 'placing') {
@@ -289,18 +289,18 @@ export class RoutedCall extends ServerInterceptingCall {
     // Overwrite the caller's values, so that the handler can trust these headers.
     metadata.set(HEADER_SHARD, String(served.ownership.shard));
     metadata.set(HEADER_EPOCH, String(served.ownership.epoch));
-    this.#tell(() => this.#listener?.onReceiveMetadata(metadata));
+    this.#notifyHandler(() => this.#listener?.onReceiveMetadata(metadata));
   }
 
   #deliver(message: RawMessage): void {
     const decoded = this.#decode(message);
-    if (decoded !== undefined) this.#tell(() => this.#listener?.onReceiveMessage(decoded.request));
+    if (decoded !== undefined) this.#notifyHandler(() => this.#listener?.onReceiveMessage(decoded.request));
   }
 
   #send(ask: RouteAsk, away: Away, slot: CallSlot): void {
     if (slot.session.closed || slot.session.destroyed) {
       slot.release('closed');
-      void this.#bring(ask, away);
+      void this.#dispatch(ask, away);
       return;
     }
     let call: OwnerCall;
@@ -313,14 +313,14 @@ export class RoutedCall extends ServerInterceptingCall {
     this.#phase = { kind: 'away', call };
     const [first, second] = this.#held;
     if (second !== undefined) {
-      this.#isRepeatable = false;
+      this.#isRetryable = false;
       this.#held = [];
     }
-    if (first === undefined) this.#readOn(call);
+    if (first === undefined) this.#continueReading(call);
     else
       call.send(first.bytes, () => {
-        if (second === undefined) this.#readOn(call);
-        else call.send(second.bytes, () => this.#readOn(call));
+        if (second === undefined) this.#continueReading(call);
+        else call.send(second.bytes, () => this.#continueReading(call));
       });
   }
 
@@ -347,20 +347,20 @@ export class RoutedCall extends ServerInterceptingCall {
     });
   }
 
-  #readOn(call: OwnerCall): void {
+  #continueReading(call: OwnerCall): void {
     // A call that is being retried may already have been read to the end.
     if (this.#isHalfClosed) call.halfClose();
     else this.#next.startRead();
   }
 
-  #tellHalfClose(): void {
-    if (this.#isHalfCloseTold || this.#held.length > 0) return;
-    this.#isHalfCloseTold = true;
-    this.#tell(() => this.#listener?.onReceiveHalfClose());
+  #notifyHalfClose(): void {
+    if (this.#isHalfCloseReported || this.#held.length > 0) return;
+    this.#isHalfCloseReported = true;
+    this.#notifyHandler(() => this.#listener?.onReceiveHalfClose());
   }
 
   /** Delivers an event that invokes the handler or its listeners. If they throw, only this call fails. */
-  #tell(event: () => void): void {
+  #notifyHandler(event: () => void): void {
     try {
       if (this.#trace === undefined) event();
       else this.#trace.serve(event);
@@ -382,10 +382,10 @@ export class RoutedCall extends ServerInterceptingCall {
     if (this.#phase.kind !== 'away') return;
     const answer = readRouteAnswer((name) => status.metadata.get(name)[0]?.toString());
     const isElsewhere = isBare && isForAnotherNode(answer.reason);
-    if ((how === 'unsent' || isElsewhere) && this.#isRepeatable && !this.#hasSentMetadata) {
+    if ((how === 'unsent' || isElsewhere) && this.#isRetryable && !this.#hasSentMetadata) {
       this.#host.router.counts.onRetried(away.owner);
       this.#trace?.isRefused(answer.reason ?? 'unreachable', away);
-      void this.#bring(repeated(ask, answer.map), away, answer.reason);
+      void this.#dispatch(forRetry(ask, answer.map), away, answer.reason);
       return;
     }
     if (how === 'answered') this.#finish(status);
@@ -406,12 +406,12 @@ export class RoutedCall extends ServerInterceptingCall {
   }
 
   /** Adds the ID and fencing token of the node that served the call. */
-  #signed(metadata: Metadata | null | undefined): Metadata {
-    const signed = metadata?.clone() ?? new Metadata();
-    if (this.#phase.kind !== 'here') return signed;
-    signed.set(HEADER_OWNER, this.#host.router.self);
-    signed.set(HEADER_EPOCH, String(this.#phase.served.ownership.epoch));
-    return signed;
+  #withOwnerHeaders(metadata: Metadata | null | undefined): Metadata {
+    const result = metadata?.clone() ?? new Metadata();
+    if (this.#phase.kind !== 'here') return result;
+    result.set(HEADER_OWNER, this.#host.router.self);
+    result.set(HEADER_EPOCH, String(this.#phase.served.ownership.epoch));
+    return result;
   }
 
   #refuse(error: unknown): void {

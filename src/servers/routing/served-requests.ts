@@ -1,14 +1,14 @@
 /** Counts the requests that this node is serving for each shard, so that a handover can wait for them to finish. */
 import type { ShardId } from '../../model/ids.ts';
 
-interface Onlooker {
+interface IdleWaiter {
   readonly shards: ReadonlySet<ShardId>;
   readonly tell: () => void;
 }
 
 export class ServedRequests {
   readonly #counts: Map<ShardId, number> = new Map();
-  readonly #onlookers: Set<Onlooker> = new Set();
+  readonly #waiters: Set<IdleWaiter> = new Set();
 
   /** Registers a request, and returns a function to call when it is done. Calling that function again has no effect. */
   begin(shard: ShardId): () => void {
@@ -31,21 +31,21 @@ export class ServedRequests {
     if (this.#isIdle(wanted)) return Promise.resolve();
     return new Promise((resolve, reject) => {
       const settled = (): void => {
-        this.#onlookers.delete(onlooker);
+        this.#waiters.delete(waiter);
         signal?.removeEventListener('abort', onAbort);
       };
       const onAbort = (): void => {
         settled();
         reject(signal?.reason as Error);
       };
-      const onlooker: Onlooker = {
+      const waiter: IdleWaiter = {
         shards: wanted,
         tell: () => {
           settled();
           resolve();
         },
       };
-      this.#onlookers.add(onlooker);
+      this.#waiters.add(waiter);
       signal?.addEventListener('abort', onAbort, { once: true });
       if (signal?.aborted === true) onAbort();
     });
@@ -56,8 +56,7 @@ export class ServedRequests {
     if (left > 0) this.#counts.set(shard, left);
     else this.#counts.delete(shard);
     if (left > 0) return;
-    for (const onlooker of [...this.#onlookers])
-      if (onlooker.shards.has(shard) && this.#isIdle(onlooker.shards)) onlooker.tell();
+    for (const waiter of [...this.#waiters]) if (waiter.shards.has(shard) && this.#isIdle(waiter.shards)) waiter.tell();
   }
 
   /** Iterates over the busy shards, because there are fewer of them than shards in a handover. */

@@ -364,7 +364,7 @@ function abandoned(): RouteAbandonedError {
  * Returns the request to retry after an owner rejected it based on shard map version `map`. This node must have that
  * version before it forwards the request again.
  */
-export function repeated(ask: RouteAsk, map: LogIndex | undefined): RouteAsk {
+export function forRetry(ask: RouteAsk, map: LogIndex | undefined): RouteAsk {
   return { ...ask, map: Math.max(ask.map ?? 0, map ?? 0) as LogIndex };
 }
 
@@ -372,7 +372,7 @@ export function repeated(ask: RouteAsk, map: LogIndex | undefined): RouteAsk {
  * Returns the back-off before a retry, which starts at 10 ms and doubles up to 500 ms. A cluster change triggers the
  * retry sooner.
  */
-export function repeatPauseMs(repeats: number): number {
+export function retryBackoffMs(repeats: number): number {
   return backoffMs(repeats, 10, 500);
 }
 

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { type Duplex, finished } from 'node:stream';
 import { formatEndpoint } from '../../model/endpoint.ts';
 import type { Ownership } from '../../model/shard-map.ts';
-import { endToEnd, flatHeaders, formatFields, formatHead, pairsOf } from './http-headers.ts';
+import { endToEnd, flatHeaders, formatFields, formatHead, toHeaderPairs } from './http-headers.ts';
 import { httpRefusal } from './http-refusal.ts';
 import type { HttpHost, ShardOf } from './http-routing.ts';
 import { incomingHead } from './incoming-head.ts';
@@ -52,21 +52,21 @@ export async function serveUpgrade(
   try {
     // Older Node.js releases end the request after its headers and leave any body in the socket, where the tunnel picks
     // it up.
-    const asked = incomingHead(request, shardOf, { signal: gone.signal, withBody: !request.complete });
-    const brought = await host.bring({ ...asked, upgrade: request.headers.upgrade });
-    if (brought.kind === 'answered') {
-      const { answer, away } = brought;
+    const requestHead = incomingHead(request, shardOf, { signal: gone.signal, withBody: !request.complete });
+    const routed = await host.bring({ ...requestHead, upgrade: request.headers.upgrade });
+    if (routed.kind === 'answered') {
+      const { answer, away } = routed;
       if (answer.kind === 'upgrade') join(host, formatEndpoint(away.endpoint), answer, { socket, head });
       else decline(answer.message, request, socket);
       return;
     }
-    if (brought.kind === 'here') {
-      socket.once('close', brought.end);
-      if (socket.destroyed) brought.end();
+    if (routed.kind === 'here') {
+      socket.once('close', routed.end);
+      if (socket.destroyed) routed.end();
     }
-    const ownership = brought.kind === 'here' ? brought.ownership : undefined;
+    const ownership = routed.kind === 'here' ? routed.ownership : undefined;
     isHandled = true;
-    await RequestTrace.continued(asked.header, () => handle(request, socket, head, ownership));
+    await RequestTrace.continued(requestHead.header, () => handle(request, socket, head, ownership));
   } catch (error) {
     if (error instanceof RouteAbandonedError && !isHandled) return void socket.destroy();
     const refusal = isHandled
@@ -102,7 +102,7 @@ function join(
   owner.allowHalfOpen = true;
   owner.setKeepAlive(true, KEEPALIVE_MS);
   const { statusCode = 101, statusMessage, rawHeaders } = answer.message;
-  socket.write(formatHead(statusCode, statusMessage, pairsOf(rawHeaders)));
+  socket.write(formatHead(statusCode, statusMessage, toHeaderPairs(rawHeaders)));
   if (answer.head.length > 0) socket.write(answer.head);
   if (caller.head.length > 0) owner.write(caller.head);
   let limit: NodeJS.Timeout | undefined;
@@ -135,7 +135,7 @@ function decline(answer: IncomingMessage, request: IncomingMessage, socket: Dupl
   const hasBody = request.method !== 'HEAD' && statusCode !== 204 && statusCode !== 304;
   // A chunked body stays chunked, so that the caller notices if it is truncated.
   const isChunked = hasBody && request.httpVersion === '1.1' && answer.headers['transfer-encoding'] !== undefined;
-  const headers = endToEnd(pairsOf(answer.rawHeaders));
+  const headers = endToEnd(toHeaderPairs(answer.rawHeaders));
   // A 426 response lists the protocols that the owner would accept.
   if (answer.headers.upgrade !== undefined) headers['upgrade'] = answer.headers.upgrade;
   if (isChunked) headers['transfer-encoding'] = 'chunked';
@@ -147,7 +147,7 @@ function decline(answer: IncomingMessage, request: IncomingMessage, socket: Dupl
     if (isChunked) socket.write('\r\n');
   });
   finished(answer, (broken) => {
-    if (!broken && isChunked) socket.write(`0\r\n${formatFields(pairsOf(answer.rawTrailers))}\r\n`, 'latin1');
+    if (!broken && isChunked) socket.write(`0\r\n${formatFields(toHeaderPairs(answer.rawTrailers))}\r\n`, 'latin1');
     closeAfterSending(socket);
   });
 }

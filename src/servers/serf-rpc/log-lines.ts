@@ -53,25 +53,25 @@ export class LogLines {
     const line = `${timestamp(this.#wall())} [${level}] ${component}: ${message}`.slice(0, LINE_LENGTH_MAX);
     this.#lines.push({ rank, text: line });
     if (this.#lines.length > LINES_MAX) this.#lines.shift();
-    for (const [listener, least] of this.#listeners) if (rank >= least) listener(line);
+    for (const [listener, minLevel] of this.#listeners) if (rank >= minLevel) listener(line);
   }
 
   /** Returns a logger that also writes to this log. */
   tee(component: string, logger: Logger): Logger {
     return {
       log: (level, event, fields) => {
-        const words = Object.entries(fields).map(([name, value]) => `${name}=${wordOf(value)}`);
+        const words = Object.entries(fields).map(([name, value]) => `${name}=${formatValue(value)}`);
         this.note(LEVEL_OF[level], component, [event, ...words].join(' '));
         logger.log(level, event, fields);
       },
-      child: (room) => this.tee(`${component}.${room}`, logger.child(room)),
+      child: (childName) => this.tee(`${component}.${childName}`, logger.child(childName)),
     };
   }
 
   /** Logs a node event in the format of a Serf agent. */
-  tell(event: NodeEvent): void {
-    const told = narrated(event);
-    if (told !== undefined) this.note(...told);
+  logNodeEvent(event: NodeEvent): void {
+    const entry = describeEvent(event);
+    if (entry !== undefined) this.note(...entry);
   }
 
   /** Logs an event that is delivered to handlers and streams, as a Serf agent does. */
@@ -82,20 +82,20 @@ export class LogLines {
   }
 
   /** Returns the recent lines at or above this level, oldest first. */
-  recent(least: RpcLogLevel): string[] {
-    const rank = LEVELS.indexOf(least);
+  recent(minLevel: RpcLogLevel): string[] {
+    const rank = LEVELS.indexOf(minLevel);
     return this.#lines.filter((line) => line.rank >= rank).map(({ text }) => text);
   }
 
   /** Calls `listener` for each new line at or above this level. Returns a function that unsubscribes. */
-  subscribe(least: RpcLogLevel, listener: LineListener): () => void {
-    this.#listeners.set(listener, LEVELS.indexOf(least));
+  subscribe(minLevel: RpcLogLevel, listener: LineListener): () => void {
+    this.#listeners.set(listener, LEVELS.indexOf(minLevel));
     return () => this.#listeners.delete(listener);
   }
 }
 
 /** Lines about members, events and queries use the same text as Serf, because scripts search for them. */
-function narrated(event: NodeEvent): readonly [RpcLogLevel, string, string] | undefined {
+function describeEvent(event: NodeEvent): readonly [RpcLogLevel, string, string] | undefined {
   switch (event.kind) {
     case 'memberJoined':
       return ['INFO', 'serf', `EventMemberJoin: ${event.member.name} ${event.member.address.host}`];
@@ -167,6 +167,6 @@ function timestamp(wallMs: number): string {
   return `${day} ${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}`;
 }
 
-function wordOf(value: unknown): string {
+function formatValue(value: unknown): string {
   return typeof value === 'string' ? value : (JSON.stringify(value) ?? String(value));
 }

@@ -78,14 +78,14 @@ class RunningServer implements SerfRpcServer {
       nextQuery,
       reportFailure,
     };
-    const unhear = events((event) => log.hear(event));
+    const unsubscribeAgentEvents = events((event) => log.hear(event));
     const unsubscribe = handle.subscribe((event) => {
-      log.tell(event);
+      log.logNodeEvent(event);
       // Finish the sessions immediately, because the process may exit before the server is closed.
       if (event.kind === 'stopped') for (const session of this.#sessions) session.finish();
     });
     this.#unsubscribe = () => {
-      unhear();
+      unsubscribeAgentEvents();
       unsubscribe();
     };
     this.#listener = new TcpListener({

@@ -15,9 +15,9 @@ import type { RpcHost } from './rpc-host.ts';
 import { contained } from '../../model/contained-failures.ts';
 
 /** The timeout for the handshake and authentication, and for receiving a complete request. */
-const PATIENCE_MS = 10_000;
+const REQUEST_TIMEOUT_MS = 10_000;
 /** The maximum size of a request before authentication. */
-const STRANGER_BYTES_MAX = 4_096;
+const UNAUTHENTICATED_BYTES_MAX = 4_096;
 /**
  * The maximum number of chunks per request. An incomplete request is parsed again for every chunk, and a normal client
  * needs only a few.
@@ -49,8 +49,8 @@ export class Session {
   #pieces = 0;
   #timer: NodeJS.Timeout | undefined;
   #isBusy = false;
-  #hasGreeted = false;
-  #isKnown: boolean;
+  #hasHandshake = false;
+  #isAuthenticated: boolean;
   #wrongKeys = 0;
   /** Whether the last response has been sent. Further requests are ignored. */
   #isOver = false;
@@ -60,10 +60,10 @@ export class Session {
   constructor(socket: Socket, host: RpcHost) {
     this.#socket = socket;
     this.#host = host;
-    this.#isKnown = host.authKey === undefined;
+    this.#isAuthenticated = host.authKey === undefined;
     this.#outlet = new Outlet(socket, () => host.counts.onLost());
     this.streams = new OpenStreams(this.#outlet, host);
-    this.#timer = setTimeout(() => this.#cut('timeout'), PATIENCE_MS);
+    this.#timer = setTimeout(() => this.#cut('timeout'), REQUEST_TIMEOUT_MS);
     socket.on('data', (chunk: Uint8Array) => this.#onData(chunk));
     // The client is gone, so there is nothing more to send.
     socket.on('error', () => socket.destroy());
@@ -114,7 +114,7 @@ export class Session {
       const request = this.#next();
       if (request === undefined) break;
       await this.#serve(request);
-      if (!(await this.#isRead())) return this.#cut('clogged');
+      if (!(await this.#waitUntilDrained())) return this.#cut('clogged');
     }
     this.#isBusy = false;
     this.#socket.resume();
@@ -122,22 +122,24 @@ export class Session {
 
   /** Returns the next complete request, or undefined if there is none. */
   #next(): RpcRequest | undefined {
-    const isStranger = !this.#hasGreeted || !this.#isKnown;
+    const isUnauthenticated = !this.#hasHandshake || !this.#isAuthenticated;
     if (this.#unread.length === 0) {
-      if (!isStranger) clearTimeout(this.#timer);
+      if (!isUnauthenticated) clearTimeout(this.#timer);
       return undefined;
     }
-    const reading = readRpcRequest(isStranger ? this.#unread.subarray(0, STRANGER_BYTES_MAX) : this.#unread);
+    const reading = readRpcRequest(
+      isUnauthenticated ? this.#unread.subarray(0, UNAUTHENTICATED_BYTES_MAX) : this.#unread,
+    );
     switch (reading.kind) {
       case 'request':
         this.#unread = this.#unread.subarray(reading.size);
         this.#pieces = 0;
-        if (!isStranger) clearTimeout(this.#timer);
+        if (!isUnauthenticated) clearTimeout(this.#timer);
         return reading.request;
       case 'incomplete': {
-        const bytesMax = isStranger ? STRANGER_BYTES_MAX : RPC_REQUEST_BYTES_MAX;
+        const bytesMax = isUnauthenticated ? UNAUTHENTICATED_BYTES_MAX : RPC_REQUEST_BYTES_MAX;
         if (this.#unread.length >= bytesMax || this.#pieces > PIECES_MAX) this.#cut('malformed');
-        else if (!isStranger && this.#pieces <= 1) this.#arm();
+        else if (!isUnauthenticated && this.#pieces <= 1) this.#arm();
         return undefined;
       }
       case 'unknownCommand':
@@ -151,7 +153,7 @@ export class Session {
 
   #arm(): void {
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#cut('timeout'), PATIENCE_MS);
+    this.#timer = setTimeout(() => this.#cut('timeout'), REQUEST_TIMEOUT_MS);
   }
 
   async #serve(request: RpcRequest): Promise<void> {
@@ -176,21 +178,21 @@ export class Session {
   #admit(request: RpcRequest): Answer | undefined {
     if (request.command === 'handshake') {
       if (request.body.Version !== 1) return { error: RPC_ERRORS.unsupportedVersion };
-      if (this.#hasGreeted) return { error: RPC_ERRORS.duplicateHandshake };
-      this.#hasGreeted = true;
+      if (this.#hasHandshake) return { error: RPC_ERRORS.duplicateHandshake };
+      this.#hasHandshake = true;
       return { error: '' };
     }
-    if (!this.#hasGreeted) return { error: RPC_ERRORS.handshakeRequired, isLast: true };
+    if (!this.#hasHandshake) return { error: RPC_ERRORS.handshakeRequired, isLast: true };
     if (request.command === 'auth') return this.#authenticate(request.body.AuthKey);
     // This response never has a body, because Serf's client does not expect one here (serf-wire.md 20.2).
-    if (!this.#isKnown) return { error: RPC_ERRORS.authRequired };
+    if (!this.#isAuthenticated) return { error: RPC_ERRORS.authRequired };
     return undefined;
   }
 
   #authenticate(key: string): Answer {
     const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
     if (timingSafeEqual(digest(key), digest(this.#host.authKey ?? ''))) {
-      this.#isKnown = true;
+      this.#isAuthenticated = true;
       return { error: '' };
     }
     this.#host.counts.onWrongKey();
@@ -201,7 +203,7 @@ export class Session {
 
   #refuseUnknown(seq: number, command: string): void {
     this.#host.log.note('ERR', 'agent.ipc', `command ${JSON.stringify(command.slice(0, 64))} not recognized`);
-    const error = this.#hasGreeted ? RPC_ERRORS.unsupportedCommand : RPC_ERRORS.handshakeRequired;
+    const error = this.#hasHandshake ? RPC_ERRORS.unsupportedCommand : RPC_ERRORS.handshakeRequired;
     this.#host.counts.onCut('unknownCommand');
     this.#outlet.answer(encodeRpcAnswer(seq, error));
     this.#hangUp();
@@ -219,7 +221,7 @@ export class Session {
   }
 
   /** Waits until the client has read most of its responses. Resolves with false on timeout. */
-  async #isRead(): Promise<boolean> {
+  async #waitUntilDrained(): Promise<boolean> {
     for (let waited = 0; this.#outlet.isClogged && !this.#socket.destroyed; waited += CLOGGED_CHECK_MS) {
       if (waited >= CLOGGED_MS) return false;
       await new Promise((resolve) => setTimeout(resolve, CLOGGED_CHECK_MS));

@@ -190,7 +190,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
     case FEATURE:
       return { kind: 'feature', number: readFeature(reader) };
     case PAUSE:
-      versionIn(reader);
+      readVersion(reader);
       return {
         kind: 'pause',
         holder: reader.text(PAUSE_HOLDER_BYTES_MAX),
@@ -200,11 +200,11 @@ export function decodeCommand(bytes: Uint8Array): Command {
         voters: reader.varint(),
       };
     case RESUME:
-      versionIn(reader);
+      readVersion(reader);
       return { kind: 'resume', holder: reader.text(PAUSE_HOLDER_BYTES_MAX), timeMs: reader.u64() };
     default: {
       if (type >= HARMLESS) return { kind: 'harmless', type, bytes: reader.raw(reader.left) };
-      const since = type >= WITH_VERSION ? versionIn(reader) : undefined;
+      const since = type >= WITH_VERSION ? readVersion(reader) : undefined;
       throw new NewerVersionError(`command type ${type} is unknown`, since);
     }
   }
@@ -218,7 +218,7 @@ export function writeFeature(out: ByteWriter, number: number): void {
 
 /** Reads a feature. Throws {@link DecodeError} if it is malformed or this version does not support it. */
 export function readFeature(reader: ByteReader): number {
-  const since = versionIn(reader);
+  const since = readVersion(reader);
   const number = reader.varint();
   if (since === undefined || number === 0) throw new DecodeError('a feature is malformed');
   if (number > LAST_FEATURE) throw new NewerVersionError(`feature ${number} is unknown`, since);
@@ -226,7 +226,7 @@ export function readFeature(reader: ByteReader): number {
 }
 
 /** Reads a version string. Returns undefined if it is invalid. */
-function versionIn(reader: ByteReader): string | undefined {
+function readVersion(reader: ByteReader): string | undefined {
   try {
     return /^\d+\.\d+\.\d+$/.exec(reader.text(VERSION_BYTES_MAX))?.[0];
   } catch (error) {

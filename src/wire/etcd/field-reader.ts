@@ -120,8 +120,8 @@ export class FieldReader {
   skip(): void {
     if (this.#type === VARINT) this.#varint();
     else if (this.#type === BYTES) this.#take();
-    else if (this.#type === FIXED64) this.#pass(8);
-    else if (this.#type === FIXED32) this.#pass(4);
+    else if (this.#type === FIXED64) this.#advance(8);
+    else if (this.#type === FIXED32) this.#advance(4);
     else throw new DecodeError(`illegal wireType ${this.#type}`);
   }
 
@@ -132,12 +132,12 @@ export class FieldReader {
   #take(): Uint8Array {
     this.#varint();
     const from = this.#at;
-    this.#pass(this.#high * TWO_32 + this.#low);
+    this.#advance(this.#high * TWO_32 + this.#low);
     // Avoid `subarray`, because on a Buffer it returns another Buffer, whose `slice` method does not copy.
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + from, this.#at - from);
   }
 
-  #pass(count: number): void {
+  #advance(count: number): void {
     if (count > this.#end - this.#at) throw new DecodeError('unexpected EOF');
     this.#at += count;
   }

@@ -12,11 +12,11 @@ import { MessageWriter } from './message-writer.ts';
 export type MessageName = keyof Messages;
 
 /** A message to encode. As in protobuf, missing fields take their default values. */
-export type Given<T> = T extends Uint8Array | string | number | boolean | undefined
+export type MessageInit<T> = T extends Uint8Array | string | number | boolean | undefined
   ? T
   : T extends readonly (infer Item)[]
-    ? readonly Given<Item>[]
-    : { readonly [Key in keyof T]?: Given<T[Key]> | undefined };
+    ? readonly MessageInit<Item>[]
+    : { readonly [Key in keyof T]?: MessageInit<T[Key]> | undefined };
 
 export interface Field {
   readonly number: number;
@@ -41,7 +41,7 @@ export interface Field {
 type Values = Record<string, unknown>;
 
 const loadFields: () => ReadonlyMap<string, readonly Field[]> = once(
-  () => new Map(Object.entries(FIELDS).map(([name, lines]) => [name, lines.map(fieldOf)])),
+  () => new Map(Object.entries(FIELDS).map(([name, lines]) => [name, lines.map(parseField)])),
 );
 
 export function fieldsOf(name: MessageName): readonly Field[] {
@@ -56,7 +56,7 @@ export function decodeMessage<Name extends MessageName>(name: Name, bytes: Uint8
   return read(fieldsOf(name), bytes) as unknown as Messages[Name];
 }
 
-export function encodeMessage<Name extends MessageName>(name: Name, message: Given<Messages[Name]>): Uint8Array {
+export function encodeMessage<Name extends MessageName>(name: Name, message: MessageInit<Messages[Name]>): Uint8Array {
   const out = new MessageWriter();
   write(out, fieldsOf(name), message as Values);
   return out.finish();
@@ -74,7 +74,7 @@ export function defaultOf({ type, isList, isInGroup, values }: Field): unknown {
   return type.includes('.') ? undefined : 0;
 }
 
-function fieldOf(line: string): Field {
+function parseField(line: string): Field {
   const [number = '', protoName = '', marked = ''] = line.split(' ');
   const type = marked.replace(/^[*?]/, '');
   return {
@@ -162,20 +162,20 @@ function writePacked(out: MessageWriter, { number, values = [] }: Field, names: 
 
 function writeValue(out: MessageWriter, field: Field, value: unknown): void {
   const { number, type, values, isList, isInGroup } = field;
-  const isTold = isList || isInGroup;
+  const isAlwaysWritten = isList || isInGroup;
   if (typeof value === 'number') {
-    if (value !== 0 || isTold) out.number(number, value);
+    if (value !== 0 || isAlwaysWritten) out.number(number, value);
   } else if (typeof value === 'boolean') {
-    if (value || isTold) out.number(number, value ? 1 : 0);
+    if (value || isAlwaysWritten) out.number(number, value ? 1 : 0);
   } else if (value instanceof Uint8Array) {
-    if (value.length > 0 || isTold) out.bytes(number, value);
+    if (value.length > 0 || isAlwaysWritten) out.bytes(number, value);
   } else if (typeof value !== 'string') {
     const before = out.size;
     write(out, field.fields(), value as Values);
     out.message(number, before);
   } else if (values !== undefined) {
-    if (value !== values[0] || isTold) out.number(number, values.indexOf(value));
+    if (value !== values[0] || isAlwaysWritten) out.number(number, values.indexOf(value));
   } else if (type === 'string') {
-    if (value !== '' || isTold) out.text(number, value);
-  } else if (value !== '0' || isTold) out.numberText(number, value);
+    if (value !== '' || isAlwaysWritten) out.text(number, value);
+  } else if (value !== '0' || isAlwaysWritten) out.numberText(number, value);
 }

@@ -4,15 +4,15 @@
  */
 import { utf8 } from '../../base/bytes.ts';
 
-const FIRST_BYTES = 4_096;
+const INITIAL_BYTES = 4_096;
 /** A larger message is not copied, and takes over the writer's buffer instead. */
 const COPIED_BYTES_MAX = 16_384;
 const TWO_32 = 0x1_0000_0000;
 
 export class MessageWriter {
-  #bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
+  #bytes: Buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES);
   /** The written data extends from this offset to the end of the buffer. */
-  #at = FIRST_BYTES;
+  #at = INITIAL_BYTES;
 
   /** The number of bytes written so far, which callers pass to {@link message}. */
   get size(): number {
@@ -32,8 +32,8 @@ export class MessageWriter {
     const bytes = this.#bytes;
     const from = this.#at;
     if (bytes.length - from > COPIED_BYTES_MAX) {
-      this.#bytes = Buffer.allocUnsafeSlow(FIRST_BYTES);
-      this.#at = FIRST_BYTES;
+      this.#bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
+      this.#at = INITIAL_BYTES;
       return bytes.subarray(from);
     }
     this.#at = bytes.length;
@@ -119,7 +119,7 @@ export class MessageWriter {
   #reserve(count: number): void {
     if (count <= this.#at) return;
     const { size } = this;
-    const grown = Buffer.allocUnsafeSlow(Math.max(this.#bytes.length * 2, size + count + FIRST_BYTES));
+    const grown = Buffer.allocUnsafeSlow(Math.max(this.#bytes.length * 2, size + count + INITIAL_BYTES));
     this.#bytes.copy(grown, grown.length - size, this.#at);
     this.#bytes = grown;
     this.#at = grown.length - size;

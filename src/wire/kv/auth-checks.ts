@@ -7,12 +7,12 @@ import type { AuthChange } from '../../model/auth.ts';
 import { AUTH_NAME_BYTES_MAX } from './limits.ts';
 
 /** Returns an error message for an invalid change, or undefined if it may be proposed. */
-export function problemOfAuthChange(change: AuthChange): string | undefined {
-  if (change.kind === 'addUser') return problemOfName('user', change.user);
-  return change.kind === 'addRole' ? problemOfName('role', change.role) : undefined;
+export function validateAuthChange(change: AuthChange): string | undefined {
+  if (change.kind === 'addUser') return validateName('user', change.user);
+  return change.kind === 'addRole' ? validateName('role', change.role) : undefined;
 }
 
-function problemOfName(what: 'user' | 'role', name: string): string | undefined {
+function validateName(what: 'user' | 'role', name: string): string | undefined {
   if (utf8(name).length > AUTH_NAME_BYTES_MAX)
     return `etcdserver: ${what} name is too long: the limit is ${AUTH_NAME_BYTES_MAX} bytes`;
   return startsWithByteOrderMark(name) ? `etcdserver: ${what} name starts with a byte order mark (U+FEFF)` : undefined;

@@ -80,7 +80,7 @@ export interface KvBatch {
 }
 
 export function encodeKvItem(item: KvItem, pool?: BytePool): Uint8Array {
-  const size = sizeOf(item);
+  const size = estimateItemSize(item);
   const out = new ByteWriter(pool?.take(size) ?? size);
   switch (item.kind) {
     case 'mutate':
@@ -254,7 +254,7 @@ export function readLimits(reader: ByteReader): HistoryLimits {
 }
 
 /** Estimates the encoded size, so that the writer rarely has to grow. */
-function sizeOf(item: KvItem): number {
+function estimateItemSize(item: KvItem): number {
   if (item.kind !== 'mutate' && item.kind !== 'store') return 24;
   const mutation = item.kind === 'mutate' ? item.mutation : item.operation;
   if (mutation.kind === 'put') return mutation.key.length + mutation.value.length + 48;

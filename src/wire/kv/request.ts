@@ -20,7 +20,7 @@ const LIST_LEASES = 6;
 const READ_AUTH = 7;
 
 /** The requests that only the leader can serve, because it tracks the remaining time of leases. */
-export type LeaseQuestion = Extract<StoreRequest, { kind: 'renewLease' | 'readLease' | 'listLeases' }>;
+export type LeaderLeaseRequest = Extract<StoreRequest, { kind: 'renewLease' | 'readLease' | 'listLeases' }>;
 
 /** A forwarded request. A write stays encoded in the form that its log entry will hold. */
 export type CarriedRequest =
@@ -28,14 +28,14 @@ export type CarriedRequest =
   | Extract<KvRequest, { kind: 'read' }>
   /** The operation is read-only. */
   | Extract<StoreRequest, { kind: 'store' }>
-  | LeaseQuestion
+  | LeaderLeaseRequest
   | Extract<StoreRequest, { kind: 'readAuth' }>;
 
 /**
  * Returns whether the request belongs to the etcd API, which older versions cannot read either from another node or
  * from the log.
  */
-export function isOfStore(request: CarriedRequest): boolean {
+export function isEtcdApiRequest(request: CarriedRequest): boolean {
   return request.kind === 'item' ? isStoreItem(request.item) : request.kind !== 'read';
 }
 
@@ -59,7 +59,7 @@ function sizeOfRange({ key, rangeEnd }: { readonly key: Uint8Array; readonly ran
   return key.length + (rangeEnd?.length ?? 0) + 32;
 }
 
-export function writeCarried(out: ByteWriter, request: CarriedRequest): void {
+export function writeForwardedRequest(out: ByteWriter, request: CarriedRequest): void {
   switch (request.kind) {
     case 'item':
       out.u8(ITEM).blob(request.item);
@@ -150,13 +150,13 @@ function isForPeers(item: KvItem): boolean {
 }
 
 /** Throws {@link DecodeError} if the receiving node would not be able to decode the request. */
-export function checkCarried(request: CarriedRequest): void {
+export function checkForwardedRequest(request: CarriedRequest): void {
   const out = new ByteWriter(64);
-  writeCarried(out, request);
+  writeForwardedRequest(out, request);
   readCarried(new ByteReader(out.finish()));
 }
 
 /** Converts a request to the form in which it is written to the log or forwarded to the leader. */
-export function carried(request: KvRequest): CarriedRequest {
+export function toForwardedRequest(request: KvRequest): CarriedRequest {
   return request.kind === 'read' ? request : { kind: 'item', item: encodeKvItem(request) };
 }

@@ -8,10 +8,13 @@ import { KV_TXN_PARTS_MAX } from './limits.ts';
 import { STORE_ERRORS } from './store-errors.ts';
 
 /** Returns etcd's error message for an invalid request, or undefined if it is valid. */
-export function problemOfRequest(operation: StoreOperation, partsMax: number = KV_TXN_PARTS_MAX): string | undefined {
-  const problem = problemOfParts(operation, partsMax);
+export function validateStoreRequest(
+  operation: StoreOperation,
+  partsMax: number = KV_TXN_PARTS_MAX,
+): string | undefined {
+  const problem = validateOperation(operation, partsMax);
   if (problem !== undefined || operation.kind !== 'txn') return problem;
-  const hasDuplicates = [operation.success, operation.failure].some((branch) => writesOf(branch) === undefined);
+  const hasDuplicates = [operation.success, operation.failure].some((branch) => collectWrites(branch) === undefined);
   return hasDuplicates ? STORE_ERRORS.duplicateKey : undefined;
 }
 
@@ -21,8 +24,8 @@ export function isReadOnly(operation: StoreOperation): boolean {
   return operation.kind === 'range';
 }
 
-function problemOfParts(operation: StoreOperation, partsMax: number): string | undefined {
-  if (operation.kind === 'txn') return problemOfTransaction(operation, partsMax);
+function validateOperation(operation: StoreOperation, partsMax: number): string | undefined {
+  if (operation.kind === 'txn') return validateTransaction(operation, partsMax);
   if (operation.key.length === 0) return STORE_ERRORS.emptyKey;
   if (operation.kind !== 'put') return undefined;
   const { value, lease = NO_LEASE, ignoreValue = false, ignoreLease = false } = operation;
@@ -30,13 +33,13 @@ function problemOfParts(operation: StoreOperation, partsMax: number): string | u
   return ignoreLease && lease !== NO_LEASE ? STORE_ERRORS.leaseProvided : undefined;
 }
 
-function problemOfTransaction({ compares, success, failure }: StoreTransaction, partsMax: number): string | undefined {
+function validateTransaction({ compares, success, failure }: StoreTransaction, partsMax: number): string | undefined {
   const parts = Math.max(compares.length, success.length, failure.length);
   if (parts > partsMax) return STORE_ERRORS.tooManyOperations;
   if (compares.some(({ key }) => key.length === 0)) return STORE_ERRORS.emptyKey;
   for (const operation of [...success, ...failure]) {
     // Nested transactions get a smaller limit, which also bounds the depth.
-    const problem = problemOfParts(operation, partsMax - parts);
+    const problem = validateOperation(operation, partsMax - parts);
     if (problem !== undefined) return problem;
   }
   return undefined;
@@ -57,12 +60,12 @@ interface TextRange {
  * algorithm, including its gaps. A deletion without an upper bound overlaps nothing, and the deletions of a nested
  * transaction do not overlap the puts of an earlier one.
  */
-function writesOf(branch: readonly StoreOperation[]): Writes | undefined {
+function collectWrites(branch: readonly StoreOperation[]): Writes | undefined {
   let deletes = merge(branch.flatMap((operation) => (operation.kind === 'delete' ? textRange(operation) : [])));
   const puts = new Set<string>();
   for (const operation of branch) {
     if (operation.kind !== 'txn') continue;
-    const [success, failure] = [writesOf(operation.success), writesOf(operation.failure)];
+    const [success, failure] = [collectWrites(operation.success), collectWrites(operation.failure)];
     if (success === undefined || failure === undefined) return undefined;
     // Both branches may put the same key, because only one of them is executed.
     const inside = new Set([...success.puts, ...failure.puts]);

@@ -9,7 +9,7 @@ const MAPPED_PREFIX: readonly number[] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0x
  * Formats an address as text. An IPv4-mapped address is formatted as IPv4. Returns undefined if the length is neither 4
  * nor 16.
  */
-export function hostOfAddress(bytes: Uint8Array): string | undefined {
+export function formatIpAddress(bytes: Uint8Array): string | undefined {
   if (bytes.length === 4) return bytes.join('.');
   if (bytes.length !== 16) return undefined;
   if (MAPPED_PREFIX.every((byte, i) => bytes[i] === byte)) return bytes.subarray(12).join('.');
@@ -20,7 +20,7 @@ export function hostOfAddress(bytes: Uint8Array): string | undefined {
  * Parses an address into 4 bytes for IPv4 or 16 for IPv6, dropping any zone (`%eth0`). Returns undefined if the host is
  * not an IP address.
  */
-export function addressOfHost(host: string): Uint8Array | undefined {
+export function parseIpAddress(host: string): Uint8Array | undefined {
   return parseIpv4(host) ?? parseIpv6(host.split('%', 1)[0] as string);
 }
 

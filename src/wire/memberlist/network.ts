@@ -2,7 +2,7 @@
  * Parses networks in CIDR notation, and tests whether addresses belong to them. This corresponds to memberlist's
  * `CIDRsAllowed`.
  */
-import { addressOfHost, hostOfAddress } from './address.ts';
+import { parseIpAddress, formatIpAddress } from './address.ts';
 
 export interface IpNetwork {
   /** The network address, which has 4 or 16 bytes. */
@@ -17,7 +17,7 @@ export interface IpNetwork {
  */
 export function parseNetwork(text: string): IpNetwork | undefined {
   const match = /^([0-9A-Fa-f.:]+)\/(\d{1,3})$/.exec(text);
-  const address = match === null ? undefined : addressOfHost(match[1] as string);
+  const address = match === null ? undefined : parseIpAddress(match[1] as string);
   const bits = Number(match?.[2]);
   return address === undefined || bits > 8 * address.length ? undefined : { address, bits };
 }
@@ -26,14 +26,14 @@ export function parseNetwork(text: string): IpNetwork | undefined {
  * Returns whether a host, given as an IP address, is in one of the networks. An IPv4-mapped address is treated as IPv4.
  */
 export function isHostIn(host: string, networks: readonly IpNetwork[]): boolean {
-  const address = addressOfHost(host);
+  const address = parseIpAddress(host);
   return address !== undefined && isAddressIn(address, networks);
 }
 
 /** Works like `isHostIn`, for an address in raw bytes. */
 export function isAddressIn(bytes: Uint8Array, networks: readonly IpNetwork[]): boolean {
-  const host = hostOfAddress(bytes);
-  const address = host === undefined ? undefined : addressOfHost(host);
+  const host = formatIpAddress(bytes);
+  const address = host === undefined ? undefined : parseIpAddress(host);
   return address !== undefined && networks.some((network) => contains(network, address));
 }
 

@@ -20,7 +20,7 @@ const ENVELOPES_MAX = 4_096;
 /** An envelope has three IDs, for the cluster, the sender and the receiver. */
 const IDS = 3;
 
-interface Known {
+interface CachedEnvelope {
   readonly envelope: Envelope;
   readonly bytes: Uint8Array;
 }
@@ -28,9 +28,9 @@ interface Known {
 export class FrameCodec {
   readonly #pool: BytePool = new BytePool();
   /** The encoded envelopes, keyed by receiver. */
-  readonly #written: Map<MemberId, Known> = new Map();
-  /** The decoded envelopes, keyed by {@link hashOf}. */
-  readonly #read: Map<number, Known> = new Map();
+  readonly #written: Map<MemberId, CachedEnvelope> = new Map();
+  /** The decoded envelopes, keyed by {@link hashEnvelope}. */
+  readonly #read: Map<number, CachedEnvelope> = new Map();
 
   encode({ clusterId, from, to, message }: PeerFrame): Uint8Array {
     let known = this.#written.get(to);
@@ -38,14 +38,14 @@ export class FrameCodec {
       const envelope = { clusterId, from, to };
       known = remember(this.#written, to, { envelope, bytes: encodeEnvelope(envelope) });
     }
-    const out = new ByteWriter(this.#pool.take(known.bytes.length + sizeOf(message))).raw(known.bytes);
+    const out = new ByteWriter(this.#pool.take(known.bytes.length + estimateMessageSize(message))).raw(known.bytes);
     writeMessage(out, message);
     return out.take();
   }
 
   /** Throws `DecodeError`. */
   decode(bytes: Uint8Array): PeerFrame {
-    const hash = hashOf(bytes);
+    const hash = hashEnvelope(bytes);
     let known = this.#read.get(hash);
     if (known === undefined || !startsWith(bytes, known.bytes)) {
       const reader = new ByteReader(bytes);
@@ -56,14 +56,14 @@ export class FrameCodec {
   }
 }
 
-function remember<Key>(all: Map<Key, Known>, key: Key, known: Known): Known {
+function remember<Key>(all: Map<Key, CachedEnvelope>, key: Key, known: CachedEnvelope): CachedEnvelope {
   if (all.size >= ENVELOPES_MAX) all.clear();
   all.set(key, known);
   return known;
 }
 
 /** Hashes the last bytes of each ID, which are random. Each ID is prefixed with its length. */
-function hashOf(frame: Uint8Array): number {
+function hashEnvelope(frame: Uint8Array): number {
   let hash = 0;
   for (let id = 0, end = 1; id < IDS; id++) {
     end += 1 + (frame[end] ?? 0);
@@ -78,7 +78,7 @@ function startsWith(bytes: Uint8Array, start: Uint8Array): boolean {
 }
 
 /** Estimates a size that is sufficient for most messages, so that their payload is copied only once. */
-function sizeOf(message: PeerMessage): number {
+function estimateMessageSize(message: PeerMessage): number {
   if (message.kind === 'raft') return 8 + message.bytes.length;
   if (message.kind === 'kvAnswers') return 64 * message.answers.length;
   if (message.kind !== 'kvRequests') return 128;

@@ -11,7 +11,7 @@ import { isClusterId, isMemberId, isNodeId } from '../../model/ids.ts';
 import type { Entry, SnapshotMeta } from '../../model/log.ts';
 import { readId, readOptionalId } from '../decoded.ts';
 import { type CarriedAnswer, readAnswer, writeAnswer } from '../kv/reply.ts';
-import { type CarriedRequest, readCarried, writeCarried } from '../kv/request.ts';
+import { type CarriedRequest, readCarried, writeForwardedRequest } from '../kv/request.ts';
 import { decodeConfiguration, encodeConfiguration, readEntry, writeEntry } from '../raft/entry.ts';
 import { readClaim, writeClaim } from './cluster-claim.ts';
 
@@ -295,7 +295,7 @@ export function writeMessage(out: ByteWriter, message: PeerMessage): void {
       return;
     case 'kvRequests':
       out.u8(11).u8(message.hops).varint(message.asks.length);
-      for (const { id, request } of message.asks) writeCarried(out.varint(id), request);
+      for (const { id, request } of message.asks) writeForwardedRequest(out.varint(id), request);
       return;
     case 'kvAnswers':
       out.u8(12).varint(message.answers.length);

@@ -118,11 +118,11 @@ function readHeader(
   if (version > PADDED) return 'newer';
   if (version !== VERSION && version !== PADDED) throw new DecodeError(`backup version ${version} is unknown`);
   const header = readFramedHeader(reader, HEADER_BYTES_MAX);
-  const takenBy = nodeOf(header.text(NAME_BYTES_MAX));
+  const takenBy = parseNodeId(header.text(NAME_BYTES_MAX));
   const takenAt = header.u64();
   const term = header.varint() as Term;
   const led = header.text(NAME_BYTES_MAX);
-  const ledBy = led === '' ? led : nodeOf(led);
+  const ledBy = led === '' ? led : parseNodeId(led);
   const uncertain = header.varint();
   const clusterName = header.text(NAME_BYTES_MAX);
   const createdMs = header.u64();
@@ -136,7 +136,7 @@ function readHeader(
   };
 }
 
-function nodeOf(text: string): NodeId {
+function parseNodeId(text: string): NodeId {
   if (!isNodeId(text)) throw new DecodeError('a node id in the header is malformed');
   return text;
 }

@@ -84,7 +84,7 @@ export function encodeBatch(into: Uint8Array, fields: BatchFields, payloads: rea
   putU64(view, 48, fields.tail.index);
   putU64(view, 56, fields.truncatedFrom);
   view.setUint32(64, fields.recordCount);
-  const chain = chainOf(into);
+  const chain = computeChain(into);
   view.setUint32(36, chain);
   view.setUint32(4, crc32c(into.subarray(8, BATCH_HEADER_BYTES)));
   return chain;
@@ -98,7 +98,7 @@ export function readBatchHeader(bytes: Uint8Array, at: number): BatchHeader | Fo
   if (view.getUint32(0) !== MAGIC) return new FormatFault(at, 'no batch starts here');
   if (view.getUint32(4) !== crc32c(header.subarray(8)))
     return new FormatFault(at, 'the checksum of a batch header is wrong');
-  if (view.getUint32(36) !== chainOf(header))
+  if (view.getUint32(36) !== computeChain(header))
     return new FormatFault(at, 'the chain value of a batch does not match its header');
   const numbers = [8, 16, 40, 48, 56].map((offset) => getU64(view, offset));
   if (!numbers.every(Number.isSafeInteger)) return new FormatFault(at, 'a number in a batch header is above 2^53 - 1');
@@ -133,7 +133,7 @@ export function isZero(bytes: Uint8Array, from: number, to: number): boolean {
   return true;
 }
 
-function chainOf(header: Uint8Array): number {
+function computeChain(header: Uint8Array): number {
   return crc32c(header.subarray(40, BATCH_HEADER_BYTES), crc32c(header.subarray(8, 36)));
 }
 

@@ -17,7 +17,7 @@ export class FormatFault {
 }
 
 /** Runs `read` and converts a `DecodeError` to a fault. Any other error is a bug and is rethrown. */
-export function faultOf<T>(offset: number, read: () => T): T | FormatFault {
+export function catchFormatFault<T>(offset: number, read: () => T): T | FormatFault {
   const result = decoded(read);
   return result instanceof DecodeError ? new FormatFault(offset, result.message) : result;
 }

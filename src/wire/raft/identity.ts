@@ -12,7 +12,7 @@ import { crc32c } from '../../base/crc32c.ts';
 import { type AbandonedCluster, ABANDONED_MAX } from '../../model/abandoned-cluster.ts';
 import { isClusterId, isMemberId, isNodeId, isDataId } from '../../model/ids.ts';
 import type { ClusterId, NodeId, DataId } from '../../model/ids.ts';
-import { FormatFault, faultOf } from './format-fault.ts';
+import { FormatFault, catchFormatFault } from './format-fault.ts';
 
 const IDENTITY_FORMAT_VERSION = 1;
 
@@ -101,7 +101,7 @@ function encodeLines(lines: readonly (readonly [string, string])[]): Uint8Array 
 
 function decodeLines(bytes: Uint8Array): ReadonlyMap<string, string> | FormatFault {
   if (bytes.length > FILE_BYTES_MAX) return new FormatFault(FILE_BYTES_MAX, 'the file is too long');
-  const text = faultOf(0, () => fromUtf8(bytes));
+  const text = catchFormatFault(0, () => fromUtf8(bytes));
   if (text instanceof FormatFault) return text;
   const end = text.lastIndexOf('crc32c ');
   if (end < 0) return new FormatFault(text.length, 'the checksum is missing');

@@ -13,7 +13,7 @@ import { isMemberId } from '../../model/ids.ts';
 import type { LogIndex, Term } from '../../model/ids.ts';
 import type { Entry, HardState, LogId, PersistBatch } from '../../model/log.ts';
 import { entrySize, readEntry, readLogId, writeEntry, writeLogId } from './entry.ts';
-import { FormatFault, faultOf } from './format-fault.ts';
+import { FormatFault, catchFormatFault } from './format-fault.ts';
 
 /** A reference to a snapshot, which replaces the log entries up to its index. */
 export interface SnapshotReference {
@@ -62,7 +62,7 @@ const SNAPSHOTS_MAX = 2;
 /**
  * Converts a persist batch to records, in the order that raft.md 11.3 specifies: hard state, truncate, entries, commit.
  */
-export function recordsOf(batch: PersistBatch): LogRecord[] {
+export function toLogRecords(batch: PersistBatch): LogRecord[] {
   const records: LogRecord[] = [];
   if (batch.hardState !== undefined) records.push({ kind: 'hardState', hardState: batch.hardState });
   if (batch.truncateFrom !== undefined) records.push({ kind: 'truncate', from: batch.truncateFrom });
@@ -87,7 +87,7 @@ export function decodeRecords(payload: Uint8Array, count: number): LogRecord[] |
   const reader = new ByteReader(payload);
   const records: LogRecord[] = [];
   for (let i = 0; i < count; i++) {
-    const record = faultOf(reader.at, () => readRecord(reader));
+    const record = catchFormatFault(reader.at, () => readRecord(reader));
     if (record instanceof FormatFault) return record;
     records.push(record);
   }

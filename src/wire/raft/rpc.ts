@@ -91,7 +91,7 @@ const KIND_NUMBERS = {
 } as const satisfies Readonly<Record<RaftMessage['kind'], number>>;
 
 export function encodeRaftMessage(message: RaftMessage, pool?: BytePool): Uint8Array {
-  const size = sizeOf(message);
+  const size = estimateMessageSize(message);
   const writer = new ByteWriter(pool?.take(size) ?? size)
     .u8(FORMAT)
     .u8(KIND_NUMBERS[message.kind])
@@ -144,7 +144,7 @@ export function encodeRaftMessage(message: RaftMessage, pool?: BytePool): Uint8A
 }
 
 /** Returns a size that is sufficient for the whole message, so that entries are copied only once. */
-function sizeOf(message: RaftMessage): number {
+function estimateMessageSize(message: RaftMessage): number {
   if (message.kind !== 'appendReq') return INITIAL_BYTES;
   return message.entries.reduce((sum, entry) => sum + entrySize(entry), INITIAL_BYTES);
 }

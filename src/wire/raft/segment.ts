@@ -12,7 +12,7 @@ import type { ClusterId, LogIndex } from '../../model/ids.ts';
 import type { HardState, LogId } from '../../model/log.ts';
 import { ALIGN_BYTES } from './batch.ts';
 import { readLogId, writeLogId } from './entry.ts';
-import { FormatFault, faultOf } from './format-fault.ts';
+import { FormatFault, catchFormatFault } from './format-fault.ts';
 import { readHardState, readRetention, writeHardState, writeRetention } from './record.ts';
 import type { Retention } from './record.ts';
 
@@ -83,7 +83,7 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | FormatFa
     return new FormatFault(0, 'the checksum of the segment header is wrong');
   }
   if (reader.u32() > LOG_FORMAT_VERSION) return 'newer';
-  return faultOf(0, () => readFields(reader));
+  return catchFormatFault(0, () => readFields(reader));
 }
 
 export function segmentFileName(segment: number, firstIndex: LogIndex): string {

@@ -5,7 +5,7 @@
  */
 import type { NetworkCoordinate } from '../../model/gossip-request.ts';
 import type { Member } from '../../model/member.ts';
-import { addressOfHost } from '../memberlist/address.ts';
+import { parseIpAddress } from '../memberlist/address.ts';
 import { MsgpackWriter } from '../msgpack/writer.ts';
 
 export interface RpcKeyResult {
@@ -108,7 +108,7 @@ function writeMembers(out: MsgpackWriter, members: readonly Member[]): void {
     const [protocolMin = 0, protocolMax = 0, protocolCur = 0, delegateMin = 0, delegateMax = 0, delegateCur = 0] =
       versions;
     out.mapHeader(11).text('Addr');
-    out.bytesOrNil(addressOfHost(address.host));
+    out.bytesOrNil(parseIpAddress(address.host));
     out.text('DelegateCur').int(delegateCur).text('DelegateMax').int(delegateMax);
     out.text('DelegateMin').int(delegateMin).text('Name').text(name).text('Port').int(address.port);
     out.text('ProtocolCur').int(protocolCur).text('ProtocolMax').int(protocolMax);

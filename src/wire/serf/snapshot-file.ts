@@ -61,7 +61,7 @@ export function readSnapshot(
   const times = { member: 0, event: 0, query: 0 };
   let skipped = 0;
   for (const line of text.slice(0, text.lastIndexOf('\n') + 1).split('\n')) {
-    const record = recordOf(line);
+    const record = parseRecord(line);
     if (record === undefined) {
       if (line !== '' && !line.startsWith('#') && !line.startsWith('coordinate: ')) skipped += 1;
     } else if (record.kind === 'alive') members.set(record.name, record.address);
@@ -79,7 +79,7 @@ export function readSnapshot(
 
 const FIELDS = { clock: 'member', 'event-clock': 'event', 'query-clock': 'query' } as const;
 
-function recordOf(line: string): SnapshotRecord | undefined {
+function parseRecord(line: string): SnapshotRecord | undefined {
   if (line === 'leave') return { kind: 'leave' };
   const [kind = '', rest = ''] = line.split(/: (.*)/s);
   if (kind === 'alive') {

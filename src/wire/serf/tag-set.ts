@@ -52,7 +52,7 @@ export interface TagSetAnswer {
 }
 
 /** Computes the digest of an encoded set. */
-export function digestOf(set: Uint8Array): TagDigest {
+export function computeTagDigest(set: Uint8Array): TagDigest {
   const hash = createHash('sha256').update(set).digest().subarray(0, HASH_BYTES).toString('base64url');
   return { text: `${FORM}:${set.length}:${hash}`, size: set.length };
 }
@@ -75,8 +75,8 @@ export interface GossipedTags {
 export function gossipedTags(tags: ReadonlyMap<string, string>): GossipedTags {
   const set = encodeTags(tags);
   if (set.length <= META_SIZE_MAX) return { meta: set, digest: undefined };
-  const digest = digestOf(set);
-  return { meta: encodeTags(carriedTags(tags, digest)), digest };
+  const digest = computeTagDigest(set);
+  return { meta: encodeTags(selectMetaTags(tags, digest)), digest };
 }
 
 /** Returns the reason why these tags cannot be published, or undefined if they can. */
@@ -86,8 +86,8 @@ export function checkTags(tags: ReadonlyMap<string, string>, bytesMax: number): 
   if (set.length <= META_SIZE_MAX) return undefined;
   if (set.length > bytesMax) return tooLarge(tags, set.length, bytesMax);
   if (readTagSet(set) === undefined) return 'two tag names differ only in invalid Unicode characters';
-  const carried = carriedTags(tags, digestOf(set));
-  const missing = ESSENTIAL_TAGS.find((name) => tags.has(name) && !carried.has(name));
+  const metaTags = selectMetaTags(tags, computeTagDigest(set));
+  const missing = ESSENTIAL_TAGS.find((name) => tags.has(name) && !metaTags.has(name));
   if (missing === undefined) return undefined;
   return `the required tag ${missing} does not fit into the ${META_SIZE_MAX} bytes that gossip carries`;
 }
@@ -106,16 +106,16 @@ function tooLarge(tags: ReadonlyMap<string, string>, whole: number, bytesMax: nu
 /**
  * Selects the digest, followed by as many tags as fit in the order of `META_ORDER`. A tag that does not fit is skipped.
  */
-function carriedTags(tags: ReadonlyMap<string, string>, digest: TagDigest): ReadonlyMap<string, string> {
-  const carried = new Map([[TAG_SET, digest.text]]);
+function selectMetaTags(tags: ReadonlyMap<string, string>, digest: TagDigest): ReadonlyMap<string, string> {
+  const metaTags = new Map([[TAG_SET, digest.text]]);
   let left = META_SIZE_MAX - 1 - MAP_HEADER_BYTES_MAX - packedBytes(TAG_SET) - packedBytes(digest.text);
   for (const [name, value] of [...tags].sort(([a], [b]) => preference(a, b))) {
     const size = packedBytes(name) + packedBytes(value);
     if (size > left) continue;
     left -= size;
-    carried.set(name, value);
+    metaTags.set(name, value);
   }
-  return carried;
+  return metaTags;
 }
 
 function preference(a: string, b: string): number {
@@ -142,19 +142,19 @@ function packedBytes(text: string): number {
 
 /**
  * Decodes `set` if it matches `digest` and is in the form that {@link encodeTags} writes. Otherwise returns an error
- * message. `carried` holds the tags in the node's gossip meta, all of which the set must contain.
+ * message. `metaTags` holds the tags in the node's gossip meta, all of which the set must contain.
  */
 export function verifyTagSet(
   set: Uint8Array,
   digest: TagDigest,
-  carried: ReadonlyMap<string, string>,
+  metaTags: ReadonlyMap<string, string>,
 ): ReadonlyMap<string, string> | string {
   if (set.length !== digest.size) return `it has ${set.length} bytes, not ${digest.size}`;
-  if (digestOf(set).text !== digest.text) return 'its hash does not match';
+  if (computeTagDigest(set).text !== digest.text) return 'its hash does not match';
   const tags = readTagSet(set);
   if (tags === undefined) return 'it is not a valid tag set encoding';
   if (tags.has(TAG_SET)) return `it contains the tag ${TAG_SET} itself`;
-  for (const [name, value] of carried)
+  for (const [name, value] of metaTags)
     if (name !== TAG_SET && tags.get(name) !== value) return `tag ${name} differs from its value in gossip`;
   return tags;
 }

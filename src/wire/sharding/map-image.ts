@@ -173,17 +173,17 @@ function readWorkerId(reader: ByteReader): number {
 
 function writeEpochs(writer: ByteWriter, epochs: Float64Array): void {
   const table: number[] = [];
-  const places = new Map<number, number>();
+  const indexByEpoch = new Map<number, number>();
   const column = new Uint16Array(epochs.length);
   for (let shard = 0; shard < epochs.length; shard++) {
     const epoch = epochs[shard] as number;
-    let place = places.get(epoch);
-    if (place === undefined) {
-      place = table.length;
-      places.set(epoch, place);
+    let epochIndex = indexByEpoch.get(epoch);
+    if (epochIndex === undefined) {
+      epochIndex = table.length;
+      indexByEpoch.set(epoch, epochIndex);
       table.push(epoch);
     }
-    column[shard] = place;
+    column[shard] = epochIndex;
   }
   writer.varint(table.length);
   for (const epoch of table) writer.varint(epoch);

@@ -62,7 +62,7 @@ export function writeMap(writer: ByteWriter, map: MapColumns): void {
   writeOwners(writer, owners);
   writeColumn(writer, ownerOf, owners.length);
   writer.u8(standbys.length);
-  for (const column of standbys) writeColumn(writer, raised(column), owners.length + 1);
+  for (const column of standbys) writeColumn(writer, toWireStandbys(column), owners.length + 1);
 }
 
 /** Throws {@link DecodeError} unless the content is valid. */
@@ -77,7 +77,8 @@ export function readMap(reader: ByteReader): MapColumns {
   const replicas = reader.u8();
   if (replicas > REPLICAS_MAX) throw new DecodeError(`${replicas} standbys of each shard are out of bounds`);
   const standbys: Uint16Array[] = [];
-  for (let rank = 0; rank < replicas; rank++) standbys.push(lowered(readColumn(reader, slots, owners.length + 1)));
+  for (let rank = 0; rank < replicas; rank++)
+    standbys.push(fromWireStandbys(readColumn(reader, slots, owners.length + 1)));
   return {
     shardCount,
     ...(nextShardCount > 0 && { nextShardCount }),
@@ -88,11 +89,11 @@ export function readMap(reader: ByteReader): MapColumns {
 }
 
 /** Adds 1 to each owner index, so that 0 can represent no standby. */
-function raised(column: Uint16Array): Uint16Array {
-  return column.map((place) => (place === NO_STANDBY ? 0 : place + 1));
+function toWireStandbys(column: Uint16Array): Uint16Array {
+  return column.map((ownerIndex) => (ownerIndex === NO_STANDBY ? 0 : ownerIndex + 1));
 }
 
-function lowered(column: Uint16Array): Uint16Array {
+function fromWireStandbys(column: Uint16Array): Uint16Array {
   return column.map((value) => (value === 0 ? NO_STANDBY : value - 1));
 }
 

@@ -55,10 +55,10 @@ export function readSettings(reader: ByteReader, version: LogIndex): ShardSettin
   const pins = readList(reader, () => readRule(reader));
   const avoided = readList(reader, () => readRule(reader));
   const excluded = readList(reader, () => readId(reader, isNodeId));
-  inOrder(shardCosts, (a, b) => a.to < b.from);
-  inOrder(pins, (a, b) => a.to < b.from);
-  inOrder(avoided, (a, b) => a.node < b.node || (a.node === b.node && a.to < b.from));
-  inOrder(excluded, (a, b) => a < b);
+  checkSorted(shardCosts, (a, b) => a.to < b.from);
+  checkSorted(pins, (a, b) => a.to < b.from);
+  checkSorted(avoided, (a, b) => a.node < b.node || (a.node === b.node && a.to < b.from));
+  checkSorted(excluded, (a, b) => a < b);
   return {
     version,
     replicas,
@@ -82,7 +82,7 @@ function readWeights(reader: ByteReader): Map<NodeId, number> {
       throw new DecodeError('the weight of a node is out of bounds');
     return [node, weight] as const;
   });
-  inOrder(rows, (a, b) => a[0] < b[0]);
+  checkSorted(rows, (a, b) => a[0] < b[0]);
   return new Map(rows);
 }
 
@@ -104,7 +104,7 @@ function readList<T>(reader: ByteReader, readOne: () => T): T[] {
   return Array.from({ length: count }, readOne);
 }
 
-function inOrder<T>(items: readonly T[], isBefore: (a: T, b: T) => boolean): void {
+function checkSorted<T>(items: readonly T[], isBefore: (a: T, b: T) => boolean): void {
   for (let i = 1; i < items.length; i++) {
     if (!isBefore(items[i - 1] as T, items[i] as T)) throw new DecodeError('shard settings are not in order');
   }

@@ -10,7 +10,7 @@ import { Kv } from '../../../src/core/kv/kv.ts';
 import type { LogIndex, Term } from '../../../src/model/ids.ts';
 import type { KvReply, KvRequest } from '../../../src/model/kv.ts';
 import { OutcomeUnknownError, StorageShortError } from '../../../src/api/handle-errors.ts';
-import { rangeOf } from '../../../src/api/kv/kv-arguments.ts';
+import { toKeyRange } from '../../../src/api/kv/kv-arguments.ts';
 import { KvClient } from '../../../src/api/kv/kv-client.ts';
 import {
   BusyError,
@@ -128,8 +128,8 @@ test('compare-and-set, deletes and prefix ranges work', async () => {
     (await client.range({ prefix: '' })).kvs.map(({ key }) => fromUtf8(key)),
     ['a', 'c'],
   );
-  assert.deepEqual([...rangeOf({ prefix: Uint8Array.of(1, 255) }).rangeEnd], [2]);
-  assert.deepEqual([...rangeOf({ prefix: Uint8Array.of(255, 255) }).rangeEnd], [0]);
+  assert.deepEqual([...toKeyRange({ prefix: Uint8Array.of(1, 255) }).rangeEnd], [2]);
+  assert.deepEqual([...toKeyRange({ prefix: Uint8Array.of(255, 255) }).rangeEnd], [0]);
 });
 
 test('a Buffer prefix matches its keys and is not modified', async () => {

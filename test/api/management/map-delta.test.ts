@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Boot, LogIndex, NodeId } from '../../../src/model/ids.ts';
 import { NO_STANDBY, type ShardMap } from '../../../src/model/shard-map.ts';
-import { unpacked } from '../../../src/client/client-messages.ts';
+import { unpackShardMap } from '../../../src/client/client-messages.ts';
 import { shardMapDelta, withDelta } from '../../../src/api/management/map-delta.ts';
 import { shardMapMessage } from '../../../src/servers/management/node-messages.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
@@ -23,11 +23,11 @@ function sent(message: WatchResponse): { readonly output: WatchResponse__Output;
 function whole(map: ShardMap, parts: 'all' | 'packed'): NonNullable<WatchResponse__Output['shardMap']> {
   const { shardMap } = sent({ shardMap: shardMapMessage(map, { parts }) }).output;
   assert.ok(shardMap);
-  return unpacked(shardMap);
+  return unpackShardMap(shardMap);
 }
 
 /** Generates a map with the given owners from a seed. */
-function mapOf(version: number, names: readonly number[], seed: number): ShardMap {
+function randomMap(version: number, names: readonly number[], seed: number): ShardMap {
   const owners = names.map((name) => ({
     node: `n${String(name).padStart(2, '0')}` as NodeId,
     boot: (name * 7 + (name % 3 === 0 ? seed % 2 : 0)) as Boot,
@@ -54,8 +54,8 @@ describe('management: shard map deltas', () => {
   it('applying a delta to the old map yields the new map, matching both its full and its packed form', () => {
     fc.assert(
       fc.property(someNames, someNames, fc.nat(50), fc.nat(50), (names, later, seed, other) => {
-        const before = mapOf(10, names, seed);
-        const after = mapOf(20, later, other);
+        const before = randomMap(10, names, seed);
+        const after = randomMap(20, later, other);
         const delta = shardMapDelta(after, before);
         assert.ok(delta);
         const { output } = sent({ shardMapDelta: delta });

@@ -120,7 +120,7 @@ describe('traces of HTTP requests', { timeout: 120_000 }, () => {
     cluster.move([1], 'n1', ['n2']);
     // n2 has the newer map and sends the request back to n1, which waits for that map.
     await until(() => n1.router.waiting === 1);
-    cluster.tell(['n1']);
+    cluster.deliverMap(['n1']);
     assert.equal(await asked, 'n1');
     await until(() => spans.names.length === 4);
     const [back, there] = spans.named('GET');

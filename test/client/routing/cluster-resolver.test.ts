@@ -10,7 +10,7 @@ import {
   serveClusterScheme,
 } from '../../../src/client/routing/cluster-resolver.ts';
 import { until } from '../../support/until.ts';
-import { type EchoClient, echoClient, EchoServer, say as sayTo, type Said } from './echo-server.ts';
+import { type EchoClient, echoClient, EchoServer, say as sayTo, type EchoResult } from './echo-server.ts';
 import { FakeSource } from './fake-source.ts';
 
 const open: (() => void)[] = [];
@@ -40,7 +40,11 @@ async function servers(...names: string[]): Promise<EchoServer[]> {
   return started;
 }
 
-function say(to: EchoClient, text = 'x', options: { timeoutMs?: number; waitForReady?: boolean } = {}): Promise<Said> {
+function say(
+  to: EchoClient,
+  text = 'x',
+  options: { timeoutMs?: number; waitForReady?: boolean } = {},
+): Promise<EchoResult> {
   return sayTo(to, text, { metadata: new Metadata(), ...options });
 }
 
@@ -49,7 +53,7 @@ function show(source: FakeSource, running: readonly EchoServer[], name = 'ep.ech
 }
 
 async function whoAnswers(to: EchoClient, calls = 12): Promise<string[]> {
-  const answers: Said[] = [];
+  const answers: EchoResult[] = [];
   for (let call = 0; call < calls; call++) answers.push(await say(to, 'x', { waitForReady: true }));
   assert.deepEqual(
     answers.filter((answer) => answer.code !== status.OK),
@@ -58,7 +62,7 @@ async function whoAnswers(to: EchoClient, calls = 12): Promise<string[]> {
   return [...new Set(answers.map((answer) => answer.by))].sort();
 }
 
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /**
  * Waits for work that was deferred to the end of the current event loop turn. A timer alone could fire before that
@@ -119,7 +123,7 @@ describe('cluster:///ep.name', () => {
     const to = client('cluster://zoned/echo');
     assert.deepEqual(await whoAnswers(to), ['near']);
     source.showNodes({ far: far1 });
-    await until('the other zone', async () => (await whoAnswers(to, 1))[0] === 'far' || 'near', PATIENCE_MS);
+    await until('the other zone', async () => (await whoAnswers(to, 1))[0] === 'far' || 'near', TIMEOUT_MS);
     assert.deepEqual(await whoAnswers(to), ['far']);
   });
 
@@ -195,9 +199,9 @@ describe('cluster:///ep.name', () => {
     assert.equal(refused.code, status.UNAVAILABLE);
     assert.match(refused.details, /no live node of the cluster publishes ep\.echo/);
     show(source, [a]);
-    await until('it works', async () => (await say(to)).by === 'a' || 'nobody answers', PATIENCE_MS);
+    await until('it works', async () => (await say(to)).by === 'a' || 'nobody answers', TIMEOUT_MS);
     show(source, []);
-    await until('it is refused', async () => (await say(to)).code === status.UNAVAILABLE || 'answered', PATIENCE_MS);
+    await until('it is refused', async () => (await say(to)).code === status.UNAVAILABLE || 'answered', TIMEOUT_MS);
   });
 
   it('preserves remaining connections and in-flight calls across updates', async () => {

@@ -149,7 +149,7 @@ export class EchoServer implements AsyncDisposable {
   }
 }
 
-export interface Said {
+export interface EchoResult {
   /** The name of the server that responded, or an empty string if the call failed. */
   readonly by: string;
   readonly text: string;
@@ -166,7 +166,7 @@ export function say(
     timeoutMs = 5_000,
     waitForReady = false,
   }: { metadata: Metadata; timeoutMs?: number; waitForReady?: boolean },
-): Promise<Said> {
+): Promise<EchoResult> {
   metadata.setOptions({ ...metadata.getOptions(), waitForReady });
   const deadline = new Date(performance.timeOrigin + performance.now() + timeoutMs);
   return new Promise((resolve) => {

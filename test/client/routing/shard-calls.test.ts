@@ -7,7 +7,7 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { ShardCalls, type ShardCallsOptions } from '../../../src/client/routing/shard-calls.ts';
 import { fakeShardMap } from '../../fake-node-handle.ts';
 import { until } from '../../support/until.ts';
-import { type EchoClient, echoClient, EchoServer, say as sayTo, type Said } from './echo-server.ts';
+import { type EchoClient, echoClient, EchoServer, say as sayTo, type EchoResult } from './echo-server.ts';
 import { FakeSource } from './fake-source.ts';
 
 const open: (() => void)[] = [];
@@ -54,7 +54,11 @@ function show({ source, servers }: Pick<Rig, 'source' | 'servers'>, owners: read
   source.show({ shardMap: fakeShardMap(owners, 10, version) });
 }
 
-function say(to: EchoClient, text: string, options: { timeoutMs?: number; metadata?: Metadata } = {}): Promise<Said> {
+function say(
+  to: EchoClient,
+  text: string,
+  options: { timeoutMs?: number; metadata?: Metadata } = {},
+): Promise<EchoResult> {
   return sayTo(to, text, { metadata: new Metadata(), ...options });
 }
 

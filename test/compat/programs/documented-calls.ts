@@ -38,8 +38,8 @@ const signal: AbortSignal = AbortSignal.timeout(150_000);
 const folder: string = mkdtempSync(join(tmpdir(), 'funknode-documented-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
 
-function expect(what: string, isSo: boolean): void {
-  if (!isSo) throw new Error(`not as documented: ${what}`);
+function expect(what: string, condition: boolean): void {
+  if (!condition) throw new Error(`not as documented: ${what}`);
   process.stdout.write(`${what}\n`);
 }
 

@@ -14,7 +14,7 @@ export interface DeclarationFile {
   readonly declared: ReadonlyMap<string, readonly Declaration[]>;
 }
 
-export function squeezed(text: string): string {
+export function collapseWhitespace(text: string): string {
   return text
     .replace(/\s+/gu, ' ')
     .replace(/^[|&] /u, '')
@@ -25,7 +25,7 @@ export function squeezed(text: string): string {
  * Returns the position of the first character in `ends` that is outside all brackets opened after `from`. The `>` of an
  * arrow is not treated as a bracket.
  */
-export function endOf(text: string, from: number, ends: string): number {
+export function findEnd(text: string, from: number, ends: string): number {
   let depth = 0;
   for (let at = from; at < text.length; at += 1) {
     const sign = text[at] as string;
@@ -43,8 +43,8 @@ export function endOf(text: string, from: number, ends: string): number {
 export function split(text: string, separator: string): string[] {
   const parts: string[] = [];
   for (let from = 0; from < text.length; ) {
-    const end = endOf(text, from, separator);
-    if (text.slice(from, end).trim() !== '') parts.push(squeezed(text.slice(from, end)));
+    const end = findEnd(text, from, separator);
+    if (text.slice(from, end).trim() !== '') parts.push(collapseWhitespace(text.slice(from, end)));
     from = end + 1;
   }
   return parts;
@@ -69,9 +69,13 @@ export function readDeclarations(path: string): DeclarationFile {
     const [start, kind = '', name = ''] = match;
     const from = match.index + start.length;
     const hasBody = kind === 'class' || kind === 'interface' || kind === 'enum';
-    const open = hasBody ? endOf(text, from, '{') : from;
-    const end = hasBody ? endOf(text, open + 1, '}') : endOf(text, from, ';');
-    const item = { kind, head: squeezed(text.slice(from, open)), body: text.slice(hasBody ? open + 1 : from, end) };
+    const open = hasBody ? findEnd(text, from, '{') : from;
+    const end = hasBody ? findEnd(text, open + 1, '}') : findEnd(text, from, ';');
+    const item = {
+      kind,
+      head: collapseWhitespace(text.slice(from, open)),
+      body: text.slice(hasBody ? open + 1 : from, end),
+    };
     declared.set(name, [...(declared.get(name) ?? []), item]);
   }
   return { text, imports, declared };

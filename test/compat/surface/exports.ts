@@ -5,7 +5,14 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type { Build } from '../build.ts';
-import { type Declaration, type DeclarationFile, endOf, readDeclarations, split, squeezed } from './declarations.ts';
+import {
+  type Declaration,
+  type DeclarationFile,
+  findEnd,
+  readDeclarations,
+  split,
+  collapseWhitespace,
+} from './declarations.ts';
 import type { Surface } from './surface.ts';
 
 interface Found {
@@ -15,7 +22,7 @@ interface Found {
 }
 
 /** Maps names to declarations, for the exports of all entry points and every package type that they reference. */
-export function exportsOf(build: Build): Surface {
+export function readExports(build: Build): Surface {
   return new ExportReader(build).read();
 }
 
@@ -103,7 +110,7 @@ class ExportReader {
       const called = hasMembers ? this.#describeMembers(label, path, item) : [];
       if (item.kind === 'interface') called.push(...this.#describeInherited(label, path, item));
       if (!hasMembers) {
-        const body = squeezed(item.body);
+        const body = collapseWhitespace(item.body);
         this.#surface[label] = `${item.kind}${item.kind === 'function' ? '' : ' '}${body}`;
       }
       const text = `${item.head} ${called.length > 0 ? called.join(' ') : item.body}`;
@@ -124,7 +131,7 @@ class ExportReader {
         /^((?:(?:readonly|static|get|set|abstract|protected) )*)([\w$]+|\[[^\]]*\]|(?=[(<]))(.*)$/su.exec(member) ?? [];
       if (rest === undefined || (key === 'constructor' && !this.#canBeCalled(path, rest))) continue;
       called.push(member);
-      const text = `${how.replace('readonly ', '').replace('get ', '')}${squeezed(rest)}`;
+      const text = `${how.replace('readonly ', '').replace('get ', '')}${collapseWhitespace(rest)}`;
       const place = `${isInherited ? 'inherited ' : ''}${label}.${key}`;
       const before = this.#surface[place];
       this.#surface[place] = before !== undefined && before !== text ? `${before} // ${text}` : text;
@@ -200,11 +207,11 @@ interface Call {
 }
 
 /** Splits a call signature into its parameters and the remainder. Returns undefined for any other text. */
-function callOf(text: string): Call | undefined {
+function parseCall(text: string): Call | undefined {
   const open = text.indexOf('(');
   const before = text.slice(0, Math.max(open, 0)).replace(/^function\s*/u, '');
   if (open < 0 || !/^(?:static |<[\s\S]*>)?\s*$/u.test(before)) return undefined;
-  const end = endOf(text, open + 1, ')');
+  const end = findEnd(text, open + 1, ')');
   const parameters = split(text.slice(open + 1, end), ',').map((parameter) => {
     const isPattern = /^[{[]/u.test(parameter);
     const colon = isPattern ? parameter.search(/[}\]]\??:/u) + 1 : parameter.search(/\??:/u);
@@ -222,10 +229,10 @@ const typeIn = (name: string): string => name.split('.')[0] ?? '';
  * Returns a description of the incompatibility, or undefined if code that used `before` still works with `after`.
  * Additions are allowed, but removals are not.
  */
-export function brokenBy(name: string, before: string, after: string): string | undefined {
+export function findIncompatibility(name: string, before: string, after: string): string | undefined {
   // A class can replace an interface when it is used as a type.
   if (before === after || (before === 'interface' && after === 'class')) return undefined;
-  const [old, now] = [callOf(before), callOf(after)];
+  const [old, now] = [parseCall(before), parseCall(after)];
   if (old !== undefined && now !== undefined) return brokenCall(old, now);
   if (before.startsWith('?') && !after.startsWith('?')) return 'it must be given now';
   const isOutput = name.includes('.') && !INPUT.test(typeIn(name));
@@ -246,6 +253,6 @@ function brokenCall(old: Call, now: Call): string | undefined {
 }
 
 /** A new required member breaks callers that construct such objects. */
-export function mustBeGiven(name: string, text: string): boolean {
-  return name.includes('.') && INPUT.test(typeIn(name)) && !text.startsWith('?') && callOf(text) === undefined;
+export function isRequiredInput(name: string, text: string): boolean {
+  return name.includes('.') && INPUT.test(typeIn(name)) && !text.startsWith('?') && parseCall(text) === undefined;
 }

@@ -224,7 +224,7 @@ async function addGateway(port: number, surface: Listing): Promise<void> {
   }
 }
 
-export function errorCodesOf({ root }: Build): Surface {
+export function readErrorCodes({ root }: Build): Surface {
   const surface: Listing = {};
   for (const folder of ['src', 'cmd'].map((name) => join(root, 'dist', name))) {
     for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
@@ -236,7 +236,7 @@ export function errorCodesOf({ root }: Build): Surface {
   return surface;
 }
 
-export async function liveOf(build: Build, folder: string): Promise<Surface> {
+export async function readLiveSurface(build: Build, folder: string): Promise<Surface> {
   const surface: Listing = {};
   const common = ['--cluster-name', 'compat-surface', '--shards', '100', '--tag', 'zone=z'];
   const a = await NodeRun.create(build, 'a', [...common, '--data-dir', join(folder, 'a'), '--bootstrap']);

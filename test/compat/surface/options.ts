@@ -53,10 +53,10 @@ const RENAMED_FLAGS = [{ released: 'app-check-patience', current: 'app-check-thr
 
 type Pair = readonly [name: string, value: string];
 
-export async function optionsOf(build: Build, folder: string): Promise<Surface> {
+export async function readOptionSurface(build: Build, folder: string): Promise<Surface> {
   const surface: Record<string, string> = {};
   const help = await run(build.funknode, ['--help-all']);
-  for (const { term, text } of helpItemsOf(help.out)) {
+  for (const { term, text } of parseHelpItems(help.out)) {
     if (!term.startsWith('-')) continue;
     const [, flags = '', value = ''] = /^(.*?)(?: ([<[].*))?$/u.exec(term) ?? [];
     // A default that is described in prose may be reworded, but a numeric default must not change.
@@ -90,7 +90,7 @@ async function addRenamedFlags({ funknode }: Build, surface: Record<string, stri
 }
 
 /** Parses the options in a help text, joining each description into one line. */
-function helpItemsOf(help: string): { readonly term: string; readonly text: string }[] {
+function parseHelpItems(help: string): { readonly term: string; readonly text: string }[] {
   const items: { term: string; text: string }[] = [];
   for (const line of help.split('\n')) {
     const last = items.at(-1);

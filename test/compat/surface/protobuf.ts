@@ -9,7 +9,7 @@ import type { Surface } from './surface.ts';
  * Field names are included, because programs access fields by name. etcd's own definitions are not covered by the
  * compatibility guarantee.
  */
-export function protobufOf(folder: string): Surface {
+export function readProtobufSurface(folder: string): Surface {
   const surface: Record<string, string> = {};
   const files = readdirSync(folder, { recursive: true, encoding: 'utf8' });
   for (const file of files.filter((name) => name.endsWith('.proto') && !name.startsWith('etcd')).sort())

@@ -8,10 +8,10 @@ import { ROOT } from '../../tools/source-tree.ts';
 import type { Build } from '../build.ts';
 import { Findings } from '../findings.ts';
 import { scratchFolder } from '../program-runs.ts';
-import { brokenBy, exportsOf, mustBeGiven } from './exports.ts';
-import { errorCodesOf, liveOf } from './live.ts';
-import { optionsOf } from './options.ts';
-import { protobufOf } from './protobuf.ts';
+import { findIncompatibility, readExports, isRequiredInput } from './exports.ts';
+import { readErrorCodes, readLiveSurface } from './live.ts';
+import { readOptionSurface } from './options.ts';
+import { readProtobufSurface } from './protobuf.ts';
 
 /** Maps the name of each public item to a description of everything that users rely on. */
 export type Surface = Readonly<Record<string, string>>;
@@ -24,22 +24,22 @@ export const SURFACES: string = join(ROOT, 'test', 'compat', 'surface');
  * Reads all sections of a build's surface, which involves starting nodes and running the programs. A section that
  * cannot be read is reported as a finding.
  */
-export async function surfaceOf(build: Build, findings: Findings): Promise<Sections> {
+export async function readSurface(build: Build, findings: Findings): Promise<Sections> {
   const sections: Sections = {};
   await findings.part('types', () => {
-    sections.types = exportsOf(build);
+    sections.types = readExports(build);
   });
   await findings.part('protobuf', () => {
-    sections.protobuf = protobufOf(join(build.root, 'proto'));
+    sections.protobuf = readProtobufSurface(join(build.root, 'proto'));
   });
   await findings.part('error codes', () => {
-    sections.errors = errorCodesOf(build);
+    sections.errors = readErrorCodes(build);
   });
   await findings.part('options', async () => {
-    sections.programs = await optionsOf(build, scratchFolder());
+    sections.programs = await readOptionSurface(build, scratchFolder());
   });
   await findings.part('running nodes', async () => {
-    sections.live = await liveOf(build, scratchFolder());
+    sections.live = await readLiveSurface(build, scratchFolder());
   });
   return sections;
 }
@@ -71,19 +71,19 @@ export function acceptedNames(
 
 export async function checkSurface(build: Build): Promise<Findings> {
   const findings = new Findings('surface');
-  const now = await surfaceOf(build, findings);
+  const now = await readSurface(build, findings);
   const accepted = acceptedNames();
   for (const [version, before] of releasedSurfaces()) compareSurfaces(findings, before, now, { version, accepted });
   return findings;
 }
 
-interface Terms {
+interface CompareOptions {
   readonly version: string;
   readonly accepted: ReadonlySet<string>;
 }
 
 /** Skips any section that is missing from `now`, because the failure to read it has already been reported. */
-export function compareSurfaces(findings: Findings, before: Sections, now: Sections, terms: Terms): void {
+export function compareSurfaces(findings: Findings, before: Sections, now: Sections, terms: CompareOptions): void {
   for (const [section, list] of Object.entries(before) as [Section, Surface][]) {
     const came = now[section];
     if (came === undefined) continue;
@@ -94,7 +94,7 @@ export function compareSurfaces(findings: Findings, before: Sections, now: Secti
     if (section !== 'types') continue;
     for (const [what, text] of Object.entries(came)) {
       const isNew = !(what in list) && typeOf(what) in list && !terms.accepted.has(what);
-      if (isNew && mustBeGiven(what, text)) findings.fail(what, `not to be needed, as in ${terms.version}`, text);
+      if (isNew && isRequiredInput(what, text)) findings.fail(what, `not to be needed, as in ${terms.version}`, text);
     }
   }
 }
@@ -119,7 +119,7 @@ function compareOne(findings: Findings, { section, what, text, list, came, versi
     if (section === 'types' && isInner) return;
     findings.fail(what, expected, 'nothing: it is gone');
   } else if (section === 'types') {
-    const wrong = brokenBy(what, text, other);
+    const wrong = findIncompatibility(what, text, other);
     if (wrong !== undefined) findings.fail(what, expected, `${other}: ${wrong}`);
   } else if (text !== 'null' && other !== 'null') findings.fail(what, expected, other);
 }

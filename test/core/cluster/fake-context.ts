@@ -21,7 +21,7 @@ export function fakeContext(parts: { readonly [Part in keyof ClusterContext]?: o
 }
 
 /** Creates a replica that reports to `membership`. */
-export function replicaOf(
+export function createReplica(
   clusterId: ClusterId,
   ownMember: { readonly [Part in keyof OwnMember]?: object } = {},
   others: { readonly [Part in keyof ClusterContext]?: object } = {},

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { ByteWriter, EMPTY_BYTES, fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import { DecodeError } from '../../../src/base/errors.ts';
 import { Kv } from '../../../src/core/kv/kv.ts';
-import { type AuthChange, isOfUser, removalOf } from '../../../src/model/auth.ts';
+import { type AuthChange, belongsToUser, removalOf } from '../../../src/model/auth.ts';
 import type { Identity } from '../../../src/model/identity.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { decodeKvItem, encodeKvItem } from '../../../src/wire/kv/batch.ts';
@@ -121,11 +121,11 @@ test('deleting a user deletes their tokens, and a later user with the same name 
   assert.ok(before !== undefined && later !== undefined);
   const certificate = { kind: 'user', domain: '0123456789abcdef', user: ann, since: before.since } as const;
   assert.deepEqual(
-    [before, later].map((user) => isOfUser(certificate, user)),
+    [before, later].map((user) => belongsToUser(certificate, user)),
     [true, false],
   );
   const { since: _since, ...withoutSince } = certificate;
-  assert.equal(isOfUser(withoutSince, later), false);
+  assert.equal(belongsToUser(withoutSince, later), false);
 });
 
 test('a token exists until it is deleted, and only one deletion succeeds', () => {

@@ -10,17 +10,11 @@ import { type CellAddress, NO_CELL } from '../../../src/core/kv/cells.ts';
 import { KeyIndex } from '../../../src/core/kv/key-index.ts';
 import { Records } from '../../../src/core/kv/records.ts';
 
-const BEGINNINGS: readonly string[] = [
-  '',
-  '/registry/pods/default/',
-  '/registry/pods/kube-system/',
-  '\0\0\0',
-  'ÿÿÿÿÿÿ',
-];
+const PREFIXES: readonly string[] = ['', '/registry/pods/default/', '/registry/pods/kube-system/', '\0\0\0', 'ÿÿÿÿÿÿ'];
 const CHARACTERS = '\0\x01aÿ';
 
 function randomKey(random: Random): string {
-  let key = BEGINNINGS[randomBelow(random, BEGINNINGS.length)] as string;
+  let key = PREFIXES[randomBelow(random, PREFIXES.length)] as string;
   for (let left = randomBelow(random, 9); left > 0; left--) key += CHARACTERS[randomBelow(random, CHARACTERS.length)];
   return key;
 }

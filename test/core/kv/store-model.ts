@@ -16,7 +16,7 @@ import {
   type StoreOperation,
   type StoreQuery,
 } from '../../../src/model/kv.ts';
-import { problemOfRequest } from '../../../src/wire/kv/store-checks.ts';
+import { validateStoreRequest } from '../../../src/wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../../src/wire/kv/store-errors.ts';
 import type { StoreStep } from './store-steps.ts';
 
@@ -62,7 +62,7 @@ export class StoreModel {
         if (step.query.key.length === 0) throw new Refusal(STORE_ERRORS.emptyKey);
         return this.#range(this.#now(), step.query);
       case 'store': {
-        const problem = problemOfRequest(step.operation);
+        const problem = validateStoreRequest(step.operation);
         if (problem !== undefined) throw new Refusal(problem);
         this.#check(step.operation, step.operation.kind !== 'txn');
         this.#checkReads(step.operation);

@@ -13,10 +13,10 @@ import { formatEndpoint, type Endpoint } from '../../../src/model/endpoint.ts';
 
 const SECRET: Uint8Array = new Uint8Array(32).fill(7);
 const PEER: Endpoint = { host: '10.0.0.2', port: 7949 };
-const STRANGER: Endpoint = { host: '10.9.9.9', port: 4242 };
+const UNKNOWN_PEER: Endpoint = { host: '10.9.9.9', port: 4242 };
 
 /** Drives a core in virtual time. `answer` simulates the network and the peer. */
-class Bench {
+class Harness {
   readonly core: Liveness;
   now = 1_000;
   readonly events: { readonly at: number; readonly event: LivenessEvent }[] = [];
@@ -25,7 +25,7 @@ class Bench {
   answer: (to: Endpoint, bytes: Uint8Array) => { readonly bytes: Uint8Array; readonly afterMs: number } | undefined;
   #flying: { readonly at: number; readonly from: Endpoint; readonly bytes: Uint8Array }[] = [];
 
-  constructor(answer: Bench['answer'] = () => undefined, config: Partial<LivenessConfig> = {}) {
+  constructor(answer: Harness['answer'] = () => undefined, config: Partial<LivenessConfig> = {}) {
     this.core = new Liveness({ ...DEFAULT_LIVENESS_CONFIG, ...config }, SECRET);
     this.answer = answer;
   }
@@ -98,7 +98,7 @@ class Bench {
   }
 }
 
-function funknode(afterMs = 1): Bench['answer'] {
+function funknode(afterMs = 1): Harness['answer'] {
   return (_, bytes) => {
     const echo = echoOf(bytes);
     return echo === undefined ? undefined : { bytes: echo, afterMs };
@@ -106,7 +106,7 @@ function funknode(afterMs = 1): Bench['answer'] {
 }
 
 /** clusterfunk echoes the first two bytes of any packet. */
-function clusterfunk(afterMs = 1): Bench['answer'] {
+function clusterfunk(afterMs = 1): Harness['answer'] {
   return (_, bytes) => ({ bytes: bytes.slice(0, 2), afterMs });
 }
 
@@ -118,7 +118,7 @@ describe('liveness: failure detection', () => {
     ['a clusterfunk further away than the interval', clusterfunk(400)],
   ] as const) {
     it(`${name} is probed every interval and causes no events`, () => {
-      const bench = new Bench(peer);
+      const bench = new Harness(peer);
       bench.watch();
       bench.run(30_000);
       assert.deepEqual(bench.events, []);
@@ -131,7 +131,7 @@ describe('liveness: failure detection', () => {
 
   it('a peer that is killed after a long healthy period is declared dead within 600 ms', () => {
     for (let offset = 0; offset < 150; offset += 7) {
-      const bench = new Bench(funknode());
+      const bench = new Harness(funknode());
       bench.watch();
       bench.run(20_000 + offset);
       const killedAt = bench.now;
@@ -147,7 +147,7 @@ describe('liveness: failure detection', () => {
 
   it('a peer that sends other traffic is probed once a second, and is dead within 700 ms of going silent', () => {
     for (let offset = 0; offset < 1_000; offset += 37) {
-      const bench = new Bench(funknode());
+      const bench = new Harness(funknode());
       bench.watch();
       bench.run(2_000);
       const received = bench.sent.length;
@@ -164,7 +164,7 @@ describe('liveness: failure detection', () => {
   });
 
   it('a peer that does not echo is declared dead, even if it sends other traffic', () => {
-    const bench = new Bench(funknode());
+    const bench = new Harness(funknode());
     bench.watch();
     bench.run(2_000);
     bench.answer = () => undefined;
@@ -173,14 +173,14 @@ describe('liveness: failure detection', () => {
   });
 
   it('a peer that never responded is declared dead after the configured number of retries', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.watch();
     bench.run(500);
     assert.deepEqual(bench.kinds(), ['dead']);
   });
 
   it('a dead peer is probed once a second, and is declared alive soon after it responds again', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.watch();
     bench.run(1_000);
     const received = bench.sent.length;
@@ -195,7 +195,7 @@ describe('liveness: failure detection', () => {
   it('10% round-trip loss causes no false deaths in an hour, and 25% causes at most a dozen', () => {
     const deaths = (oneIn: number): number => {
       const random = new SeededRandom(11);
-      const bench = new Bench((to, bytes) => (randomBelow(random, oneIn) === 0 ? undefined : funknode()(to, bytes)));
+      const bench = new Harness((to, bytes) => (randomBelow(random, oneIn) === 0 ? undefined : funknode()(to, bytes)));
       bench.watch();
       bench.run(3_600_000);
       return bench.core.stats.deaths;
@@ -205,7 +205,7 @@ describe('liveness: failure detection', () => {
   });
 
   it('a peer that moves keeps its status and is probed only at its new address', () => {
-    const bench = new Bench((to, bytes) => (to.port === 1 ? undefined : funknode()(to, bytes)));
+    const bench = new Harness((to, bytes) => (to.port === 1 ? undefined : funknode()(to, bytes)));
     bench.watch('n2', { host: '10.0.0.2', port: 1 });
     bench.run(800);
     bench.watch('n2', { host: '10.0.0.2', port: 2 });
@@ -216,7 +216,7 @@ describe('liveness: failure detection', () => {
   });
 
   it('no probes are sent and no timer is set after unwatch', () => {
-    const bench = new Bench(funknode());
+    const bench = new Harness(funknode());
     bench.watch();
     bench.run(500);
     bench.unwatch();
@@ -228,7 +228,7 @@ describe('liveness: failure detection', () => {
   });
 
   it('IDs are reported exactly as given, even if two share an address', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.watch('a node / with spaces');
     bench.watch('another');
     bench.run(800);
@@ -242,7 +242,7 @@ describe('liveness: failure detection', () => {
 describe('liveness: a pause of the local process', () => {
   it('causes no false deaths, regardless of its length, if the echoes are queued in the socket', () => {
     for (const pauseMs of [160, 400, 3_000, 60_000]) {
-      const bench = new Bench(funknode());
+      const bench = new Harness(funknode());
       for (let i = 0; i < 50; i++) bench.watch(`n${i}`, { host: '10.0.0.2', port: 5_000 + i });
       bench.run(10_000);
       bench.pause(pauseMs);
@@ -252,7 +252,7 @@ describe('liveness: a pause of the local process', () => {
   });
 
   it('causes no false deaths if it happens repeatedly', () => {
-    const bench = new Bench(funknode());
+    const bench = new Harness(funknode());
     bench.watch();
     bench.run(5_000);
     for (let i = 0; i < 30; i++) {
@@ -263,7 +263,7 @@ describe('liveness: a pause of the local process', () => {
   });
 
   it('does not hide a peer that is really dead', () => {
-    const bench = new Bench(funknode());
+    const bench = new Harness(funknode());
     bench.watch();
     bench.run(10_000);
     bench.answer = () => undefined;
@@ -275,7 +275,7 @@ describe('liveness: a pause of the local process', () => {
 
 describe('liveness: forged and foreign packets', () => {
   it('an echo is accepted only from the watched address', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.watch();
     for (let i = 0; i < 20; i++) {
       bench.run(50);
@@ -283,7 +283,7 @@ describe('liveness: forged and foreign packets', () => {
       if (received === undefined) continue;
       const echo = echoOf(received.bytes);
       assert.ok(echo !== undefined);
-      bench.receive(STRANGER, echo);
+      bench.receive(UNKNOWN_PEER, echo);
       bench.receive({ host: PEER.host, port: PEER.port + 1 }, echo);
     }
     assert.equal(bench.core.isAlive('n2'), false);
@@ -291,7 +291,7 @@ describe('liveness: forged and foreign packets', () => {
   });
 
   it("a guessed echo with the peer's address is ignored", () => {
-    const bench = new Bench();
+    const bench = new Harness();
     const random = new SeededRandom(3);
     bench.watch();
     for (let i = 0; i < 2_000; i++) {
@@ -305,7 +305,7 @@ describe('liveness: forged and foreign packets', () => {
   });
 
   it('a duplicated echo is counted only once', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.watch();
     bench.run(1);
     const echo = echoOf(bench.sent[0]?.bytes ?? new Uint8Array());
@@ -317,7 +317,7 @@ describe('liveness: forged and foreign packets', () => {
   });
 
   it('two-byte echoes are accepted from clusterfunk, but not from a peer that has echoed a whole probe', () => {
-    const bench = new Bench(funknode());
+    const bench = new Harness(funknode());
     bench.watch();
     bench.run(1_000);
     bench.answer = clusterfunk();
@@ -326,7 +326,7 @@ describe('liveness: forged and foreign packets', () => {
   });
 
   it('the probes to one peer reveal nothing about the probes to another', () => {
-    const bench = new Bench(funknode());
+    const bench = new Harness(funknode());
     bench.watch('n2', { host: '10.0.0.2', port: 1 });
     bench.watch('n3', { host: '10.0.0.3', port: 1 });
     bench.run(60_000);
@@ -342,7 +342,7 @@ describe('liveness: forged and foreign packets', () => {
   });
 
   it('peers beyond the limit are not watched, and this is reported', () => {
-    const bench = new Bench(funknode(), { watchedMax: 2 });
+    const bench = new Harness(funknode(), { watchedMax: 2 });
     for (const port of [1, 2, 3]) bench.watch(`n${port}`, { host: '10.0.0.2', port });
     assert.equal(bench.core.stats.watched, 2);
     assert.deepEqual(bench.kinds(), ['dropped']);
@@ -351,8 +351,8 @@ describe('liveness: forged and foreign packets', () => {
 
 describe('liveness: the echo rule', () => {
   it('responds to clusterfunk with the two bytes that it sent', () => {
-    const bench = new Bench();
-    bench.receive(STRANGER, Buffer.from('Yo'));
+    const bench = new Harness();
+    bench.receive(UNKNOWN_PEER, Buffer.from('Yo'));
     assert.deepEqual(
       bench.sent.map(({ to, bytes }) => [formatEndpoint(to), Buffer.from(bytes).toString()]),
       [['10.9.9.9:4242', 'Yo']],
@@ -373,8 +373,8 @@ describe('liveness: the echo rule', () => {
   });
 
   it('never echoes an echo, so two nodes with one socket each do not loop', () => {
-    const a = new Bench();
-    const b = new Bench();
+    const a = new Harness();
+    const b = new Harness();
     const [atA, atB]: [Endpoint, Endpoint] = [
       { host: '10.0.0.1', port: 7949 },
       { host: '10.0.0.2', port: 7949 },
@@ -398,8 +398,8 @@ describe('liveness: the echo rule', () => {
   });
 
   it('ends a spoofed loop with an endpoint that echoes everything within a second', () => {
-    const bench = new Bench(clusterfunk(0));
-    bench.receive(STRANGER, Buffer.from('Yo'));
+    const bench = new Harness(clusterfunk(0));
+    bench.receive(UNKNOWN_PEER, Buffer.from('Yo'));
     bench.run(1);
     assert.ok(bench.sent.length <= DEFAULT_LIVENESS_CONFIG.echoesPerSourceMax);
     const before = bench.sent.length;
@@ -408,7 +408,7 @@ describe('liveness: the echo rule', () => {
   });
 
   it('still echoes to a new source after a flood of spoofed sources', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     for (let i = 0; i < 50_000; i++) {
       bench.receive(
         { host: `10.${i >> 16}.${(i >> 8) & 255}.${i & 255}`, port: 1_024 + (i % 60_000) },
@@ -416,12 +416,12 @@ describe('liveness: the echo rule', () => {
       );
     }
     const before = bench.sent.length;
-    bench.receive(STRANGER, Buffer.from('Yo'));
+    bench.receive(UNKNOWN_PEER, Buffer.from('Yo'));
     assert.equal(bench.sent.length, before + 1);
   });
 
   it('matches an IPv4 sender on a dual-stack socket to the watched peer', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.watch();
     bench.run(1);
     const echo = echoOf(bench.sent[0]?.bytes ?? new Uint8Array());
@@ -447,7 +447,7 @@ describe('liveness: settings', () => {
     fc.assert(
       fc.property(fc.integer(), fc.double({ min: 0, max: 1, noNaN: true }), fc.nat(900), (seed, loss, delay) => {
         const random = new SeededRandom(seed);
-        const bench = new Bench((to, bytes) => {
+        const bench = new Harness((to, bytes) => {
           if (random.next() < loss) return undefined;
           const peer = to.port % 2 === 0 ? funknode(random.next() * delay) : clusterfunk(random.next() * delay);
           return peer(to, bytes);

@@ -20,7 +20,7 @@ function meta(term: number, index: number, configurationIndex = 1): SnapshotMeta
 }
 
 /** Removes the pending events, and returns a short description of each. */
-function told(core: SingleCore): string[] {
+function takeEvents(core: SingleCore): string[] {
   return core.events.splice(0).map((event: RaftEvent) => {
     switch (event.kind) {
       case 'roleChanged':
@@ -41,7 +41,7 @@ function leading(): SingleCore {
   core.acknowledge(N2);
   core.acknowledge(N3);
   core.take();
-  told(core);
+  takeEvents(core);
   return core;
 }
 
@@ -55,7 +55,7 @@ describe('events', () => {
     const me = N1.replace(/#.*/, '');
     const other = N3.replace(/#.*/, '');
     core.elect([N2]);
-    assert.deepEqual(told(core), [
+    assert.deepEqual(takeEvents(core), [
       'preCandidate in 1',
       'candidate in 2',
       'leader in 2',
@@ -63,37 +63,37 @@ describe('events', () => {
       'becameLeader',
     ]);
     core.acknowledge(N2);
-    assert.deepEqual(told(core), ['configuration 1 committed']);
+    assert.deepEqual(takeEvents(core), ['configuration 1 committed']);
     core.heartbeat(N3, 3);
-    assert.deepEqual(told(core), ['follower in 3', 'nobody leads in 3', 'steppedDown', `${other} leads in 3`]);
+    assert.deepEqual(takeEvents(core), ['follower in 3', 'nobody leads in 3', 'steppedDown', `${other} leads in 3`]);
     core.heartbeat(N3, 3);
-    assert.deepEqual(told(core), []);
+    assert.deepEqual(takeEvents(core), []);
     core.heartbeat(N3, 4);
-    assert.deepEqual(told(core), ['nobody leads in 4', `${other} leads in 4`]);
+    assert.deepEqual(takeEvents(core), ['nobody leads in 4', `${other} leads in 4`]);
   });
 
   it('are reported when a configuration is appended, committed or rolled back', () => {
     const core = leading();
     core.ask((requestId) => ({ kind: 'changeMembers', requestId, change: { kind: 'addLearner', member: N4 } }));
-    assert.deepEqual(told(core), ['configuration 3']);
+    assert.deepEqual(takeEvents(core), ['configuration 3']);
     core.append(N3, 3, at(2, 2), [entry(3, 3)]);
     assert.deepEqual(
-      told(core).filter((text) => text.startsWith('configuration')),
+      takeEvents(core).filter((text) => text.startsWith('configuration')),
       ['configuration 1 committed'],
     );
     const again = leading();
     again.ask((requestId) => ({ kind: 'changeMembers', requestId, change: { kind: 'addLearner', member: N4 } }));
     again.acknowledge(N2);
-    assert.deepEqual(told(again), ['configuration 3', 'configuration 3 committed']);
+    assert.deepEqual(takeEvents(again), ['configuration 3', 'configuration 3 committed']);
   });
 
   it('report the configuration of an installed snapshot as committed', () => {
     const core = new SingleCore(logOf(THREE, [1, 1]));
     core.heartbeat(N2, 5);
-    told(core);
+    takeEvents(core);
     receive(core, 5, meta(4, 20, 20));
     core.input({ kind: 'snapshotInstalled', meta: meta(4, 20, 20) });
-    assert.deepEqual(told(core), ['configuration 20 committed']);
+    assert.deepEqual(takeEvents(core), ['configuration 20 committed']);
   });
 });
 

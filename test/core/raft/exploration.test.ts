@@ -23,7 +23,7 @@ const NOTHING: Scope = {
 };
 
 /** Sends commit notices in the same action as the commit, because the exploration has no action for a short wait. */
-const NOTICES_AT_ONCE: Change = {
+const IMMEDIATE_COMMIT_NOTICES: Change = {
   file: 'src/core/raft/leader.js',
   rule: 'COMMIT_NOTICE_MS = 3;',
   broken: 'COMMIT_NOTICE_MS = 0;',
@@ -32,7 +32,7 @@ const NOTICES_AT_ONCE: Change = {
 /**
  * The planted bugs that two elections, or one election and a command, can expose, with the scope that each requires.
  */
-const SHOWN: readonly (readonly [string, Partial<Scope>])[] = [
+const DETECTABLE_BUGS: readonly (readonly [string, Partial<Scope>])[] = [
   ['P-1: a vote is granted before it is durable', {}],
   ['P-1: a message is sent before the state that it promises is durable', {}],
   ['P-25: a leader counts its own entries before they are durable', { hasSlowDisks: true }],
@@ -61,7 +61,7 @@ describe('the Raft core in small scopes', () => {
     });
   }
 
-  for (const [name, scope] of SHOWN) {
+  for (const [name, scope] of DETECTABLE_BUGS) {
     it(`exposes the planted bug ${name}`, async (t) => {
       const bug = present(
         PLANTED_BUGS.find((one) => one.name === name),
@@ -82,7 +82,7 @@ describe('the Raft core in small scopes', () => {
 /** Loads a copy of the core whose private fields are readable, optionally with a planted bug. */
 async function opened(bug?: Change): Promise<typeof RaftModule.Raft> {
   const folder = copyBuilt(['src']);
-  breakRule(folder, NOTICES_AT_ONCE);
+  breakRule(folder, IMMEDIATE_COMMIT_NOTICES);
   if (bug !== undefined) breakRule(folder, bug);
   for (const part of ['core/raft', 'base'])
     for (const file of readdirSync(join(folder, 'src', part))) {

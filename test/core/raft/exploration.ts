@@ -13,7 +13,16 @@ import type { MemberId } from '../../../src/model/ids.ts';
 import type { RaftMessage } from '../../../src/core/raft/messages.ts';
 import type { Raft } from '../../../src/core/raft/raft.ts';
 import { encodeRaftMessage } from '../../../src/wire/raft/rpc.ts';
-import { type Act, Core, type Disk, type Envelope, type Life, MEMBERS, NAMES, nameOf } from './explored-core.ts';
+import {
+  type NodeAction,
+  Core,
+  type Disk,
+  type Envelope,
+  type NodeHistory,
+  MEMBERS,
+  NAMES,
+  nameOf,
+} from './explored-core.ts';
 import { SeenStates } from './seen-states.ts';
 import { configurationOf, creationEntry } from './world.ts';
 
@@ -49,12 +58,12 @@ export interface Explored {
 }
 
 interface Step {
-  readonly life: Life;
+  readonly life: NodeHistory;
   readonly sends: readonly number[];
 }
 
 interface World {
-  readonly lives: readonly Life[];
+  readonly lives: readonly NodeHistory[];
   /** The sorted IDs of undelivered messages. A lost message stays here forever. */
   readonly bag: readonly number[];
   /**
@@ -95,7 +104,7 @@ class Exploration {
   /** For each state, the previous state and the step that led from it. */
   readonly #parents: number[] = [];
   readonly #acts: number[] = [];
-  readonly #lives: Map<string, Life> = new Map();
+  readonly #lives: Map<string, NodeHistory> = new Map();
   #led = 0;
   #committed = 0;
   #isCut = false;
@@ -126,7 +135,7 @@ class Exploration {
     this.#parents.push(-1);
     this.#acts.push(-1);
     return {
-      lives: NAMES.map((_, node) => this.#live(node, disk, [{ kind: 'start' }]).life),
+      lives: NAMES.map((_, node) => this.#replay(node, disk, [{ kind: 'start' }]).life),
       bag: [],
       ledger: this.#text(`${nameOf(creation)}@${creation.term}`),
       leaders: this.#text(''),
@@ -156,7 +165,7 @@ class Exploration {
     }
   }
 
-  #do(world: World, node: number, act: Act, change: Partial<World>, next: World[]): void {
+  #do(world: World, node: number, act: NodeAction, change: Partial<World>, next: World[]): void {
     const before = present(world.lives[node], 'a node has a life');
     let step: Step;
     try {
@@ -165,7 +174,7 @@ class Exploration {
       throw this.#violation(world, node, act, (error as Error).message);
     }
     const bag = [...(change.bag ?? world.bag), ...step.sends]
-      .filter((id) => !this.#isOver(id, step.life))
+      .filter((id) => !this.#isObsolete(id, step.life))
       .sort((a, b) => a - b);
     const lives = world.lives.with(node, step.life);
     const draft = { ...world, ...change, lives, bag };
@@ -173,7 +182,7 @@ class Exploration {
     if ('broken' in broken) throw this.#violation(world, node, act, broken.broken);
     const after: World = { ...draft, ...broken, number: this.#parents.length };
     if (this.#parents.length >= this.#scope.statesMax) this.#isCut = true;
-    if (this.#isCut || !this.#seen.add(numbersOf(after))) return;
+    if (this.#isCut || !this.#seen.add(stateKey(after))) return;
     this.#parents.push(world.number);
     this.#acts.push(this.#text(`${NAMES[node]}: ${this.#tell(act)}`));
     if (lives.some(({ role }) => role === 'leader')) this.#led += 1;
@@ -228,7 +237,7 @@ class Exploration {
    * disk, or because it responds to a role that the receiver no longer has in that term. Such messages are removed,
    * since each would double the number of subsequent states.
    */
-  #isOver(id: number, receiver: Life): boolean {
+  #isObsolete(id: number, receiver: NodeHistory): boolean {
     const { to, message } = present(this.#envelopes[id], 'a message has its envelope');
     if (to !== receiver.node || !(message.term < receiver.disk.hardState.term || isLateAnswer(message, receiver)))
       return false;
@@ -236,21 +245,21 @@ class Exploration {
     return life === receiver && sends.length === 0;
   }
 
-  #step(before: Life, act: Act): Step {
+  #step(before: NodeHistory, act: NodeAction): Step {
     const key = `${before.id} ${act.kind} ${act.kind === 'message' ? act.id : ''}`;
     const known = this.#steps.get(key);
     if (known !== undefined) return known;
     const { node, disk } = before;
     const step =
       act.kind === 'crash'
-        ? this.#live(node, disk, [{ kind: 'start' }])
-        : this.#live(node, before.born, [...before.acts, act]);
+        ? this.#replay(node, disk, [{ kind: 'start' }])
+        : this.#replay(node, before.born, [...before.acts, act]);
     this.#steps.set(key, step);
     return step;
   }
 
   /** Replays a history. Only the messages from its last action count as sent. */
-  #live(node: number, born: Disk, acts: readonly Act[]): Step {
+  #replay(node: number, born: Disk, acts: readonly NodeAction[]): Step {
     const core = new Core({ node, disk: born, raft: this.#raft, hasSlowDisk: this.#scope.hasSlowDisks }, (id) =>
       present(this.#envelopes[id], 'a message has its envelope'),
     );
@@ -285,11 +294,11 @@ class Exploration {
     return present(this.#texts[id], 'a text that was kept');
   }
 
-  #tell(act: Act): string {
+  #tell(act: NodeAction): string {
     return act.kind === 'message' ? `takes ${this.#envelopes[act.id]?.name}` : act.kind;
   }
 
-  #violation(world: World, node: number, act: Act, broken: string): Violation {
+  #violation(world: World, node: number, act: NodeAction, broken: string): Violation {
     const way = [`${NAMES[node]}: ${this.#tell(act)}`];
     for (let at = world.number; at > 0; at = this.#parents[at] as number)
       way.push(this.#textOf(this.#acts[at] as number));
@@ -297,7 +306,7 @@ class Exploration {
   }
 }
 
-function isLateAnswer(message: RaftMessage, { role, term }: Life): boolean {
+function isLateAnswer(message: RaftMessage, { role, term }: NodeHistory): boolean {
   switch (message.kind) {
     case 'preVoteResp':
       return message.nextTerm <= term;
@@ -330,7 +339,7 @@ function mismatch(one: readonly string[], other: readonly string[]): string | un
 }
 
 /** Returns a key that uniquely identifies a state. */
-function numbersOf({ lives, bag, ledger, leaders, left, crashesLeft }: World): number[] {
+function stateKey({ lives, bag, ledger, leaders, left, crashesLeft }: World): number[] {
   const spent = ((left.timeouts * 16 + left.heartbeats) * 16 + left.proposals) * 16 + crashesLeft;
   return [...lives.map(({ id }) => id), ledger, leaders, spent, ...bag];
 }

@@ -14,7 +14,7 @@ import type { Raft } from '../../../src/core/raft/raft.ts';
 import { member } from './world.ts';
 
 /** An input to one node. */
-export type Act =
+export type NodeAction =
   | { readonly kind: 'start' }
   | { readonly kind: 'timer' }
   | { readonly kind: 'heartbeat' }
@@ -36,12 +36,12 @@ export interface Envelope {
 }
 
 /** A node's history and the resulting state. */
-export interface Life {
+export interface NodeHistory {
   readonly id: number;
   readonly node: number;
   /** The disk that the process started with. `acts` holds its inputs since then. */
   readonly born: Disk;
-  readonly acts: readonly Act[];
+  readonly acts: readonly NodeAction[];
   readonly disk: Disk;
   readonly queue: readonly PersistBatch[];
   readonly role: string;
@@ -95,13 +95,13 @@ export class Core {
     this.#envelope = envelope;
   }
 
-  act(act: Act): void {
+  act(act: NodeAction): void {
     this.sent = [];
     this.#do(act);
     while (!this.#hasSlowDisk && this.#queue.length > 0) this.#do({ kind: 'sync' });
   }
 
-  #do(act: Act): void {
+  #do(act: NodeAction): void {
     switch (act.kind) {
       case 'start':
         return this.#tick();
@@ -123,7 +123,7 @@ export class Core {
     }
   }
 
-  read(): Omit<Life, 'id' | 'node' | 'born' | 'acts'> {
+  read(): Omit<NodeHistory, 'id' | 'node' | 'born' | 'acts'> {
     const { role, term, commitIndex } = this.#raft;
     const disk = this.#disk;
     const all = this.#queue.reduce(written, disk).entries;
@@ -215,12 +215,12 @@ export function nameOf({ term, kind, data }: { term: Term; kind: string; data: U
 }
 
 /** The counters and the most recent effect list do not influence the core's behavior. */
-const DECIDES_NOTHING: ReadonlySet<string> = new Set(['counters', 'effects']);
+const IGNORED_FIELDS: ReadonlySet<string> = new Set(['counters', 'effects']);
 
 function fingerprintOf(parts: readonly unknown[]): string {
   const seen: Map<object, number> = new Map();
   return JSON.stringify(parts, (key, value: unknown) => {
-    if (DECIDES_NOTHING.has(key) || typeof value === 'function') return undefined;
+    if (IGNORED_FIELDS.has(key) || typeof value === 'function') return undefined;
     if (typeof value === 'number') return Number.isFinite(value) ? value : String(value);
     if (typeof value !== 'object' || value === null) return value;
     const known = seen.get(value);

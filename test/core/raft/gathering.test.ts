@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { COMMIT_NOTICE_MS } from '../../../src/core/raft/leader.ts';
-import { GATHER_MS } from '../../../src/core/raft/replication.ts';
+import { BATCH_INTERVAL_MS } from '../../../src/core/raft/replication.ts';
 import { leadingCore, N2, N3, type SingleCore } from './single-core.ts';
 
 /** Returns a leader whose last entry was committed by N2's acknowledgement before N3 responded. */
 function outrun(): SingleCore {
   const core = leadingCore();
   core.acknowledge(N3);
-  core.pass(GATHER_MS);
+  core.pass(BATCH_INTERVAL_MS);
   core.propose('first');
   core.acknowledge(N2);
   core.acknowledge(N3);
@@ -38,7 +38,7 @@ describe('the slower voter', () => {
   it('takes over from a faster voter that goes silent', () => {
     const core = outrun();
     const request = core.propose('a');
-    core.pass(GATHER_MS);
+    core.pass(BATCH_INTERVAL_MS);
     assert.deepEqual(sentToSlower(core), [1]);
     core.acknowledge(N3);
     assert.equal(core.outcome(request)?.kind, 'committed');
@@ -48,7 +48,7 @@ describe('the slower voter', () => {
 
   it('receives an isolated write immediately', () => {
     const core = outrun();
-    core.pass(GATHER_MS);
+    core.pass(BATCH_INTERVAL_MS);
     core.take();
     core.propose('a');
     assert.deepEqual(sentToSlower(core), [1]);

@@ -40,8 +40,8 @@ export class LeaseNemesis {
       return false;
     };
     this.#every([0.2 * electionMs, electionMs], () => this.#cutOff());
-    this.#every([electionMs, 3 * electionMs], () => this.#startAgain());
-    this.#every([electionMs, 4 * electionMs], () => this.#giveUpTransfer());
+    this.#every([electionMs, 3 * electionMs], () => this.#restartFollower());
+    this.#every([electionMs, 4 * electionMs], () => this.#abortTransfer());
   }
 
   #every([least, most]: readonly [number, number], act: () => void): void {
@@ -71,7 +71,7 @@ export class LeaseNemesis {
    * Isolates the leader and restarts a random follower. The follower forgets its leader, and the leader does not know
    * this.
    */
-  #startAgain(): void {
+  #restartFollower(): void {
     const world = this.#world;
     const leader = world.leader();
     const follower = leader && this.#pick(this.#others(leader));
@@ -84,7 +84,7 @@ export class LeaseNemesis {
   }
 
   /** The target receives only `TimeoutNow`, and only after the other voters have renewed the leader's lease. */
-  #giveUpTransfer(): void {
+  #abortTransfer(): void {
     const world = this.#world;
     const leader = world.leader();
     const target = leader && this.#pick(this.#others(leader));

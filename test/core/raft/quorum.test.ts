@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { SeededRandom, randomBelow } from '../../../src/base/random.ts';
 import type { MemberId } from '../../../src/model/ids.ts';
 import type { Configuration } from '../../../src/model/log.ts';
-import { leftJoint, planChange } from '../../../src/core/raft/membership-change.ts';
+import { configurationAfterJoint, planChange } from '../../../src/core/raft/membership-change.ts';
 import type { MemberStep } from '../../../src/core/raft/messages.ts';
 import { hasQuorum, majorityOf, quorumValue, voteOutcome } from '../../../src/core/raft/quorum.ts';
 import { N1, N2, N3, N4, N5, joined } from './single-core.ts';
@@ -142,7 +142,7 @@ describe('a membership change', () => {
 
   it('replaces a joint configuration with its incoming half', () => {
     const joint = { ...joined(configurationOf(['n1', 'n4'], ['n5']), [N1, N2]), learnersNext: [N2], autoLeave: true };
-    assert.deepEqual(leftJoint(joint), configurationOf(['n1', 'n4'], ['n2', 'n5']));
+    assert.deepEqual(configurationAfterJoint(joint), configurationOf(['n1', 'n4'], ['n2', 'n5']));
   });
 
   it('lets a node rejoin with a new data ID alongside its old member', () => {

@@ -208,7 +208,7 @@ export function joined(base: Configuration, outgoing: readonly MemberId[]): Conf
   return { ...base, votersOutgoing: [...outgoing].sort() };
 }
 
-export interface Beginning {
+export interface LeaderSetup {
   readonly voters?: readonly string[];
   /** The terms of the entries that precede the leader's own. */
   readonly terms?: readonly number[];
@@ -216,7 +216,7 @@ export interface Beginning {
 }
 
 /** Returns N1 as the leader, with N2 and N3 fully caught up. */
-export function leadingCore({ voters = THREE, terms = [], config = {} }: Beginning = {}): SingleCore {
+export function leadingCore({ voters = THREE, terms = [], config = {} }: LeaderSetup = {}): SingleCore {
   const core = new SingleCore(logOf(voters, terms), { config });
   core.elect([N2, N3]);
   core.acknowledge(N2);

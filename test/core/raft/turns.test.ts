@@ -26,7 +26,7 @@ function change(core: SingleCore, kind: MemberStep, id: MemberId): RequestId {
 }
 
 /** Advances time while the given peers respond to every heartbeat but acknowledge no entries. */
-function passHeard(core: SingleCore, ms: number, from: readonly MemberId[]): void {
+function passWithHeartbeats(core: SingleCore, ms: number, from: readonly MemberId[]): void {
   for (let passed = 0; passed < ms; passed += 50) {
     core.pass(50);
     const readSeq = core.takeKind('heartbeat').at(-1)?.message.readSeq ?? 0;
@@ -257,7 +257,7 @@ describe('up-to-date, lagging and absent peers', () => {
     const core = leading();
     change(core, 'addLearner', N4);
     for (const id of [N2, N3, N4]) core.acknowledge(id);
-    passHeard(core, 100, [N2, N3, N4]);
+    passWithHeartbeats(core, 100, [N2, N3, N4]);
     core.take();
     return core;
   };
@@ -286,25 +286,25 @@ describe('up-to-date, lagging and absent peers', () => {
     const soon = learner();
     soon.propose('a');
     soon.acknowledge(N2);
-    passHeard(soon, 100, [N2, N3, N4]);
+    passWithHeartbeats(soon, 100, [N2, N3, N4]);
     assert.equal(codeOf(soon, change(soon, 'promote', N4)), 'waits');
     const late = learner();
     late.propose('a');
     late.acknowledge(N2);
-    passHeard(late, 400, [N2, N3, N4]);
+    passWithHeartbeats(late, 400, [N2, N3, N4]);
     assert.equal(codeOf(late, change(late, 'promote', N4)), 'NOT_READY');
     late.acknowledge(N4);
     late.acknowledge(N4);
-    passHeard(late, 100, [N2, N3, N4]);
+    passWithHeartbeats(late, 100, [N2, N3, N4]);
     assert.equal(codeOf(late, change(late, 'promote', N4)), 'waits');
   });
 
   it('9.3: a learner that caught up but has gone silent is not promoted', () => {
     const core = learner();
-    passHeard(core, 200, [N2, N3]);
+    passWithHeartbeats(core, 200, [N2, N3]);
     assert.equal(codeOf(core, change(core, 'promote', N4)), 'waits', 'within an election timeout');
     const silent = learner();
-    passHeard(silent, 300, [N2, N3]);
+    passWithHeartbeats(silent, 300, [N2, N3]);
     assert.equal(codeOf(silent, change(silent, 'promote', N4)), 'NOT_READY');
   });
 
@@ -395,14 +395,14 @@ describe('up-to-date, lagging and absent peers', () => {
       core.propose(text);
       core.acknowledge(N2);
     }
-    passHeard(core, 300, [N2]);
+    passWithHeartbeats(core, 300, [N2]);
     const configuration = configurationOf(THREE);
     const meta = { clusterId: WORLD_CLUSTER, lastLog: at(2, 5), configuration, configurationIndex: 1 as LogIndex };
     core.input({ kind: 'compacted', meta, firstIndex: 6 as LogIndex });
     core.input({ kind: 'peerUnreachable', peer: N3 });
-    passHeard(core, 50, [N2]);
+    passWithHeartbeats(core, 50, [N2]);
     assert.deepEqual(core.others, []);
-    passHeard(core, 50, [N2, N3]);
+    passWithHeartbeats(core, 50, [N2, N3]);
     assert.equal(core.others.filter(({ kind }) => kind === 'streamSnapshot').length, 1);
   });
 
@@ -415,7 +415,7 @@ describe('up-to-date, lagging and absent peers', () => {
     const configuration = configurationOf(THREE);
     const meta = { clusterId: WORLD_CLUSTER, lastLog: at(2, 5), configuration, configurationIndex: 1 as LogIndex };
     core.input({ kind: 'compacted', meta, firstIndex: 6 as LogIndex });
-    passHeard(core, 100, [N2, N3]);
+    passWithHeartbeats(core, 100, [N2, N3]);
     assert.deepEqual(
       core.others.map((effect) => effect.kind === 'streamSnapshot' && [effect.to, effect.minIndex]),
       [[N3, 5]],

@@ -4,7 +4,7 @@ import { crc32c } from '../../../src/base/crc32c.ts';
 import { type LogIndex, type MemberId, nodeIdOf, type Term } from '../../../src/model/ids.ts';
 import type { Configuration, Entry, PersistBatch } from '../../../src/model/log.ts';
 import type { RaftEffect, RaftMessage, RaftOutcome } from '../../../src/core/raft/messages.ts';
-import type { Asked, Node, World } from './world.ts';
+import type { TrackedRequest, Node, World } from './world.ts';
 
 interface Seen {
   leaseUntil: number;
@@ -92,7 +92,7 @@ export class WorldChecks {
     );
   }
 
-  replied(asked: Asked, outcome: RaftOutcome): void {
+  replied(asked: TrackedRequest, outcome: RaftOutcome): void {
     if (outcome.kind === 'readReady') {
       assert(outcome.index >= asked.committedBefore, 'I-18: a read sees all that was committed before it');
     }

@@ -100,7 +100,7 @@ export interface Node {
   diskSlowMs: number;
 }
 
-export interface Asked {
+export interface TrackedRequest {
   readonly node: MemberId;
   readonly life: number;
   readonly input: RaftInput;
@@ -113,7 +113,7 @@ export class World {
   readonly random: Random;
   readonly nodes: Map<MemberId, Node> = new Map();
   readonly checks: WorldChecks;
-  readonly asked: Map<RequestId, Asked> = new Map();
+  readonly asked: Map<RequestId, TrackedRequest> = new Map();
   readonly events: { readonly at: number; readonly node: MemberId; readonly event: RaftEvent }[] = [];
   /** The blocked directed links, as `from>to`. */
   readonly cuts: Set<string> = new Set();

@@ -5,7 +5,7 @@ import type { RequestId } from '../../../src/model/ids.ts';
 import { type SerfConfig, serfConfig } from '../../../src/core/serf/config.ts';
 import type { SerfEffect, SerfEvent, SerfInput, SerfOutcome } from '../../../src/core/serf/messages.ts';
 import { Serf } from '../../../src/core/serf/serf.ts';
-import { addressOfHost } from '../../../src/wire/memberlist/address.ts';
+import { parseIpAddress } from '../../../src/wire/memberlist/address.ts';
 import { encodeAlive, encodeDead, encodeUser } from '../../../src/wire/memberlist/messages.ts';
 import { decodePacket } from '../../../src/wire/memberlist/packet.ts';
 import { decodeSerfMessage, encodeSerfMessage, type SerfMessage } from '../../../src/wire/serf/messages.ts';
@@ -63,7 +63,7 @@ export class BenchNode {
 
   /** Announces a member. Member number n is named `n<n>` and has the address 10.0.0.n. */
   arrive(n: number, incarnation = 1, tags: ReadonlyMap<string, string> = new Map()): void {
-    const address = addressOfHost(`10.0.0.${n}`);
+    const address = parseIpAddress(`10.0.0.${n}`);
     const meta = encodeTags(tags);
     this.packet(
       encodeAlive({ kind: 'alive', incarnation, node: `n${n}`, address, port: 7946, meta, versions: VERSIONS }),

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { VirtualNetwork, type VirtualNode } from './network.ts';
 
 /** Returns each node's view of all members, as one string per node. */
-function pictures(nodes: readonly VirtualNode[]): string[] {
+function memberViews(nodes: readonly VirtualNode[]): string[] {
   return nodes.map((node) =>
     node.serf
       .members()
@@ -26,7 +26,7 @@ describe('a network of Serf nodes', () => {
       net.run(5_000);
       for (const { node, id } of joins)
         assert.deepEqual(node.replies.get(id), { kind: 'joined', count: 1, errors: [] });
-      assert.equal(new Set(pictures(nodes)).size, 1);
+      assert.equal(new Set(memberViews(nodes)).size, 1);
       assert.equal(nodes[0]?.serf.members().length, count);
       for (const [i] of nodes.entries()) {
         for (const node of nodes) assert.equal(node.serf.member(`n${i}`)?.tags.get('i'), String(i));
@@ -89,7 +89,7 @@ describe('a network of Serf nodes', () => {
     // The node is not asked to join, so the others must find it by redialing. Serf's reconnect rule makes this slow.
     net.run(600_000);
     assertAllSee([...rest, back], 'n4', 'alive');
-    assert.equal(new Set(pictures([...rest, back])).size, 1);
+    assert.equal(new Set(memberViews([...rest, back])).size, 1);
   });
 
   it('immediately readmits a failed or departed member at a new address', () => {

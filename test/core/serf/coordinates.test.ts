@@ -7,7 +7,7 @@ import { describe, it } from 'node:test';
 import { SeededRandom } from '../../../src/base/random.ts';
 import type { NetworkCoordinate } from '../../../src/model/gossip-request.ts';
 import { Coordinates } from '../../../src/core/serf/coordinates.ts';
-import { distance, pulled, START } from '../../../src/core/serf/vivaldi.ts';
+import { distance, updateVivaldi, START } from '../../../src/core/serf/vivaldi.ts';
 import { decodeCoordinatePayload, encodeCoordinatePayload } from '../../../src/wire/serf/coordinate.ts';
 import { fromHex, hex, vectors } from '../../vectors.ts';
 import { VirtualNetwork } from './network.ts';
@@ -91,7 +91,7 @@ describe('network coordinates', () => {
     // - The new error is 1.5 * 0.875 + 0.125 * 0.6666 = 1.395825.
     // - The force is 0.25 * 0.5 * 0.19998 = 0.0249975, away from the peer.
     // - The new height is 2e-5 * 0.0249975 / 0.1 + 1e-5 = 1.49995e-5.
-    const moved = pulled(at(0), at(0.1), 0.3, new SeededRandom(1));
+    const moved = updateVivaldi(at(0), at(0.1), 0.3, new SeededRandom(1));
     assert.ok(Math.abs((moved.vec[0] as number) + 0.0249975) < 1e-12);
     assert.deepEqual(moved.vec.slice(1), [0, 0, 0, 0, 0, 0, 0]);
     assert.ok(Math.abs(moved.error - 1.395825) < 1e-12);

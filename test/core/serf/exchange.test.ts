@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { serfConfig, validateSerfConfig } from '../../../src/core/serf/config.ts';
-import { type ExchangeParts, localState, mergeState } from '../../../src/core/serf/exchange.ts';
+import { type ExchangeDependencies, localState, mergeState } from '../../../src/core/serf/exchange.ts';
 import { KeyQueryHandler } from '../../../src/core/serf/key-query-handler.ts';
 import { MemberRecords } from '../../../src/core/serf/member-records.ts';
 import type { SerfEvent } from '../../../src/core/serf/messages.ts';
@@ -30,7 +30,7 @@ function swimMember(name: string, host = '10.0.0.9'): SwimMember {
   };
 }
 
-interface Side extends ExchangeParts {
+interface Side extends ExchangeDependencies {
   readonly events: SerfEvent[];
   readonly told: readonly string[];
   readonly refuted: () => number;

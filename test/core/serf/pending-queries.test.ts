@@ -7,7 +7,10 @@ import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import type { GossipEvent, QueryParameters } from '../../../src/model/gossip-request.ts';
 import { VirtualNetwork, type VirtualNode } from './network.ts';
 
-function told<Kind extends GossipEvent['kind']>(node: VirtualNode, kind: Kind): Extract<GossipEvent, { kind: Kind }>[] {
+function eventsOfKind<Kind extends GossipEvent['kind']>(
+  node: VirtualNode,
+  kind: Kind,
+): Extract<GossipEvent, { kind: Kind }>[] {
   return node.events.flatMap((event) => (event.kind === kind ? [event as Extract<GossipEvent, { kind: Kind }>] : []));
 }
 
@@ -19,7 +22,7 @@ function ask(net: VirtualNetwork, node: VirtualNode, query: number, over: Partia
 /** Makes every node respond to its pending queries with its own name. */
 function answerAll(net: VirtualNetwork, nodes: readonly VirtualNode[]): void {
   for (const node of nodes) {
-    for (const { token } of told(node, 'queryAsked'))
+    for (const { token } of eventsOfKind(node, 'queryAsked'))
       net.ask(node, (requestId) => ({ kind: 'respond', requestId, token, payload: utf8(node.serf.name) }));
   }
 }
@@ -36,7 +39,7 @@ describe('an outgoing query', () => {
     const asked = ask(net, n1, 7, { wantsAck: true });
     net.run(1_000);
     for (const node of nodes) {
-      const [question, ...more] = told(node, 'queryAsked');
+      const [question, ...more] = eventsOfKind(node, 'queryAsked');
       assert.deepEqual(
         [question?.name, fromUtf8(question?.payload ?? utf8('')), question?.source],
         ['uptime', 'since', 'n1'],
@@ -46,13 +49,13 @@ describe('an outgoing query', () => {
     answerAll(net, nodes);
     net.run(100);
     const all = ['n1', 'n2', 'n3', 'n4', 'n5'];
-    assert.deepEqual(names(told(n1, 'queryAck')), all);
-    assert.deepEqual(names(told(n1, 'queryResponse')), all);
-    for (const { from, payload } of told(n1, 'queryResponse')) assert.equal(fromUtf8(payload), from);
+    assert.deepEqual(names(eventsOfKind(n1, 'queryAck')), all);
+    assert.deepEqual(names(eventsOfKind(n1, 'queryResponse')), all);
+    for (const { from, payload } of eventsOfKind(n1, 'queryResponse')) assert.equal(fromUtf8(payload), from);
     assert.equal(n1.replies.get(asked), undefined, 'it is open until its time is up');
     net.run(2_100);
     assert.deepEqual(n1.replies.get(asked), { kind: 'queryEnded', acks: 5, responses: 5 });
-    assert.deepEqual(told(n1, 'queryEnded'), [{ kind: 'queryEnded', query: 7 }]);
+    assert.deepEqual(eventsOfKind(n1, 'queryEnded'), [{ kind: 'queryEnded', query: 7 }]);
   });
 
   it('13.6: is answered only by members that match its filters', () => {
@@ -63,8 +66,8 @@ describe('an outgoing query', () => {
     net.run(2_000);
     ask(net, n1, 1, { nodes: ['n2', 'n3'], tags: new Map([['role', '^we']]), wantsAck: true });
     net.run(1_000);
-    assert.deepEqual(names(told(n1, 'queryAck')), ['n2']);
-    assert.equal(told(n3, 'queryAsked').length, 0);
+    assert.deepEqual(names(eventsOfKind(n1, 'queryAck')), ['n2']);
+    assert.equal(eventsOfKind(n3, 'queryAsked').length, 0);
     const bad = ask(net, n1, 2, { tags: new Map([['role', '(']]) });
     assert.match(JSON.stringify(n1.replies.get(bad)), /refused.*not a valid regular expression/);
   });
@@ -74,7 +77,7 @@ describe('an outgoing query', () => {
     const [n1, n2] = net.cluster(2) as [VirtualNode, VirtualNode];
     ask(net, n1, 1, { timeoutMs: 1_000 });
     net.run(500);
-    const token = told(n2, 'queryAsked')[0]?.token ?? assert.fail('nobody asked');
+    const token = eventsOfKind(n2, 'queryAsked')[0]?.token ?? assert.fail('nobody asked');
     const respond = (payload: Uint8Array): unknown => {
       const id = net.ask(n2, (requestId) => ({ kind: 'respond', requestId, token, payload }));
       return n2.replies.get(id);
@@ -83,10 +86,10 @@ describe('an outgoing query', () => {
     assert.deepEqual(respond(utf8('yes')), { kind: 'done' });
     assert.match(JSON.stringify(respond(utf8('again'))), /already answered/);
     net.run(100);
-    assert.deepEqual(names(told(n1, 'queryResponse')), ['n2']);
+    assert.deepEqual(names(eventsOfKind(n1, 'queryResponse')), ['n2']);
     ask(net, n1, 2, { timeoutMs: 1_000 });
     net.run(1_500);
-    const late = told(n2, 'queryAsked').at(-1)?.token ?? 0;
+    const late = eventsOfKind(n2, 'queryAsked').at(-1)?.token ?? 0;
     const id = net.ask(n2, (requestId) => ({ kind: 'respond', requestId, token: late, payload: utf8('late') }));
     assert.match(JSON.stringify(n2.replies.get(id)), /deadline passed/);
   });
@@ -97,7 +100,7 @@ describe('an outgoing query', () => {
     net.isCut = (from, to) => from === n2 && to === n1;
     ask(net, n1, 1, { wantsAck: true, relayFactor: 3 });
     net.run(1_500);
-    assert.ok(names(told(n1, 'queryAck')).includes('n2'));
+    assert.ok(names(eventsOfKind(n1, 'queryAck')).includes('n2'));
   });
 
   it('can be closed, and is validated before anything is sent', () => {
@@ -132,7 +135,7 @@ describe('an outgoing user event', () => {
     assert.deepEqual(nodes[2]?.replies.get(id), { kind: 'done' });
     net.run(35_000);
     for (const node of nodes) {
-      const [event, ...more] = told(node, 'userEvent');
+      const [event, ...more] = eventsOfKind(node, 'userEvent');
       assert.deepEqual(
         [event?.name, fromUtf8(event?.payload ?? utf8('')), event?.coalesce, more.length],
         ['deploy', 'v2', true, 0],

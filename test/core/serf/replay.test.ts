@@ -5,7 +5,7 @@ import { SeededRandom, shuffle } from '../../../src/base/random.ts';
 import type { SerfEvent } from '../../../src/core/serf/messages.ts';
 import { VirtualNetwork, type VirtualNode } from './network.ts';
 
-const STRANGER = { host: '10.9.9.9', port: 40_000 };
+const OUTSIDER = { host: '10.9.9.9', port: 40_000 };
 const EMPTY = new Uint8Array(0);
 
 /** Returns the events of the given kinds as strings. */
@@ -65,7 +65,7 @@ describe('a complete Serf history that is replayed in any order', () => {
       const statuses = living.map(status);
       assert.ok(statuses[0]?.includes('n3 left') && statuses[0].includes('n4 failed'));
       for (const { to, bytes } of shuffle(new SeededRandom(seed), [...datagrams]))
-        if (to.isUp) give(to, { kind: 'datagram', from: STRANGER, bytes });
+        if (to.isUp) give(to, { kind: 'datagram', from: OUTSIDER, bytes });
       network.run(3_000);
       assert.deepEqual(
         living.map((node) => heard(node, ...kinds)),

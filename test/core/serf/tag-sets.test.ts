@@ -6,7 +6,7 @@ import { TAG_SET, TAG_DATA_ID } from '../../../src/model/tags.ts';
 import type { Member } from '../../../src/model/member.ts';
 import type { SerfConfig } from '../../../src/core/serf/config.ts';
 import type { SerfEvent } from '../../../src/core/serf/messages.ts';
-import { digestOf, encodeTagSetMessage } from '../../../src/wire/serf/tag-set.ts';
+import { computeTagDigest, encodeTagSetMessage } from '../../../src/wire/serf/tag-set.ts';
 import { encodeTags } from '../../../src/wire/serf/tags.ts';
 import { encodeUser } from '../../../src/wire/memberlist/messages.ts';
 import { encodeStreamUser } from '../../../src/wire/memberlist/stream.ts';
@@ -38,7 +38,7 @@ function seen(by: VirtualNode, of: VirtualNode): { tags: ReadonlyMap<string, str
   return member;
 }
 
-function membersTold(node: VirtualNode, kind: SerfEvent['kind']): Member[] {
+function membersReported(node: VirtualNode, kind: SerfEvent['kind']): Member[] {
   return node.events.flatMap((event) => (event.kind === kind && 'member' in event ? [event.member] : []));
 }
 
@@ -98,7 +98,7 @@ describe('tags that are too large for gossip', () => {
     const took = until(net, () => allSee(nodes, a, changed), 5_000);
     t.diagnostic(`all 10 nodes saw the whole of it ${took} ms after the change`);
     for (const node of nodes.slice(1)) {
-      const told = membersTold(node, 'memberUpdated');
+      const told = membersReported(node, 'memberUpdated');
       for (const member of told) assert.equal(member.tags.get('service-50'), changed.get('service-50'));
       assert.deepEqual(
         told.map(({ tagsComplete }) => tagsComplete),
@@ -211,7 +211,9 @@ describe('tags that are too large for gossip', () => {
     net.forge = (from, bytes) => {
       const text = new TextDecoder('latin1').decode(bytes);
       if (from !== a || !text.includes('Digest')) return bytes;
-      return encodeStreamUser(encodeTagSetMessage({ kind: 'tagSetAnswer', digest: digestOf(set).text, set: wrong }));
+      return encodeStreamUser(
+        encodeTagSetMessage({ kind: 'tagSetAnswer', digest: computeTagDigest(set).text, set: wrong }),
+      );
     };
     net.give(a, { kind: 'setTags', tags: large('a') });
     net.run(20_000);
@@ -250,7 +252,7 @@ describe('tags that are too large for gossip', () => {
     a.events.length = 0;
     net.join(again, a);
     until(net, () => allSee([a, again], again, large('d')), 10_000);
-    const [joined] = membersTold(a, 'memberJoined');
+    const [joined] = membersReported(a, 'memberJoined');
     assert.ok(joined !== undefined && !joined.tagsComplete);
     assert.ok(!joined.tags.has('service-99'), 'what its former process said counts no more');
   });
@@ -351,7 +353,11 @@ describe('tags that are too large for gossip', () => {
     const net = new VirtualNetwork(14);
     const [a, b] = cluster(net, [{ tags: large('a') }, { tags: small('b') }]) as [VirtualNode, VirtualNode];
     const sent = net.trace.length;
-    const request = { kind: 'tagSetRequest', node: 'n1', digest: digestOf(encodeTags(large('a'))).text } as const;
+    const request = {
+      kind: 'tagSetRequest',
+      node: 'n1',
+      digest: computeTagDigest(encodeTags(large('a'))).text,
+    } as const;
     net.give(a, { kind: 'datagram', from: b.address, bytes: encodeUser(encodeTagSetMessage(request)) });
     assert.deepEqual(
       net.trace.slice(sent).map((line) => line.split(' ').slice(1).join(' ')),

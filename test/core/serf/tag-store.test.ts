@@ -9,7 +9,7 @@ import type { TagSources } from '../../../src/core/serf/tag-fetcher.ts';
 import type { SwimRequest } from '../../../src/core/swim/messages.ts';
 import {
   decodeTagSetMessage,
-  digestOf,
+  computeTagDigest,
   encodeTagSetMessage,
   type TagSetAnswer,
 } from '../../../src/wire/serf/tag-set.ts';
@@ -17,19 +17,19 @@ import { encodeTags } from '../../../src/wire/serf/tags.ts';
 
 const SET = new Map(Array.from({ length: 30 }, (_, i) => [`tag-${i}`, 'v'.repeat(40)]));
 const BYTES = encodeTags(SET);
-const DIGEST = digestOf(BYTES).text;
+const DIGEST = computeTagDigest(BYTES).text;
 const NAMED = new Map([[TAG_SET, DIGEST]]);
 
-interface Asked {
+interface FetchRequest {
   readonly request: SwimRequest;
   readonly port: number;
   readonly at: number;
 }
 
 /** A tag store whose requests are answered by the test. Time advances from one deadline to the next. */
-class Bench {
+class Harness {
   now = 0;
-  readonly asked: Asked[] = [];
+  readonly asked: FetchRequest[] = [];
   readonly events: SerfEvent[] = [];
   readonly changed: string[] = [];
   readonly desk: TagStore;
@@ -75,14 +75,14 @@ function answerOf(bytes: Uint8Array | undefined): TagSetAnswer {
 
 describe('fetching tag sets', () => {
   it('is limited to eight concurrent requests and 100 per second', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     for (let i = 0; i < 500; i++) bench.desk.read(`n${i}`, NAMED, true);
     bench.run(2_000);
     assert.equal(bench.asked.length, 8, 'no more while none is answered');
     bench.asked.splice(0);
     const begun: number[] = [];
     const set = encodeTagSetMessage({ kind: 'tagSetAnswer', digest: DIGEST, set: BYTES });
-    const many = new Bench();
+    const many = new Harness();
     for (let i = 0; i < 300; i++) many.desk.read(`n${i}`, NAMED, true);
     for (let ms = 0; ms < 2_000; ms++) {
       many.run(1);
@@ -97,13 +97,13 @@ describe('fetching tag sets', () => {
   });
 
   it('retries with back-off, alternating between the owner and other nodes', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.desk.read('n1', NAMED, true);
     for (let i = 0; i < 400; i++) {
       bench.run(1_000);
       bench.fail();
     }
-    const pauses = bench.asked.slice(1).map(({ at }, i) => at - (bench.asked[i] as Asked).at);
+    const pauses = bench.asked.slice(1).map(({ at }, i) => at - (bench.asked[i] as FetchRequest).at);
     assert.ok(pauses[0] !== undefined && pauses[0] <= 2_000, 'at first soon');
     assert.ok(pauses.at(-1) !== undefined && (pauses.at(-1) as number) >= 15_000 && Math.max(...pauses) <= 47_000);
     assert.deepEqual(new Set(bench.asked.map(({ port }, i) => `${i % 2} ${port}`)), new Set(['0 1', '1 2']));
@@ -113,7 +113,7 @@ describe('fetching tag sets', () => {
   });
 
   it('stops when no member references the set, or a different set is referenced', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.desk.read('n1', NAMED, true);
     bench.run(1_000);
     bench.desk.onGone('n1');
@@ -123,8 +123,8 @@ describe('fetching tag sets', () => {
     // A late response is not mistaken for the set that is currently referenced.
     bench.desk.read('n2', NAMED, true);
     bench.run(1_000);
-    bench.desk.read('n2', new Map([[TAG_SET, digestOf(encodeTags(new Map([['a', 'x']]))).text]]), false);
-    const late = bench.asked.at(-1) as Asked;
+    bench.desk.read('n2', new Map([[TAG_SET, computeTagDigest(encodeTags(new Map([['a', 'x']]))).text]]), false);
+    const late = bench.asked.at(-1) as FetchRequest;
     late.request.client.onAnswer(encodeTagSetMessage({ kind: 'tagSetAnswer', digest: DIGEST, set: BYTES }), bench.now);
     assert.deepEqual(bench.changed, []);
     bench.desk.pump(bench.now);
@@ -132,7 +132,7 @@ describe('fetching tag sets', () => {
   });
 
   it('is skipped if the member that references the set is not a funknode', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.sources = undefined;
     assert.equal(bench.desk.read('agent', NAMED, true).isComplete, false);
     bench.run(100_000);
@@ -145,7 +145,7 @@ describe('serving tag sets', () => {
     encodeTagSetMessage({ kind: 'tagSetRequest', node, digest });
 
   it("returns the node's own or a cached set that matches the requested digest", () => {
-    const { desk } = new Bench();
+    const { desk } = new Harness();
     desk.setOwn(SET);
     assert.deepEqual(answerOf(desk.answer(ask('self'), 0)).set, BYTES);
     assert.equal(answerOf(desk.answer(ask('n1'), 0)).set, undefined);
@@ -155,7 +155,7 @@ describe('serving tag sets', () => {
   });
 
   it('is limited to 200 responses per second, after which requesters can try another node', () => {
-    const { desk } = new Bench();
+    const { desk } = new Harness();
     desk.setOwn(SET);
     const given = (now: number): number =>
       Array.from({ length: 300 }, () => answerOf(desk.answer(ask('self'), now)).set).filter((set) => set !== undefined)

@@ -8,7 +8,7 @@ import { Rig } from './rig.ts';
 const DRIFT = 0.02;
 const EVERY_MS = 100;
 
-interface Life {
+interface Phase {
   readonly forMs: number;
   /** The rate of the leader's clock relative to the local clock. */
   readonly rate: number;
@@ -27,7 +27,7 @@ class TwoClocks {
   #leader = 77;
 
   /** Runs one phase, and returns the time after which the verdict changed, or undefined if it did not change. */
-  live({ forMs, rate, term = 1, roundTripMs = 1, stillMs = 0 }: Life): number | undefined {
+  live({ forMs, rate, term = 1, roundTripMs = 1, stillMs = 0 }: Phase): number | undefined {
     this.#own += stillMs;
     const start = this.#own;
     for (; this.#own < start + forMs; this.#own += EVERY_MS, this.#leader += EVERY_MS * rate) {

@@ -25,7 +25,7 @@ class Cluster {
       Object.entries(states).map(([name, application]) => [node(name), { weight: 1, zone: '', application }]),
     );
     const maps = [...owners].map((name, workerId) => ({ ...pair(name), workerId }));
-    const heeded = this.health.heed(candidates, maps, traits, this.now);
+    const heeded = this.health.filterCandidates(candidates, maps, traits, this.now);
     const leaving = heeded.statuses.filter((status) => status === 'leaving').length;
     return heeded.eligible.map((one) => one.node).join('') + (leaving > 0 ? ` -${leaving}` : '');
   }

@@ -28,7 +28,7 @@ describe('flap damping', () => {
 });
 
 /** A leader `a` with followers `b` and `c`. Its log applies every appended entry immediately. */
-class Three {
+class ThreeNodes {
   readonly rig: Rig;
   #boots: Map<string, number> = new Map([
     ['b', 1],
@@ -79,7 +79,7 @@ class Three {
 
 describe('a leader with a flapping follower', () => {
   it('returns its shards immediately after the first failure, and with a delay after the second', () => {
-    const three = new Three().live(500, 'b', 'c').flap();
+    const three = new ThreeNodes().live(500, 'b', 'c').flap();
     assert.equal(three.owns('c'), true);
     assert.deepEqual(three.held(), []);
     three.flap();
@@ -95,7 +95,7 @@ describe('a leader with a flapping follower', () => {
   });
 
   it('does not count graceful stops as failures', () => {
-    const three = new Three().live(500, 'b', 'c');
+    const three = new ThreeNodes().live(500, 'b', 'c');
     for (let time = 0; time < 3; time++) {
       const { rig } = three;
       const { boot: itsBoot } = rig.renewal('c', { boot: boot(time + 1) });
@@ -107,7 +107,7 @@ describe('a leader with a flapping follower', () => {
   });
 
   it('gives it all shards if there is no other node', () => {
-    const three = new Three().live(500, 'b', 'c').flap().flap();
+    const three = new ThreeNodes().live(500, 'b', 'c').flap().flap();
     assert.equal(three.owns('c'), false);
     // The leader drains its own shards, and b dies.
     three.rig.step({ kind: 'drain' });

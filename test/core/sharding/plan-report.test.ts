@@ -71,7 +71,7 @@ describe('sharding: the plan report', () => {
     assert.deepEqual(moves(made), ['>a 3 new (0 1 2)', '>b 3 new (3 4 5)']);
     assert.deepEqual([made.mapVersion, made.shardCount, made.nextShardCount, made.moved, made.fewest], [0, 6, 0, 6, 6]);
     assert.deepEqual([made.steps, made.isFewestExact, made.notes], [1, true, []]);
-    assert.equal(explainPlan({ active: undefined, request: { ...requestOfNobody } }), undefined);
+    assert.equal(explainPlan({ active: undefined, request: { ...emptyRequest } }), undefined);
   });
 
   it('shows no moves and no maps if nothing changes', () => {
@@ -256,7 +256,7 @@ describe('sharding: the plan report', () => {
   });
 });
 
-const requestOfNobody: PlanRequest = {
+const emptyRequest: PlanRequest = {
   shardCount: 6,
   previous: undefined,
   pinned: new Set(),

@@ -51,7 +51,7 @@ function slots(rig: Rig): number[] {
 }
 
 /** Returns a leader with both numberings live, one with six shards and one with four. */
-function begun(): Rig {
+function resizeStarted(): Rig {
   const rig = leaderOfTwo();
   configure(rig, { shardCount: 6, nextShardCount: 4 });
   rig.applyAppended();
@@ -62,7 +62,7 @@ function begun(): Rig {
 
 describe('sharding: resizing', () => {
   it('assigns owners to the new shards without moving any old ones', () => {
-    const rig = begun();
+    const rig = resizeStarted();
     const map = rig.machine.activeMap();
     assert.deepEqual([map?.shardCount, map?.nextShardCount], [6, 4]);
     assert.deepEqual(slots(rig), [0, 1, 2, 6, 7]);
@@ -74,7 +74,7 @@ describe('sharding: resizing', () => {
   });
 
   it('retires the old shards by proposal, release and commit when done, and serves the new ones throughout', () => {
-    const rig = begun();
+    const rig = resizeStarted();
     configure(rig, { shardCount: 4, nextShardCount: 0 });
     rig.applyAppended();
     const version = rig.lastIndex;
@@ -97,7 +97,7 @@ describe('sharding: resizing', () => {
   });
 
   it('retires the new shards when canceled, and leaves the old ones unchanged', () => {
-    const rig = begun();
+    const rig = resizeStarted();
     configure(rig, { nextShardCount: 0 });
     rig.applyAppended();
     assert.deepEqual(slots(rig), [0, 1, 2]);
@@ -112,7 +112,7 @@ describe('sharding: resizing', () => {
   });
 
   it('uses new epochs when restarted after a cancellation, so tokens from the first attempt are stale', () => {
-    const rig = begun();
+    const rig = resizeStarted();
     configure(rig, { nextShardCount: 0 });
     rig.applyAppended();
     const version = rig.lastIndex;
@@ -127,7 +127,7 @@ describe('sharding: resizing', () => {
   });
 
   it('O-18: does not retire a numbering while an owner is silent, but does once it is gone', () => {
-    const rig = begun();
+    const rig = resizeStarted();
     rig.pass(350);
     configure(rig, { shardCount: 4, nextShardCount: 0 });
     assert.equal(rig.unapplied, undefined);

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { breakRule, type Change, copyBuilt, removePlanted } from '../../sim/planting.ts';
-import { failuresOf } from '../../sim/planted-tests.ts';
+import { findFailingTests } from '../../sim/planted-tests.ts';
 import { isPlantedNow } from '../../sim/seeds-for.ts';
 
 interface Break {
@@ -237,15 +237,15 @@ describe('sharding: one planted bug per rule', () => {
 
   for (const { id, mistake, change, tests } of BREAKS.filter((_, place) => isPlantedNow(place))) {
     it(`${id}: ${mistake}`, async (t) => {
-      const mend = breakRule(folder, change);
-      const failed = await failuresOf(folder, tests ?? STEP_TESTS, `${id}:`);
-      mend();
+      const restoreRule = breakRule(folder, change);
+      const failed = await findFailingTests(folder, tests ?? STEP_TESTS, `${id}:`);
+      restoreRule();
       assert.notDeepEqual(failed, [], `a test of ${id} fails`);
       t.diagnostic(`noticed by: ${failed.join('; ')}`);
     });
   }
 
   it('none of these tests fails without a planted bug', async () => {
-    assert.deepEqual(await failuresOf(folder, STEP_TESTS, '[OC]-\\d+:'), []);
+    assert.deepEqual(await findFailingTests(folder, STEP_TESTS, '[OC]-\\d+:'), []);
   });
 });

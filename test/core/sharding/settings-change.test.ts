@@ -39,7 +39,7 @@ function refused(change: ShardSettingsChange, settings: Partial<ShardSettings> =
 }
 
 /** Formats ranges with their node or cost, as in `0-3a 5-5b`. */
-function told(ranges: readonly { from: number; to: number; node?: NodeId; cost?: number }[]): string {
+function formatRanges(ranges: readonly { from: number; to: number; node?: NodeId; cost?: number }[]): string {
   return ranges.map(({ from, to, node: name, cost }) => `${from}-${to}${name ?? ''}${cost ?? ''}`).join(' ');
 }
 
@@ -81,28 +81,37 @@ describe('sharding: changing settings', () => {
   it('new pins override and split older ones, and merge with adjacent pins to the same node', () => {
     const pin = (from: number, to: number, name: NodeId): ShardSettingsChange => ({ pin: [{ from, to, node: name }] });
     const pins = [{ from: 2, to: 6, node: A }];
-    assert.equal(told(changed(pin(4, 4, B), { pins }).pins), '2-3a 4-4b 5-6a');
-    assert.equal(told(changed(pin(2, 2, B), { pins }).pins), '2-2b 3-6a');
-    assert.equal(told(changed(pin(6, 6, B), { pins }).pins), '2-5a 6-6b');
-    assert.equal(told(changed(pin(0, 9, B), { pins }).pins), '0-9b');
-    assert.equal(told(changed(pin(7, 8, A), { pins }).pins), '2-8a');
-    assert.equal(told(changed(pin(0, 1, A), { pins }).pins), '0-6a');
-    assert.equal(told(changed(pin(8, 9, A), { pins }).pins), '2-6a 8-9a');
-    assert.equal(told(changed(pin(7, 8, B), { pins }).pins), '2-6a 7-8b');
-    assert.equal(told(changed({ unpin: [{ from: 3, to: 4 }] }, { pins }).pins), '2-2a 5-6a');
-    assert.equal(told(changed({ unpin: [{ from: 0, to: 1 }] }, { pins }).pins), '2-6a');
-    assert.equal(told(changed({ unpin: [{ from: 7, to: 9 }] }, { pins }).pins), '2-6a');
+    assert.equal(formatRanges(changed(pin(4, 4, B), { pins }).pins), '2-3a 4-4b 5-6a');
+    assert.equal(formatRanges(changed(pin(2, 2, B), { pins }).pins), '2-2b 3-6a');
+    assert.equal(formatRanges(changed(pin(6, 6, B), { pins }).pins), '2-5a 6-6b');
+    assert.equal(formatRanges(changed(pin(0, 9, B), { pins }).pins), '0-9b');
+    assert.equal(formatRanges(changed(pin(7, 8, A), { pins }).pins), '2-8a');
+    assert.equal(formatRanges(changed(pin(0, 1, A), { pins }).pins), '0-6a');
+    assert.equal(formatRanges(changed(pin(8, 9, A), { pins }).pins), '2-6a 8-9a');
+    assert.equal(formatRanges(changed(pin(7, 8, B), { pins }).pins), '2-6a 7-8b');
+    assert.equal(formatRanges(changed({ unpin: [{ from: 3, to: 4 }] }, { pins }).pins), '2-2a 5-6a');
+    assert.equal(formatRanges(changed({ unpin: [{ from: 0, to: 1 }] }, { pins }).pins), '2-6a');
+    assert.equal(formatRanges(changed({ unpin: [{ from: 7, to: 9 }] }, { pins }).pins), '2-6a');
     assert.equal(
-      told(changed({ unpin: [{ from: 0, to: 9 }], pin: [{ from: 1, to: 1, node: B }] }, { pins }).pins),
+      formatRanges(changed({ unpin: [{ from: 0, to: 9 }], pin: [{ from: 1, to: 1, node: B }] }, { pins }).pins),
       '1-1b',
     );
   });
 
   it('a cost of 1 is not stored, and adjacent ranges with the same cost are merged', () => {
     const shardCosts = [{ from: 0, to: 4, cost: 3 }];
-    assert.equal(told(changed({ shardCosts: [{ from: 2, to: 2, cost: 1 }] }, { shardCosts }).shardCosts), '0-13 3-43');
-    assert.equal(told(changed({ shardCosts: [{ from: 5, to: 6, cost: 3 }] }, { shardCosts }).shardCosts), '0-63');
-    assert.equal(told(changed({ shardCosts: [{ from: 5, to: 6, cost: 2 }] }, { shardCosts }).shardCosts), '0-43 5-62');
+    assert.equal(
+      formatRanges(changed({ shardCosts: [{ from: 2, to: 2, cost: 1 }] }, { shardCosts }).shardCosts),
+      '0-13 3-43',
+    );
+    assert.equal(
+      formatRanges(changed({ shardCosts: [{ from: 5, to: 6, cost: 3 }] }, { shardCosts }).shardCosts),
+      '0-63',
+    );
+    assert.equal(
+      formatRanges(changed({ shardCosts: [{ from: 5, to: 6, cost: 2 }] }, { shardCosts }).shardCosts),
+      '0-43 5-62',
+    );
   });
 
   it('avoid rules are kept per node, and are sorted by node', () => {
@@ -111,10 +120,13 @@ describe('sharding: changing settings', () => {
       { from: 2, to: 3, node: B },
     ];
     const avoid = [{ from: 5, to: 5, node: A }];
-    assert.equal(told(changed({ avoid }, { avoided }).avoided), '0-5a 2-3b');
-    assert.equal(told(changed({ unavoid: [{ from: 1, to: 2, node: A }] }, { avoided }).avoided), '0-0a 3-4a 2-3b');
+    assert.equal(formatRanges(changed({ avoid }, { avoided }).avoided), '0-5a 2-3b');
     assert.equal(
-      told(changed({ avoid: [{ from: 1, to: 1, node: A }] }, { avoided: [avoided[1] as never] }).avoided),
+      formatRanges(changed({ unavoid: [{ from: 1, to: 2, node: A }] }, { avoided }).avoided),
+      '0-0a 3-4a 2-3b',
+    );
+    assert.equal(
+      formatRanges(changed({ avoid: [{ from: 1, to: 1, node: A }] }, { avoided: [avoided[1] as never] }).avoided),
       '1-1a 2-3b',
     );
   });
@@ -164,32 +176,32 @@ describe('sharding: a resize', () => {
   const begin = (to: number): ShardSettingsChange => ({ resize: { kind: 'begin', to } });
   const done: ShardSettingsChange = { resize: { kind: 'done' } };
   const abort: ShardSettingsChange = { resize: { kind: 'abort' } };
-  const begun = { shardCount: 10, nextShardCount: 20 };
+  const resizing = { shardCount: 10, nextShardCount: 20 };
 
   it('can start only if there is a map and no other resize is in progress', () => {
     const { shardCount, nextShardCount } = changed(begin(20));
     assert.deepEqual([shardCount, nextShardCount], [10, 20]);
     assert.match(refused(begin(20), {}, 'none'), /no shard map yet/);
     assert.match(refused(begin(10)), /there are already 10 shards/);
-    assert.match(refused(begin(30), begun), /a change to 20 shards is in progress/);
-    assert.match(refused(begin(30), {}, begun), /a change to 20 shards is in progress/);
+    assert.match(refused(begin(30), resizing), /a change to 20 shards is in progress/);
+    assert.match(refused(begin(30), {}, resizing), /a change to 20 shards is in progress/);
     assert.equal(refused(begin(SHARD_COUNT_MAX - 10)), 'allowed');
     assert.match(refused(begin(SHARD_COUNT_MAX - 9)), /coexist/);
     assert.deepEqual([refused(begin(1)), /coexist/.test(refused(begin(0)))], ['allowed', true]);
   });
 
   it('can be completed once the new shards have owners, which drops the rules for the old ones', () => {
-    const rules = { ...begun, pins: [{ from: 0, to: 1, node: A }], shardCosts: [{ from: 0, to: 1, cost: 2 }] };
-    const after = changed(done, { ...rules, avoided: [{ from: 0, to: 1, node: B }] }, begun);
+    const rules = { ...resizing, pins: [{ from: 0, to: 1, node: A }], shardCosts: [{ from: 0, to: 1, cost: 2 }] };
+    const after = changed(done, { ...rules, avoided: [{ from: 0, to: 1, node: B }] }, resizing);
     assert.deepEqual([after.shardCount, after.nextShardCount], [20, 0]);
     assert.deepEqual([after.pins, after.shardCosts, after.avoided], [[], [], []]);
     assert.match(refused(done), /no change of the shard count/);
-    assert.match(refused(done, begun), /have no owners yet/);
+    assert.match(refused(done, resizing), /have no owners yet/);
   });
 
   it('can be aborted, which keeps the rules', () => {
     const pins = [{ from: 0, to: 1, node: A }];
-    const after = changed(abort, { ...begun, pins }, begun);
+    const after = changed(abort, { ...resizing, pins }, resizing);
     assert.deepEqual([after.shardCount, after.nextShardCount, after.pins], [10, 0, pins]);
     assert.match(refused(abort), /no change of the shard count/);
   });
@@ -198,11 +210,11 @@ describe('sharding: a resize', () => {
     const next = (map: Parameters<typeof numberingAfter>[0], shardCount: number, nextShardCount: number): unknown =>
       numberingAfter(map, { ...DEFAULT_SHARD_SETTINGS, shardCount, nextShardCount });
     assert.deepEqual(next(MAP, 0, 0), MAP);
-    assert.deepEqual(next(MAP, 10, 20), begun);
+    assert.deepEqual(next(MAP, 10, 20), resizing);
     assert.deepEqual(next(MAP, 10, 10), MAP);
-    assert.deepEqual(next(begun, 10, 20), begun);
-    assert.deepEqual(next(begun, 20, 0), { shardCount: 20 });
-    assert.deepEqual(next(begun, 10, 0), MAP);
-    assert.deepEqual(next(begun, 10, 30), MAP);
+    assert.deepEqual(next(resizing, 10, 20), resizing);
+    assert.deepEqual(next(resizing, 20, 0), { shardCount: 20 });
+    assert.deepEqual(next(resizing, 10, 0), MAP);
+    assert.deepEqual(next(resizing, 10, 30), MAP);
   });
 });

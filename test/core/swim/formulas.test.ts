@@ -7,7 +7,7 @@ import { SWIM_TIMING, swimConfig, validateSwimConfig } from '../../../src/core/s
 import { pushPullIntervalMs } from '../../../src/core/swim/push-pull.ts';
 import { Suspicion, suspicionMinMs, suspicionSpan, suspicionTimeoutMs } from '../../../src/core/swim/suspicion.ts';
 import { crc32 } from '../../../src/wire/memberlist/crc32.ts';
-import { fromHex, tellVectors, vectors } from '../../vectors.ts';
+import { fromHex, reportVectors, vectors } from '../../vectors.ts';
 import { endpoint } from './harness.ts';
 
 const NS = 1_000_000;
@@ -40,7 +40,7 @@ describe('the formulas match memberlist', () => {
     const rows = [...tables, formulas.suspicion_timeout, formulas.remaining_suspicion].map(({ length }) => length);
     assert.ok(rows.every((length) => length > 0));
     const sum = rows.reduce((all, length) => all + length, 0);
-    tellVectors(t, 'formulas', `${sum} values the same, and the coordinates of Vivaldi to the last bit`);
+    reportVectors(t, 'formulas', `${sum} values the same, and the coordinates of Vivaldi to the last bit`);
   });
 
   it('for the checksum', () => {

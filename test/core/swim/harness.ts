@@ -111,7 +111,7 @@ export function endpoint(n: number, port: number = PORT): Endpoint {
   return { host: `10.0.0.${n}`, port };
 }
 
-export interface Told {
+export interface MemberOverrides {
   readonly name?: string;
   readonly address?: Uint8Array;
   readonly port?: number;
@@ -120,15 +120,19 @@ export interface Told {
 }
 
 /** Builds an alive message for node `n`, which is named `n<n>` by default. */
-export function alive(n: number, incarnation: number, told: Told = {}): Extract<DatagramMessage, { kind: 'alive' }> {
+export function alive(
+  n: number,
+  incarnation: number,
+  overrides: MemberOverrides = {},
+): Extract<DatagramMessage, { kind: 'alive' }> {
   return {
     kind: 'alive',
     incarnation,
-    node: told.name ?? `n${n}`,
-    address: told.address ?? Uint8Array.of(10, 0, 0, n),
-    port: told.port ?? PORT,
-    meta: told.meta ?? Uint8Array.of(n),
-    versions: told.versions ?? VERSIONS,
+    node: overrides.name ?? `n${n}`,
+    address: overrides.address ?? Uint8Array.of(10, 0, 0, n),
+    port: overrides.port ?? PORT,
+    meta: overrides.meta ?? Uint8Array.of(n),
+    versions: overrides.versions ?? VERSIONS,
   };
 }
 
@@ -140,8 +144,13 @@ export function dead(n: number, incarnation: number, from: string): Extract<Data
   return { kind: 'dead', node: `n${n}`, incarnation, from };
 }
 
-export function record(n: number, incarnation: number, state: NodeRecord['state'], told: Told = {}): NodeRecord {
-  const { node: name, address, port, meta, versions } = alive(n, incarnation, told);
+export function record(
+  n: number,
+  incarnation: number,
+  state: NodeRecord['state'],
+  overrides: MemberOverrides = {},
+): NodeRecord {
+  const { node: name, address, port, meta, versions } = alive(n, incarnation, overrides);
   return { name, address, port, meta, versions, incarnation, state };
 }
 
@@ -150,7 +159,7 @@ export interface Sent {
   readonly messages: readonly DatagramMessage[];
 }
 
-export class Bench {
+export class SwimHarness {
   readonly delegate: TestDelegate = new TestDelegate();
   readonly swim: Swim;
   readonly config: SwimConfig;
@@ -296,8 +305,8 @@ export class Bench {
   }
 
   /** Adds n2 and the following nodes as live members, and clears the resulting effects. */
-  withMembers(count: number, told: Told = {}): this {
-    for (let n = 2; n <= count; n++) this.hear(alive(n, 1, told));
+  withMembers(count: number, overrides: MemberOverrides = {}): this {
+    for (let n = 2; n <= count; n++) this.hear(alive(n, 1, overrides));
     this.forget();
     return this;
   }

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { StreamId } from '../../../src/model/ids.ts';
 import { fromHex, vectors } from '../../vectors.ts';
-import { Bench, endpoint } from './harness.ts';
+import { SwimHarness, endpoint } from './harness.ts';
 
 interface Udp {
   readonly hex: string;
@@ -22,7 +22,7 @@ const streams = vectors<{ readonly vectors: readonly Tcp[] }>('tcp-push-pull.jso
 );
 
 const edits = fc.array(fc.tuple(fc.nat(3_000), fc.nat(255)), { maxLength: 4 });
-const happening = fc.oneof(
+const arbitraryStep = fc.oneof(
   {
     weight: 6,
     arbitrary: fc.record({ kind: fc.constant('packet' as const), pick: fc.nat(packets.length - 1), edits }),
@@ -52,10 +52,10 @@ function mutated(
 describe('a node under hostile traffic', () => {
   it('maintains its invariants and limits under mutated real traffic', () => {
     fc.assert(
-      fc.property(fc.array(happening, { minLength: 5, maxLength: 30 }), (history) => {
+      fc.property(fc.array(arbitraryStep, { minLength: 5, maxLength: 30 }), (history) => {
         // The node has the name and address of a member in the captured traffic, so that it is accused and
         // impersonated.
-        const bench = new Bench({ name: 'n2', advertise: { host: '127.0.0.2', port: 7946 }, membersMax: 20 });
+        const bench = new SwimHarness({ name: 'n2', advertise: { host: '127.0.0.2', port: 7946 }, membersMax: 20 });
         let asked = 0;
         for (const one of history) {
           if (one.kind === 'time') bench.advance(one.ms);
@@ -90,7 +90,7 @@ describe('a node under hostile traffic', () => {
   });
 
   it('survives random bytes on both sockets', () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         bench.step({ kind: 'datagram', from: endpoint(50), bytes });

@@ -5,13 +5,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { suspicionMinMs } from '../../../src/core/swim/suspicion.ts';
-import { alive, Bench, suspect } from './harness.ts';
+import { alive, SwimHarness, suspect } from './harness.ts';
 import { Network } from './network.ts';
 
 const MEMBERS = 20;
 
 /** Returns the times within the next `ms` at which n2 itself was sent a suspect message without a ping. */
-function notices(bench: Bench, ms: number): number[] {
+function notices(bench: SwimHarness, ms: number): number[] {
   const at: number[] = [];
   for (let passed = 0; passed < ms; passed += 50) {
     bench.forget();
@@ -26,7 +26,7 @@ function notices(bench: Bench, ms: number): number[] {
 
 describe('a suspect', () => {
   it('is notified exactly six times, one gossip interval apart, before it is declared dead', () => {
-    const bench = new Bench({ probeIntervalMs: 600_000, suspicionMult: 2 }).withMembers(MEMBERS);
+    const bench = new SwimHarness({ probeIntervalMs: 600_000, suspicionMult: 2 }).withMembers(MEMBERS);
     bench.hear(suspect(2, 1, 'n3'));
     // With such a small multiplier, no confirmations are expected. Gossip of the suspicion finishes long before it
     // times out.
@@ -41,7 +41,7 @@ describe('a suspect', () => {
   });
 
   it('is not notified once it has refuted the suspicion', () => {
-    const bench = new Bench({ probeIntervalMs: 10_000 }).withMembers(MEMBERS);
+    const bench = new SwimHarness({ probeIntervalMs: 10_000 }).withMembers(MEMBERS);
     bench.hear(suspect(2, 1, 'n3'));
     bench.hear(alive(2, 2));
     bench.advance(5_000);
@@ -74,7 +74,7 @@ describe('a suspect', () => {
   });
 
   it('gets a chance to refute even if a late confirmation would expire the suspicion immediately', () => {
-    const bench = new Bench({ probeIntervalMs: 100_000, probeTimeoutMs: 100 }).withMembers(8);
+    const bench = new SwimHarness({ probeIntervalMs: 100_000, probeTimeoutMs: 100 }).withMembers(8);
     bench.hear(suspect(2, 1, 'n3'));
     bench.advance(1_000_000);
     bench.hear(suspect(2, 1, 'n4'), suspect(2, 1, 'n5'));

@@ -6,11 +6,11 @@ import { swimConfig } from '../../../src/core/swim/config.ts';
 import type { SwimEffect } from '../../../src/core/swim/messages.ts';
 import { Swim } from '../../../src/core/swim/swim.ts';
 import { encodeAlive, encodeDead, encodeNack } from '../../../src/wire/memberlist/messages.ts';
-import { Bench, TestDelegate, alive, dead, endpoint, record, suspect } from './harness.ts';
+import { SwimHarness, TestDelegate, alive, dead, endpoint, record, suspect } from './harness.ts';
 
 describe('the local node', () => {
   it('adds itself with incarnation 1 at startup, and reports this', () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     assert.equal(bench.stateOf(1), 'alive@1');
     assert.deepEqual(bench.eventKinds(), ['memberJoined n1']);
     assert.deepEqual(bench.swim.self.addressBytes, Uint8Array.of(10, 0, 0, 1));
@@ -18,7 +18,7 @@ describe('the local node', () => {
   });
 
   it('announces a new address with the next incarnation', () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     bench.hear(alive(2, 1));
     bench.forget();
     const { meta } = bench.swim.self;
@@ -53,7 +53,7 @@ describe('the local node', () => {
 
 describe('an alive message (8.1)', () => {
   it('about an unknown node adds it as a member and is rebroadcast', () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     bench.forget();
     bench.hear(alive(2, 1));
     assert.deepEqual(bench.eventKinds(), ['memberJoined n2']);
@@ -63,7 +63,7 @@ describe('an alive message (8.1)', () => {
   });
 
   it('is rejected if it has incarnation 0, invalid versions, an invalid address or name, or too much metadata', () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     bench.hear(alive(2, 0));
     for (const versions of [[], [1], [0, 5, 2, 2, 5, 5], [5, 1, 2, 2, 5, 5], [1, 5, 6, 2, 5, 5], [0, 0, 0, 0, 0, 0]]) {
       bench.hear(alive(2, 1, { versions: Uint8Array.from(versions) }));
@@ -82,13 +82,13 @@ describe('an alive message (8.1)', () => {
   });
 
   it('with port 0 uses the local default port', () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     bench.hear(alive(2, 1, { port: 0 }));
     assert.deepEqual(bench.swim.member('n2')?.address, { host: '10.0.0.2', port: 7946 });
   });
 
   it('keeps a 16-byte address verbatim, but shows it as IPv4', () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     const address = Uint8Array.from([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 10, 0, 0, 2]);
     bench.hear(alive(2, 1, { address }));
     assert.equal(bench.swim.member('n2')?.address.host, '10.0.0.2');
@@ -96,7 +96,7 @@ describe('an alive message (8.1)', () => {
   });
 
   it('with the same or an older incarnation changes nothing', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(alive(2, 5));
     bench.forget();
     bench.hear(alive(2, 5, { meta: Uint8Array.of(9) }), alive(2, 4, { meta: Uint8Array.of(9) }));
@@ -105,7 +105,7 @@ describe('an alive message (8.1)', () => {
   });
 
   it('with a higher incarnation updates the member, and causes an event only if the metadata changed', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(alive(2, 2, { versions: Uint8Array.of(1, 5, 2, 2, 5, 4) }));
     assert.deepEqual(bench.eventKinds(), []);
     assert.equal(bench.swim.member('n2')?.versions[5], 4);
@@ -114,7 +114,7 @@ describe('an alive message (8.1)', () => {
   });
 
   it('with a different address is a conflict, regardless of its incarnation', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(alive(3, 9, { name: 'n2' }), alive(2, 9, { port: 7000 }));
     assert.deepEqual(bench.eventKinds(), ['nameConflict', 'nameConflict']);
     assert.equal(bench.stateOf(2), 'alive@1');
@@ -123,13 +123,13 @@ describe('an alive message (8.1)', () => {
   });
 
   it('with the same host in the other address encoding is also a conflict, as it is for peers', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(alive(2, 2, { address: Uint8Array.from([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 10, 0, 0, 2]) }));
     assert.deepEqual(bench.eventKinds(), ['nameConflict']);
   });
 
   it('with a different address takes over the name of a member that left, at any incarnation', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(alive(2, 7));
     bench.hear(dead(2, 7, 'n2'));
     bench.forget();
@@ -140,7 +140,7 @@ describe('an alive message (8.1)', () => {
   });
 
   it("with a different address takes over a dead member's name if the delegate allows it, or after the reclaim time", () => {
-    const bench = new Bench({ deadNodeReclaimMs: 5_000 }).withMembers(3);
+    const bench = new SwimHarness({ deadNodeReclaimMs: 5_000 }).withMembers(3);
     bench.hear(dead(2, 1, 'n3'), dead(3, 1, 'n2'));
     bench.hear(alive(2, 1, { port: 7000 }));
     assert.equal(bench.stateOf(2), 'dead@1');
@@ -154,7 +154,7 @@ describe('an alive message (8.1)', () => {
   });
 
   it('about a dead member at the same address needs a strictly higher incarnation, to prevent resurrection (G-2)', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(dead(2, 1, 'n3'));
     bench.forget();
     bench.hear(alive(2, 1));
@@ -164,7 +164,7 @@ describe('an alive message (8.1)', () => {
   });
 
   it('is dropped if the delegate rejects it', () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     bench.delegate.refusesAlive = (claim) => (claim.name === 'n2' ? 'another cluster' : undefined);
     bench.hear(alive(2, 1), alive(3, 1));
     assert.equal(bench.stateOf(2), undefined);
@@ -173,7 +173,7 @@ describe('an alive message (8.1)', () => {
   });
 
   it('is dropped if the member table is full, with a single event for a whole list', () => {
-    const bench = new Bench({ membersMax: 3 }).withMembers(3);
+    const bench = new SwimHarness({ membersMax: 3 }).withMembers(3);
     bench.hear(alive(4, 1));
     assert.equal(bench.swim.memberCount, 3);
     bench.forget();
@@ -182,7 +182,7 @@ describe('an alive message (8.1)', () => {
   });
 
   it("about the local node is ignored if it matches the node's own state, and is refuted otherwise", () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     bench.forget();
     bench.hear(alive(1, 1));
     assert.deepEqual(bench.eventKinds(), []);
@@ -195,7 +195,7 @@ describe('an alive message (8.1)', () => {
   });
 
   it('about the local node with a different address is a conflict', () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     bench.forget();
     bench.hear(alive(1, 9, { port: 7000 }));
     assert.deepEqual(bench.eventKinds(), ['nameConflict']);
@@ -205,7 +205,7 @@ describe('an alive message (8.1)', () => {
 
 describe('local metadata', () => {
   it('is updated with the next incarnation', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.step({ kind: 'setMeta', meta: Uint8Array.of(42) });
     assert.equal(bench.stateOf(1), 'alive@2');
     assert.deepEqual(bench.eventKinds(), ['memberUpdated n1']);
@@ -215,7 +215,7 @@ describe('local metadata', () => {
 
 describe('a suspect message (8.2)', () => {
   it('is ignored if it is about an unknown node or has an older incarnation', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(alive(2, 3));
     bench.forget();
     bench.hear(suspect(9, 1, 'n3'), suspect(2, 2, 'n3'));
@@ -224,7 +224,7 @@ describe('a suspect message (8.2)', () => {
   });
 
   it('marks a live member as suspect, sets its incarnation, and is rebroadcast', () => {
-    const bench = new Bench().withMembers(3);
+    const bench = new SwimHarness().withMembers(3);
     bench.hear(suspect(2, 4, 'n3'));
     assert.equal(bench.stateOf(2), 'suspect@4');
     assert.deepEqual(bench.eventKinds(), ['memberSuspected n2']);
@@ -232,7 +232,7 @@ describe('a suspect message (8.2)', () => {
   });
 
   it('about a dead or departed member is ignored', () => {
-    const bench = new Bench().withMembers(3);
+    const bench = new SwimHarness().withMembers(3);
     bench.hear(dead(2, 1, 'n3'), dead(3, 1, 'n3'));
     bench.forget();
     bench.hear(suspect(2, 2, 'n4'), suspect(3, 2, 'n4'));
@@ -240,7 +240,7 @@ describe('a suspect message (8.2)', () => {
   });
 
   it('about the local node is refuted with a higher incarnation, and worsens the health score', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(suspect(1, 7, 'n2'));
     assert.equal(bench.stateOf(1), 'alive@8');
     assert.equal(bench.swim.stats.healthScore, 1);
@@ -250,7 +250,7 @@ describe('a suspect message (8.2)', () => {
   });
 
   it('about the local node that was refuted long ago gets a rate-limited reply, but only if the sender is a member', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(suspect(1, 3, 'n2'));
     bench.forget();
     const old = encodeDead(dead(1, 2, 'n2'));
@@ -262,7 +262,7 @@ describe('a suspect message (8.2)', () => {
   });
 
   it('is dropped if its incarnation is too high to refute', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(suspect(1, 0xffff_ffff, 'n2'), dead(2, 0xffff_ffff, 'n3'));
     assert.equal(bench.stateOf(1), 'alive@1');
     assert.equal(bench.stateOf(2), 'alive@1');
@@ -270,7 +270,7 @@ describe('a suspect message (8.2)', () => {
   });
 
   it('is cleared by a refutation with a higher incarnation', () => {
-    const bench = new Bench().withMembers(3);
+    const bench = new SwimHarness().withMembers(3);
     bench.hear(suspect(2, 1, 'n3'));
     bench.forget();
     bench.hear(alive(2, 2));
@@ -279,7 +279,7 @@ describe('a suspect message (8.2)', () => {
   });
 
   it("is raised in the local node's name after a hint from another layer", () => {
-    const bench = new Bench().withMembers(3);
+    const bench = new SwimHarness().withMembers(3);
     bench.step({ kind: 'hint', node: 'n2', hint: 'suspect' });
     bench.step({ kind: 'hint', node: 'n1', hint: 'suspect' });
     bench.step({ kind: 'hint', node: 'n99', hint: 'suspect' });
@@ -290,7 +290,7 @@ describe('a suspect message (8.2)', () => {
 
 describe('a dead message (8.3)', () => {
   it('is rebroadcast, and marks the member as left if it comes from the member itself', () => {
-    const bench = new Bench().withMembers(3);
+    const bench = new SwimHarness().withMembers(3);
     bench.hear(dead(2, 1, 'n3'), dead(3, 1, 'n3'));
     assert.equal(bench.stateOf(2), 'dead@1');
     assert.equal(bench.stateOf(3), 'left@1');
@@ -298,7 +298,7 @@ describe('a dead message (8.3)', () => {
   });
 
   it('is ignored if it is stale or about an unknown or absent member, so dead never becomes left', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(alive(2, 5));
     bench.hear(dead(2, 4, 'n3'), dead(9, 1, 'n3'));
     assert.equal(bench.stateOf(2), 'alive@5');
@@ -310,7 +310,7 @@ describe('a dead message (8.3)', () => {
   });
 
   it('about the local node is refuted', () => {
-    const bench = new Bench().withMembers(2);
+    const bench = new SwimHarness().withMembers(2);
     bench.hear(dead(1, 1, 'n2'));
     assert.equal(bench.stateOf(1), 'alive@2');
     bench.hear(dead(1, 2, 'n1'));
@@ -321,7 +321,7 @@ describe('a dead message (8.3)', () => {
 describe('a suspicion (9.4)', () => {
   it('ends with the local node declaring the member dead at its known incarnation', () => {
     // With three members, no other node can confirm the suspicion, so the minimum of 4 s applies.
-    const bench = new Bench({ probeIntervalMs: 1_000, pushPullIntervalMs: 0 }).withMembers(3);
+    const bench = new SwimHarness({ probeIntervalMs: 1_000, pushPullIntervalMs: 0 }).withMembers(3);
     bench.hear(suspect(2, 1, 'n3'));
     bench.advance(3_999);
     assert.equal(bench.stateOf(2), 'suspect@1');
@@ -332,7 +332,9 @@ describe('a suspicion (9.4)', () => {
   });
 
   it('starts with a long timeout that each additional accuser shortens, and rebroadcasts each confirmation once', () => {
-    const bench = new Bench({ pushPullIntervalMs: 0, probeIntervalMs: 100_000, probeTimeoutMs: 100 }).withMembers(8);
+    const bench = new SwimHarness({ pushPullIntervalMs: 0, probeIntervalMs: 100_000, probeTimeoutMs: 100 }).withMembers(
+      8,
+    );
     const died = (): boolean => bench.stateOf(2)?.startsWith('dead') === true;
     bench.hear(suspect(2, 1, 'n3'), suspect(2, 1, 'n3'));
     // With an interval of 100 s, the minimum is 400 s, the maximum is 2400 s, and two confirmations are expected.
@@ -351,7 +353,7 @@ describe('a suspicion (9.4)', () => {
   });
 
   it('does not advance while the local process is paused, which worsens local health instead', () => {
-    const bench = new Bench({ pushPullIntervalMs: 0 }).withMembers(3);
+    const bench = new SwimHarness({ pushPullIntervalMs: 0 }).withMembers(3);
     bench.hear(suspect(2, 1, 'n3'));
     bench.advance(1_000);
     const health = bench.swim.stats.healthScore;
@@ -369,7 +371,7 @@ describe('a suspicion (9.4)', () => {
 
 describe('a packet', () => {
   it('from a member that is considered suspect, dead or left gets that status in reply, so that it can refute it', () => {
-    const bench = new Bench({ pushPullIntervalMs: 0 }).withMembers(4);
+    const bench = new SwimHarness({ pushPullIntervalMs: 0 }).withMembers(4);
     bench.hear(suspect(2, 3, 'n4'), dead(3, 5, 'n4'), dead(4, 1, 'n4'));
     bench.forget();
     const nack = encodeNack({ kind: 'nack', sequence: 9 });
@@ -382,7 +384,7 @@ describe('a packet', () => {
   });
 
   it('that contains the refutation itself gets no reply', () => {
-    const bench = new Bench({ pushPullIntervalMs: 0 }).withMembers(3);
+    const bench = new SwimHarness({ pushPullIntervalMs: 0 }).withMembers(3);
     bench.hear(suspect(2, 1, 'n3'));
     bench.forget();
     bench.step({ kind: 'datagram', from: endpoint(2), bytes: encodeAlive(alive(2, 2)) });
@@ -392,7 +394,7 @@ describe('a packet', () => {
 
 describe('removal (8.7)', () => {
   it('drops dead and departed members after the gossip-to-the-dead time, when the probe order wraps around', () => {
-    const bench = new Bench({ gossipToTheDeadMs: 10_000, pushPullIntervalMs: 0 }).withMembers(3);
+    const bench = new SwimHarness({ gossipToTheDeadMs: 10_000, pushPullIntervalMs: 0 }).withMembers(3);
     bench.hear(dead(2, 1, 'n2'), dead(3, 1, 'n1'));
     bench.advance(9_000);
     assert.equal(bench.swim.memberCount, 3);
@@ -410,7 +412,7 @@ describe('removal (8.7)', () => {
 
 describe('leave (11.2)', () => {
   it('completes immediately if there are no other members', () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     const requestId = bench.requestId();
     bench.step({ kind: 'leave', requestId });
     assert.deepEqual(bench.effects.at(-1), { kind: 'reply', requestId, outcome: { kind: 'left', complete: true } });
@@ -418,7 +420,7 @@ describe('leave (11.2)', () => {
   });
 
   it("completes once the node's own dead message has been fully retransmitted, and the node keeps responding", () => {
-    const bench = new Bench().withMembers(3);
+    const bench = new SwimHarness().withMembers(3);
     const requestId = bench.requestId();
     bench.step({ kind: 'leave', requestId });
     assert.deepEqual(bench.eventKinds(), ['memberLeft n1']);
@@ -443,7 +445,7 @@ describe('leave (11.2)', () => {
   });
 
   it('is cut short by its timeout', () => {
-    const bench = new Bench({ gossipIntervalMs: 60_000, leaveTimeoutMs: 300 }).withMembers(2);
+    const bench = new SwimHarness({ gossipIntervalMs: 60_000, leaveTimeoutMs: 300 }).withMembers(2);
     const requestId = bench.requestId();
     bench.step({ kind: 'leave', requestId });
     bench.advance(299);
@@ -455,7 +457,7 @@ describe('leave (11.2)', () => {
 
 describe('merging a member list (8.5)', () => {
   it('adopts alive and left as they are, and turns dead or suspect into a local suspicion', () => {
-    const bench = new Bench().withMembers(5);
+    const bench = new SwimHarness().withMembers(5);
     bench.exchange([
       record(2, 2, 'alive', { meta: Uint8Array.of(9) }),
       record(3, 1, 'suspect'),
@@ -475,7 +477,7 @@ describe('merging a member list (8.5)', () => {
   });
 
   it('refutes a claim that the local node is dead', () => {
-    const bench = new Bench();
+    const bench = new SwimHarness();
     bench.exchange([record(1, 4, 'dead', { meta: Uint8Array.of(1) })]);
     assert.equal(bench.stateOf(1), 'alive@5');
   });

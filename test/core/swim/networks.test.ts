@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { validateSwimConfig } from '../../../src/core/swim/config.ts';
 import { isAddressIn, isHostIn, parseNetwork } from '../../../src/wire/memberlist/network.ts';
 import { encodePing } from '../../../src/wire/memberlist/messages.ts';
-import { alive, Bench, endpoint, record } from './harness.ts';
+import { alive, SwimHarness, endpoint, record } from './harness.ts';
 
 function networks(...texts: readonly string[]): NonNullable<ReturnType<typeof parseNetwork>>[] {
   return texts.map((text) => parseNetwork(text) ?? assert.fail(text));
@@ -47,15 +47,15 @@ describe('a node that restricts gossip to certain networks', () => {
   const settings = { networksAllowed: networks('10.0.0.0/24') };
 
   it('ignores datagrams and streams from other networks', () => {
-    const bench = new Bench(settings);
+    const bench = new SwimHarness(settings);
     bench.forget();
-    const stranger = { host: '10.0.1.2', port: 7946 };
+    const outsider = { host: '10.0.1.2', port: 7946 };
     const unsigned = { sourceAddress: undefined, sourcePort: 0, sourceNode: '' };
     const ping = encodePing({ kind: 'ping', node: 'n1', sequence: 5, ...unsigned });
-    bench.step({ kind: 'datagram', from: stranger, bytes: ping });
+    bench.step({ kind: 'datagram', from: outsider, bytes: ping });
     assert.deepEqual(bench.sent(), []);
-    const stream = 11 as Parameters<Bench['isClosed']>[0];
-    bench.step({ kind: 'streamAccepted', stream, from: stranger });
+    const stream = 11 as Parameters<SwimHarness['isClosed']>[0];
+    bench.step({ kind: 'streamAccepted', stream, from: outsider });
     assert.ok(bench.isClosed(stream));
     assert.equal(bench.swim.stats.dropped['networkNotAllowed'], 2);
     bench.step({ kind: 'datagram', from: endpoint(99), bytes: ping });
@@ -63,7 +63,7 @@ describe('a node that restricts gossip to certain networks', () => {
   });
 
   it('does not add members from other networks, regardless of which node reports them', () => {
-    const bench = new Bench(settings);
+    const bench = new SwimHarness(settings);
     const elsewhere = Uint8Array.of(10, 0, 1, 2);
     bench.hear(alive(2, 1), alive(3, 1, { address: elsewhere }));
     bench.exchange([record(4, 1, 'alive'), record(5, 1, 'alive', { address: elsewhere })]);
@@ -75,7 +75,7 @@ describe('a node that restricts gossip to certain networks', () => {
   });
 
   it('must itself be in one of those networks', () => {
-    const { config } = new Bench();
+    const { config } = new SwimHarness();
     assert.deepEqual(validateSwimConfig({ ...config, networksAllowed: networks('10.1.0.0/16') }), [
       'advertise must be in one of networksAllowed',
     ]);

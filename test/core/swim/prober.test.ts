@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { encodeAck, encodePing } from '../../../src/wire/memberlist/messages.ts';
 import type { DatagramMessage, Ping } from '../../../src/wire/memberlist/messages.ts';
-import { Bench, VERSIONS, alive, dead, endpoint, suspect } from './harness.ts';
+import { SwimHarness, VERSIONS, alive, dead, endpoint, suspect } from './harness.ts';
 
 const SOURCE = { sourceAddress: Uint8Array.of(10, 0, 0, 1), sourcePort: 7946, sourceNode: 'n1' };
 
@@ -22,7 +22,7 @@ function pingFrom(n: number, sequence: number, node = 'n1'): Ping {
 }
 
 /** Advances the clock until the next probe is sent. */
-function untilProbe(bench: Bench): { to: string; message: Ping } {
+function untilProbe(bench: SwimHarness): { to: string; message: Ping } {
   bench.forget();
   for (let i = 0; i < 100 && bench.sentOf('ping').length === 0; i++) {
     bench.advance(bench.swim.nextDeadline() - bench.now);
@@ -34,7 +34,7 @@ const QUIET = { pushPullIntervalMs: 0 };
 
 describe('a probe (9.1, 9.2)', () => {
   it('is sent once per interval, cycling through the other alive and suspect members in random order', () => {
-    const bench = new Bench(QUIET).withMembers(5);
+    const bench = new SwimHarness(QUIET).withMembers(5);
     bench.hear(dead(5, 1, 'n5'));
     bench.hear(suspect(4, 1, 'n2'));
     const probed: string[] = [];
@@ -48,11 +48,11 @@ describe('a probe (9.1, 9.2)', () => {
   });
 
   it('names its target and source, takes its sequence number from the clock, and piggybacks broadcasts', () => {
-    const bench = new Bench({ ...QUIET, gossipIntervalMs: 50_000 }).withMembers(2);
+    const bench = new SwimHarness({ ...QUIET, gossipIntervalMs: 50_000 }).withMembers(2);
     const { to, message } = untilProbe(bench);
     assert.equal(to, '10.0.0.2');
     assert.deepEqual(message, { kind: 'ping', node: 'n2', sequence: message.sequence, ...SOURCE });
-    const later = new Bench({ ...QUIET, gossipIntervalMs: 50_000 });
+    const later = new SwimHarness({ ...QUIET, gossipIntervalMs: 50_000 });
     later.now += 60_000;
     // Acks for an earlier process with the same name may still arrive.
     assert.ok(untilProbe(later.withMembers(2)).message.sequence > message.sequence + 1_000);
@@ -61,7 +61,7 @@ describe('a probe (9.1, 9.2)', () => {
   });
 
   it('carries only the suspect message when its target is suspect', () => {
-    const bench = new Bench(QUIET).withMembers(3);
+    const bench = new SwimHarness(QUIET).withMembers(3);
     bench.hear(suspect(2, 1, 'n3'), suspect(3, 1, 'n3'));
     untilProbe(bench);
     const packet = bench.sent().find(({ messages }) => messages[0]?.kind === 'ping');
@@ -71,7 +71,7 @@ describe('a probe (9.1, 9.2)', () => {
   });
 
   it('improves local health and passes the payload and round-trip time to the delegate when it is acked', () => {
-    const bench = new Bench(QUIET).withMembers(2);
+    const bench = new SwimHarness(QUIET).withMembers(2);
     bench.hear(suspect(1, 1, 'n2'));
     assert.equal(bench.swim.stats.healthScore, 1);
     const { message } = untilProbe(bench);
@@ -84,7 +84,7 @@ describe('a probe (9.1, 9.2)', () => {
   });
 
   it('passes on the payload without a round-trip time when the ack is late or arrives during a stall', () => {
-    const bench = new Bench(QUIET).withMembers(2);
+    const bench = new SwimHarness(QUIET).withMembers(2);
     const first = untilProbe(bench);
     bench.now += 150;
     bench.hear(ack(first.message.sequence, Uint8Array.of(1, 2, 3)));
@@ -101,7 +101,7 @@ describe('a probe (9.1, 9.2)', () => {
 
 describe('an indirect probe (9.3)', () => {
   it('goes to up to three other members with the same sequence number and dials the target after the probe timeout', () => {
-    const bench = new Bench(QUIET).withMembers(6);
+    const bench = new SwimHarness(QUIET).withMembers(6);
     const { to, message } = untilProbe(bench);
     bench.forget();
     bench.advance(499);
@@ -130,7 +130,7 @@ describe('an indirect probe (9.3)', () => {
   });
 
   it('does not request nacks from old peers or dial those that do not support TCP pings', () => {
-    const bench = new Bench(QUIET).withMembers(3, { versions: Uint8Array.of(1, 2, 2, 2, 5, 5) });
+    const bench = new SwimHarness(QUIET).withMembers(3, { versions: Uint8Array.of(1, 2, 2, 2, 5, 5) });
     untilProbe(bench);
     bench.advance(500);
     assert.deepEqual(
@@ -141,7 +141,7 @@ describe('an indirect probe (9.3)', () => {
   });
 
   it('succeeds when an ack arrives', () => {
-    const bench = new Bench(QUIET).withMembers(3);
+    const bench = new SwimHarness(QUIET).withMembers(3);
     const { message } = untilProbe(bench);
     bench.advance(600);
     bench.hear(ack(message.sequence));
@@ -152,7 +152,7 @@ describe('an indirect probe (9.3)', () => {
   });
 
   it('marks the target as suspect at the end of the interval if there is no response', () => {
-    const bench = new Bench(QUIET).withMembers(3);
+    const bench = new SwimHarness(QUIET).withMembers(3);
     const { message } = untilProbe(bench);
     bench.advance(999);
     assert.equal(bench.swim.member(message.node)?.state, 'alive');
@@ -163,7 +163,7 @@ describe('an indirect probe (9.3)', () => {
   });
 
   it('does not lower local health when every helper sends a nack, because the target is at fault', () => {
-    const bench = new Bench(QUIET).withMembers(4);
+    const bench = new SwimHarness(QUIET).withMembers(4);
     const { message } = untilProbe(bench);
     bench.advance(500);
     assert.equal(bench.sentOf('indirectPing').length, 2);
@@ -175,14 +175,14 @@ describe('an indirect probe (9.3)', () => {
   });
 
   it('costs one health point when no helper is available', () => {
-    const bench = new Bench(QUIET).withMembers(2);
+    const bench = new SwimHarness(QUIET).withMembers(2);
     untilProbe(bench);
     bench.advance(1_000);
     assert.equal(bench.swim.stats.healthScore, 1);
   });
 
   it('has a longer timeout when local health is poor', () => {
-    const bench = new Bench(QUIET).withMembers(3);
+    const bench = new SwimHarness(QUIET).withMembers(3);
     bench.hear(suspect(1, 1, 'n2'), suspect(1, 2, 'n2'));
     assert.equal(bench.swim.stats.healthScore, 2);
     const { message } = untilProbe(bench);
@@ -193,7 +193,7 @@ describe('an indirect probe (9.3)', () => {
   });
 
   it('succeeds with a warning when only the TCP ping is acked', () => {
-    const bench = new Bench(QUIET).withMembers(2);
+    const bench = new SwimHarness(QUIET).withMembers(2);
     const { message } = untilProbe(bench);
     bench.advance(500);
     const [dial] = bench.dialled();
@@ -212,7 +212,7 @@ describe('an indirect probe (9.3)', () => {
 
   it('fails when the TCP ping gets a wrong sequence number, an error or no connection', () => {
     for (const end of ['wrong number', 'closed', 'silence'] as const) {
-      const bench = new Bench(QUIET).withMembers(2);
+      const bench = new SwimHarness(QUIET).withMembers(2);
       const { message } = untilProbe(bench);
       bench.advance(500);
       const stream = bench.dialled()[0]?.stream;
@@ -226,7 +226,7 @@ describe('an indirect probe (9.3)', () => {
   });
 
   it('uses neither helpers nor TCP when both are disabled', () => {
-    const bench = new Bench({ ...QUIET, indirectChecks: 0, tcpPing: false }).withMembers(4);
+    const bench = new SwimHarness({ ...QUIET, indirectChecks: 0, tcpPing: false }).withMembers(4);
     untilProbe(bench);
     bench.forget();
     bench.advance(500);
@@ -237,7 +237,7 @@ describe('an indirect probe (9.3)', () => {
 
 describe('a process that has stalled', () => {
   it('does not suspect a member that responded during the stall', () => {
-    const bench = new Bench(QUIET).withMembers(3);
+    const bench = new SwimHarness(QUIET).withMembers(3);
     const { message } = untilProbe(bench);
     bench.stall(30_000);
     bench.hear(ack(message.sequence));
@@ -247,7 +247,7 @@ describe('a process that has stalled', () => {
   });
 
   it('probes indirectly before suspecting a member whose ack was lost, and lowers its own health', () => {
-    const bench = new Bench(QUIET).withMembers(3);
+    const bench = new SwimHarness(QUIET).withMembers(3);
     const { message } = untilProbe(bench);
     bench.forget();
     bench.stall(30_000);
@@ -259,7 +259,7 @@ describe('a process that has stalled', () => {
   });
 
   it('accounts for a stall only once, however many inputs were queued', () => {
-    const bench = new Bench(QUIET).withMembers(3);
+    const bench = new SwimHarness(QUIET).withMembers(3);
     bench.hear(suspect(2, 1, 'n3'));
     bench.stall(10_000);
     for (let i = 0; i < 20; i++) bench.hear(ack(4_000 + i));
@@ -271,7 +271,7 @@ describe('a process that has stalled', () => {
   });
 
   it('does not probe faster afterward', () => {
-    const bench = new Bench(QUIET).withMembers(2);
+    const bench = new SwimHarness(QUIET).withMembers(2);
     const { message } = untilProbe(bench);
     bench.hear(ack(message.sequence));
     const probes = bench.swim.stats.probes;
@@ -283,7 +283,7 @@ describe('a process that has stalled', () => {
 
 describe('an incoming ping', () => {
   it('is acked to its source address with payload and broadcasts if it comes from a member', () => {
-    const bench = new Bench({ ...QUIET, gossipIntervalMs: 50_000 }).withMembers(2);
+    const bench = new SwimHarness({ ...QUIET, gossipIntervalMs: 50_000 }).withMembers(2);
     bench.delegate.payload = Uint8Array.of(7, 7);
     bench.delegate.broadcasts = [Uint8Array.of(1, 2, 3)];
     bench.hear(pingFrom(2, 77));
@@ -295,7 +295,7 @@ describe('an incoming ping', () => {
   });
 
   it('is acked to the sender if it has no source address, with a minimal ack for unknown senders (S-3)', () => {
-    const bench = new Bench(QUIET).withMembers(2);
+    const bench = new SwimHarness(QUIET).withMembers(2);
     bench.delegate.payload = new Uint8Array(200);
     bench.delegate.broadcasts = [new Uint8Array(300)];
     const ping = encodePing({
@@ -314,7 +314,7 @@ describe('an incoming ping', () => {
   });
 
   it('is dropped if it names another node', () => {
-    const bench = new Bench(QUIET).withMembers(2);
+    const bench = new SwimHarness(QUIET).withMembers(2);
     bench.hear(pingFrom(2, 77, 'n3'));
     assert.deepEqual(bench.sent(), []);
     assert.equal(bench.swim.stats.dropped['pingForAnother'], 1);
@@ -333,7 +333,7 @@ describe('a relayed ping', () => {
   });
 
   it('uses a local sequence number, and its ack is forwarded with the requester’s number and no payload', () => {
-    const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
+    const bench = new SwimHarness({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
     bench.hear(request());
     const [ping] = bench.sentOf('ping');
     assert.equal(ping?.to, '10.0.0.3');
@@ -349,7 +349,7 @@ describe('a relayed ping', () => {
   });
 
   it('produces a nack after the timeout if one was requested, and no late ack', () => {
-    const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
+    const bench = new SwimHarness({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
     bench.hear(request(), request({ nack: false, sequence: 901 }));
     const [first, second] = bench.sentOf('ping').map(({ message }) => message.sequence);
     bench.advance(499);
@@ -365,7 +365,7 @@ describe('a relayed ping', () => {
   });
 
   it('is not sent to an unknown member or to an address other than the member’s (S-3)', () => {
-    const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
+    const bench = new SwimHarness({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
     bench.hear(request({ node: 'n9' }), request({ port: 53 }), request({ target: Uint8Array.of(8, 8, 8, 8) }));
     bench.hear(request({ target: undefined }));
     assert.deepEqual(bench.sentOf('ping'), []);
@@ -374,7 +374,7 @@ describe('a relayed ping', () => {
   });
 
   it('is dropped when a flood of requests exceeds the limit', () => {
-    const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
+    const bench = new SwimHarness({ ...QUIET, probeIntervalMs: 100_000 }).withMembers(3);
     for (let i = 0; i < 1_030; i++) bench.hear(request({ sequence: i }));
     assert.equal(bench.swim.stats.dropped['tooManyIndirectPings'], 6);
   });
@@ -382,7 +382,7 @@ describe('a relayed ping', () => {
 
 describe('gossip (10.3)', () => {
   it('goes to a few members, skips those that left, includes dead ones for a while, and stops when the queue is empty', () => {
-    const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000, gossipToTheDeadMs: 1_000 }).withMembers(6);
+    const bench = new SwimHarness({ ...QUIET, probeIntervalMs: 100_000, gossipToTheDeadMs: 1_000 }).withMembers(6);
     bench.hear(dead(5, 1, 'n2'), dead(6, 1, 'n6'));
     bench.forget();
     bench.advance(200);
@@ -398,7 +398,7 @@ describe('gossip (10.3)', () => {
   });
 
   it('never exceeds the packet size limit (G-10)', () => {
-    const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 });
+    const bench = new SwimHarness({ ...QUIET, probeIntervalMs: 100_000 });
     for (let n = 2; n < 60; n++) bench.hear(alive(n, 1, { meta: new Uint8Array(300).fill(n) }));
     bench.delegate.broadcasts = Array.from({ length: 50 }, (_, i) => new Uint8Array(20 + i * 7).fill(1));
     bench.forget();
@@ -410,12 +410,12 @@ describe('gossip (10.3)', () => {
   });
 
   it('includes a checksum only for peers that support it', () => {
-    const bench = new Bench({ ...QUIET, probeIntervalMs: 100_000 });
+    const bench = new SwimHarness({ ...QUIET, probeIntervalMs: 100_000 });
     bench.hear(alive(2, 1, { versions: VERSIONS }));
     bench.forget();
     bench.advance(200);
     assert.ok(bench.effects.every((effect) => effect.kind !== 'sendDatagram' || effect.bytes[0] === 12));
-    const old = new Bench({ ...QUIET, probeIntervalMs: 100_000 });
+    const old = new SwimHarness({ ...QUIET, probeIntervalMs: 100_000 });
     old.hear(alive(2, 1, { versions: Uint8Array.of(1, 4, 2, 2, 5, 5) }));
     old.forget();
     old.advance(200);
@@ -424,7 +424,7 @@ describe('gossip (10.3)', () => {
   });
 
   it('is compressed when that makes it shorter', () => {
-    const bench = new Bench({ ...QUIET, compression: true, probeIntervalMs: 100_000 });
+    const bench = new SwimHarness({ ...QUIET, compression: true, probeIntervalMs: 100_000 });
     bench.hear(alive(2, 1, { meta: new Uint8Array(400) }));
     bench.forget();
     bench.advance(200);
@@ -436,7 +436,7 @@ describe('gossip (10.3)', () => {
 
 describe('user messages', () => {
   it('are delivered in order with the surrounding events, and are sent directly without piggybacked broadcasts', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     bench.hear({ kind: 'user', bytes: new TextEncoder().encode('hello') });
     assert.deepEqual(bench.delegate.userMessages, ['hello']);
     bench.forget();

@@ -4,7 +4,7 @@ import type { StreamId } from '../../../src/model/ids.ts';
 import { encodeErr, encodePing } from '../../../src/wire/memberlist/messages.ts';
 import { encodePushPull, encodeStreamUser } from '../../../src/wire/memberlist/stream.ts';
 import type { NodeRecord } from '../../../src/wire/memberlist/stream.ts';
-import { Bench, VERSIONS, endpoint, record } from './harness.ts';
+import { SwimHarness, VERSIONS, endpoint, record } from './harness.ts';
 
 const QUIET = { pushPullIntervalMs: 0, probeIntervalMs: 100_000 };
 const NONE = new Uint8Array(0);
@@ -14,14 +14,14 @@ function state(nodes: readonly NodeRecord[], join: boolean, userState: string): 
 }
 
 /** Simulates the peer on `stream` responding with `bytes`. */
-function answer(bench: Bench, stream: StreamId, bytes: Uint8Array): void {
+function answer(bench: SwimHarness, stream: StreamId, bytes: Uint8Array): void {
   bench.step({ kind: 'streamOpened', stream });
   bench.step({ kind: 'streamBytes', stream, bytes });
 }
 
 describe('an incoming push/pull', () => {
   it('is answered with the state from before the merge and the same join flag, and is then merged', () => {
-    const bench = new Bench(QUIET).withMembers(2);
+    const bench = new SwimHarness(QUIET).withMembers(2);
     bench.delegate.state = new TextEncoder().encode('ours');
     const reply = bench.pushPullOf(
       bench.exchange([record(3, 1, 'alive')], { join: true, state: new TextEncoder().encode('theirs') }),
@@ -35,7 +35,7 @@ describe('an incoming push/pull', () => {
   });
 
   it('is answered before the peer closes its side, and the stream is closed locally', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     const stream = bench.accept();
     const bytes = state([record(2, 1, 'alive')], false, '');
     for (const byte of bytes) bench.step({ kind: 'streamBytes', stream, bytes: Uint8Array.of(byte) });
@@ -45,7 +45,7 @@ describe('an incoming push/pull', () => {
   });
 
   it('is rejected by the delegate if it comes from another cluster, but only during a join', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     bench.delegate.refusesMerge = 'another cluster';
     bench.exchange([record(2, 1, 'alive')], { join: true });
     assert.equal(bench.stateOf(2), undefined);
@@ -60,7 +60,7 @@ describe('an incoming push/pull', () => {
       record(2, 1, 'dead', { versions: Uint8Array.of(1, 5, 2, 6, 7, 7) }),
       record(2, 1, 'alive', { versions: NONE }),
     ]) {
-      const bench = new Bench(QUIET);
+      const bench = new SwimHarness(QUIET);
       bench.exchange([bad, record(3, 1, 'alive')]);
       assert.equal(bench.swim.memberCount, 1);
       assert.equal(bench.eventKinds().at(-1), 'mergeRefused');
@@ -69,7 +69,7 @@ describe('an incoming push/pull', () => {
   });
 
   it('is merged if it contains older but compatible versions', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     bench.exchange([record(2, 1, 'alive', { versions: Uint8Array.of(1, 3, 2, 2, 5, 5) })]);
     assert.equal(bench.stateOf(2), 'alive@1');
     assert.deepEqual(bench.swim.self.versions, VERSIONS);
@@ -78,7 +78,7 @@ describe('an incoming push/pull', () => {
 
 describe('other streams', () => {
   it('answer TCP pings with the same sequence number and no payload', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     bench.delegate.payload = new Uint8Array(9);
     const source = { sourceAddress: undefined, sourcePort: 0, sourceNode: '' };
     const reply = bench.request(encodePing({ kind: 'ping', node: 'n1', sequence: 18, ...source }));
@@ -87,13 +87,13 @@ describe('other streams', () => {
   });
 
   it('deliver reliable user messages to the delegate', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     bench.request(encodeStreamUser(new TextEncoder().encode('certainly')));
     assert.deepEqual(bench.delegate.userMessages, ['certainly']);
   });
 
   it('return an error for an unreadable message, and close silently on an unknown type (7.2)', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     assert.equal(bench.request(Uint8Array.of(9, 0))?.kind, 'err');
     assert.equal(bench.request(Uint8Array.of(10, 0, 0, 0, 1, 7))?.kind, 'err');
     assert.equal(bench.request(Uint8Array.of(0x63, 1, 2)), undefined);
@@ -102,7 +102,7 @@ describe('other streams', () => {
   });
 
   it('are closed if the request is incomplete at the timeout, even while bytes trickle in (S-5)', () => {
-    const bench = new Bench({ ...QUIET, tcpTimeoutMs: 1_000 });
+    const bench = new SwimHarness({ ...QUIET, tcpTimeoutMs: 1_000 });
     const stream = bench.accept();
     const bytes = state([record(2, 1, 'alive')], false, '');
     for (let i = 0; i < 10; i++) {
@@ -114,7 +114,7 @@ describe('other streams', () => {
   });
 
   it('are closed immediately above the stream limit, and their bytes are ignored', () => {
-    const bench = new Bench({ ...QUIET, streamsAcceptedMax: 2 });
+    const bench = new SwimHarness({ ...QUIET, streamsAcceptedMax: 2 });
     bench.accept();
     bench.accept();
     const third = bench.accept();
@@ -124,7 +124,7 @@ describe('other streams', () => {
   });
 
   it('are closed when they buffer too many bytes in total', () => {
-    const bench = new Bench({ ...QUIET, streamBufferedBytesMax: 65_536 });
+    const bench = new SwimHarness({ ...QUIET, streamBufferedBytesMax: 65_536 });
     const stream = bench.accept();
     const bytes = state([], false, 'x'.repeat(200_000));
     for (let at = 0; at < bytes.length; at += 10_000) {
@@ -135,7 +135,7 @@ describe('other streams', () => {
   });
 
   it('are counted when they are cut off mid-message', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     const stream = bench.accept();
     bench.step({ kind: 'streamBytes', stream, bytes: Uint8Array.of(6, 0x83) });
     bench.step({ kind: 'streamClosed', stream, error: undefined });
@@ -147,7 +147,7 @@ describe('other streams', () => {
 
 describe('a join (11.1)', () => {
   it('exchanges state with every address, announces the node as alive, and counts the responses', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     const requestId = bench.requestId();
     bench.step({ kind: 'join', requestId, addresses: [endpoint(2), endpoint(3), endpoint(4)] });
     const [first, second, third] = bench.dialled();
@@ -173,7 +173,7 @@ describe('a join (11.1)', () => {
   });
 
   it('announces the node once to the members that it discovers', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     const members = state([record(2, 1, 'alive'), record(3, 1, 'alive'), record(4, 1, 'left')], false, '');
     for (const expected of [['10.0.0.3 n1'], []]) {
       bench.step({ kind: 'join', requestId: bench.requestId(), addresses: [endpoint(2)] });
@@ -191,7 +191,7 @@ describe('a join (11.1)', () => {
   });
 
   it('fails with the delegate’s reason when the delegate rejects the cluster', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     bench.delegate.refusesMerge = 'another cluster';
     const requestId = bench.requestId();
     bench.step({ kind: 'join', requestId, addresses: [endpoint(2)] });
@@ -203,7 +203,7 @@ describe('a join (11.1)', () => {
   });
 
   it('times out if there is no response', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     bench.step({ kind: 'join', requestId: bench.requestId(), addresses: [endpoint(2)] });
     bench.advance(10_000);
     const reply = bench.effects.at(-1);
@@ -212,7 +212,7 @@ describe('a join (11.1)', () => {
   });
 
   it('completes immediately without addresses, and limits concurrent exchanges when there are many', () => {
-    const bench = new Bench(QUIET);
+    const bench = new SwimHarness(QUIET);
     bench.step({ kind: 'join', requestId: bench.requestId(), addresses: [] });
     assert.equal(bench.effects.at(-1)?.kind, 'reply');
     bench.forget();
@@ -229,7 +229,7 @@ describe('a join (11.1)', () => {
 
 describe('the periodic push/pull (11.3)', () => {
   it('goes to one alive member, without the join flag', () => {
-    const bench = new Bench({ pushPullIntervalMs: 30_000, probeIntervalMs: 600_000 }).withMembers(4);
+    const bench = new SwimHarness({ pushPullIntervalMs: 30_000, probeIntervalMs: 600_000 }).withMembers(4);
     bench.advance(60_000);
     const dials = bench.dialled();
     assert.ok(dials.length >= 1 && dials.length <= 2);
@@ -241,7 +241,7 @@ describe('the periodic push/pull (11.3)', () => {
   });
 
   it('is skipped when there are no other members', () => {
-    const bench = new Bench({ pushPullIntervalMs: 1_000 });
+    const bench = new SwimHarness({ pushPullIntervalMs: 1_000 });
     bench.advance(20_000);
     assert.deepEqual(bench.dialled(), []);
   });

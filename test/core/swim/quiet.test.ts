@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { alive, Bench } from './harness.ts';
+import { alive, SwimHarness } from './harness.ts';
 
 /** Counts how often the state machine needs to be woken up within `ms`. */
-function wakeUps(bench: Bench, ms: number): number {
+function wakeUps(bench: SwimHarness, ms: number): number {
   const end = bench.now + ms;
   let count = 0;
   while (bench.swim.nextDeadline() <= end) {
@@ -21,14 +21,14 @@ function wakeUps(bench: Bench, ms: number): number {
 
 describe('an idle node', () => {
   it('wakes up for probes, but not for gossip when there is nothing to send', () => {
-    const bench = new Bench({ pushPullIntervalMs: 0, probeIntervalMs: 600_000 }).withMembers(5);
+    const bench = new SwimHarness({ pushPullIntervalMs: 0, probeIntervalMs: 600_000 }).withMembers(5);
     bench.hear(alive(2, 7));
     assert.ok(wakeUps(bench, 2_000) >= 2, 'there is news to tell');
     assert.ok(wakeUps(bench, 5_000) <= 1, 'and then there is none');
   });
 
   it('gossips an update within one interval, on its previous schedule', () => {
-    const bench = new Bench({ pushPullIntervalMs: 0 }).withMembers(5);
+    const bench = new SwimHarness({ pushPullIntervalMs: 0 }).withMembers(5);
     bench.advance(200);
     const beats: number[] = [];
     for (const quietMs of [0, 7_130, 12_345]) {
@@ -45,7 +45,7 @@ describe('an idle node', () => {
   });
 
   it('also wakes up for broadcasts from the delegate', () => {
-    const bench = new Bench({ pushPullIntervalMs: 0 }).withMembers(5);
+    const bench = new SwimHarness({ pushPullIntervalMs: 0 }).withMembers(5);
     bench.advance(60_000);
     assert.ok(bench.swim.nextDeadline() > bench.now + 200 || !bench.delegate.hasBroadcasts());
     bench.delegate.broadcasts = [Uint8Array.of(1, 2, 3)];

@@ -4,11 +4,11 @@ import test from 'node:test';
 import type { SwimConfig } from '../../../src/core/swim/config.ts';
 import type { SwimEffect } from '../../../src/core/swim/messages.ts';
 import { encodePing } from '../../../src/wire/memberlist/messages.ts';
-import { alive, Bench, dead } from './harness.ts';
+import { alive, SwimHarness, dead } from './harness.ts';
 
 type AskPort = Extract<SwimEffect, { kind: 'askPort' }>;
 
-class RefusalBench extends Bench {
+class RefusalBench extends SwimHarness {
   constructor(settings: Partial<SwimConfig> = {}) {
     super({ pushPullIntervalMs: 0, ...settings });
   }
@@ -31,7 +31,7 @@ class RefusalBench extends Bench {
   }
 
   /** Simulates n5 opening its neighbor stream to this node and then exiting. */
-  loseNeighbourBefore(): void {
+  losePredecessor(): void {
     const stream = this.accept();
     const source = { sourceAddress: undefined, sourcePort: 0, sourceNode: 'n5' };
     this.step({
@@ -51,7 +51,7 @@ class RefusalBench extends Bench {
 
 test('a member whose port refuses connections for a second is checked by other members', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.loseNeighbourBefore();
+  bench.losePredecessor();
   assert.deepEqual(
     bench.asked().map(({ to }) => to.host),
     ['10.0.0.5'],
@@ -89,7 +89,7 @@ test('a helper that is also refused declares the member dead and notifies all me
 
 test('a process that restarts within the second is not reported', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.loseNeighbourBefore();
+  bench.losePredecessor();
   bench.answer(true);
   bench.advance(1_010);
   const [, last] = bench.asked();
@@ -102,7 +102,7 @@ test('a process that restarts within the second is not reported', () => {
 
 test('an ack relayed by another member cancels the check, because only this node is refused', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.loseNeighbourBefore();
+  bench.losePredecessor();
   bench.answer(true);
   bench.advance(1_010);
   bench.answer(true);
@@ -116,7 +116,7 @@ test('an ack relayed by another member cancels the check, because only this node
 
 test('after three unanswered port checks, the decision is left to normal suspicion', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.loseNeighbourBefore();
+  bench.losePredecessor();
   for (let tries = 0; tries < 3; tries++) bench.answer(false);
   assert.equal(bench.asked().length, 3);
   bench.advance(2_000);
@@ -127,7 +127,7 @@ test('after three unanswered port checks, the decision is left to normal suspici
 test('a member that has moved to another port in the meantime is not checked again', () => {
   const bench = new RefusalBench().withFunknodes();
   bench.delegate.reclaims = () => true;
-  bench.loseNeighbourBefore();
+  bench.losePredecessor();
   bench.answer(true);
   bench.hear(alive(5, 2, { port: 8000 }));
   bench.forget();
@@ -138,7 +138,7 @@ test('a member that has moved to another port in the meantime is not checked aga
 
 test('an update that the member sent before it exited does not cancel the check', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.loseNeighbourBefore();
+  bench.losePredecessor();
   bench.answer(true);
   bench.hear(alive(5, 2, { meta: Uint8Array.of(55) }));
   bench.advance(1_010);
@@ -165,7 +165,7 @@ test('a neighbor that is unreachable over TCP is not dialed repeatedly', () => {
 
 test('a process that claims the name from another port delays the verdict', () => {
   const bench = new RefusalBench().withFunknodes();
-  bench.loseNeighbourBefore();
+  bench.losePredecessor();
   bench.answer(true);
   bench.advance(800);
   bench.hear(alive(5, 1, { port: 8000 }));
@@ -220,6 +220,6 @@ test('a neighbor that closes the stream immediately is treated as an older versi
 test('a refusal time of 0 disables detection by refused connections', () => {
   const bench = new RefusalBench({ refusalMs: 0 }).withFunknodes();
   assert.deepEqual(bench.dialled(), []);
-  bench.loseNeighbourBefore();
+  bench.losePredecessor();
   assert.deepEqual(bench.asked(), []);
 });

@@ -14,8 +14,8 @@ import {
   encodePing,
   encodeSuspect,
 } from '../../../src/wire/memberlist/messages.ts';
-import { addressOfHost } from '../../../src/wire/memberlist/address.ts';
-import { alive, Bench, dead, endpoint, suspect } from './harness.ts';
+import { parseIpAddress } from '../../../src/wire/memberlist/address.ts';
+import { alive, SwimHarness, dead, endpoint, suspect } from './harness.ts';
 import { GossipWorld } from '../../sim/gossip/world.ts';
 
 const SECOND = 1_000;
@@ -23,7 +23,7 @@ const STRANGER = endpoint(200);
 const VICTIM = endpoint(201);
 
 /** Returns the bytes sent to each host since the recorded effects were last cleared. */
-function bytesByHost(bench: Bench): Map<string, number> {
+function bytesByHost(bench: SwimHarness): Map<string, number> {
   const sums = new Map<string, number>();
   for (const effect of bench.effects) {
     if (effect.kind !== 'sendDatagram') continue;
@@ -69,7 +69,7 @@ describe('replayed datagrams (S-2)', () => {
   });
 
   it('do not revive a dead member, either before or after its record is deleted', () => {
-    const bench = new Bench().withMembers(4);
+    const bench = new SwimHarness().withMembers(4);
     bench.hear(dead(2, 1, 'n3'));
     bench.hear(alive(2, 1));
     assert.equal(bench.stateOf(2), 'dead@1');
@@ -86,7 +86,7 @@ describe('replayed datagrams (S-2)', () => {
   });
 
   it('trigger at most fifty responses per second when they repeatedly accuse this node', () => {
-    const bench = new Bench({ compression: false }).withMembers(4);
+    const bench = new SwimHarness({ compression: false }).withMembers(4);
     bench.hear(suspect(1, 1, 'n2'));
     assert.equal(bench.swim.self.incarnation, 2);
     bench.forget();
@@ -101,7 +101,7 @@ describe('replayed datagrams (S-2)', () => {
 
 describe('spoofed responses', () => {
   it('do not keep an unresponsive member alive with older or newer sequence numbers', () => {
-    const bench = new Bench({ pushPullIntervalMs: 0, tcpPing: false, indirectChecks: 0 }).withMembers(2);
+    const bench = new SwimHarness({ pushPullIntervalMs: 0, tcpPing: false, indirectChecks: 0 }).withMembers(2);
     for (let i = 0; i < 400 && bench.stateOf(2) === 'alive@1'; i++) {
       bench.advance(10);
       const asked = bench.sentOf('ping').at(-1)?.message.sequence ?? 0;
@@ -116,7 +116,7 @@ describe('spoofed responses', () => {
 
   it('do not improve local health more with thousands of nacks than with the requested ones', () => {
     const healthAfter = (nacks: number): number => {
-      const bench = new Bench({ pushPullIntervalMs: 0, tcpPing: false }).withMembers(6);
+      const bench = new SwimHarness({ pushPullIntervalMs: 0, tcpPing: false }).withMembers(6);
       bench.advance(4 * SECOND);
       const before = bench.swim.stats.healthScore;
       for (let i = 0; i < 200; i++) {
@@ -139,11 +139,11 @@ describe('spoofed responses', () => {
 
 describe('spoofed sources (S-3)', () => {
   it('cannot make the node send an unknown host more than a few bytes beyond what it received', () => {
-    const bench = new Bench({ compression: false }).withMembers(20);
+    const bench = new SwimHarness({ compression: false }).withMembers(20);
     // These messages are queued, but none of them is sent to an unknown address.
     for (let n = 2; n <= 20; n++) bench.hear(alive(n, 5, { meta: new Uint8Array(300) }));
     bench.forget();
-    const source = { sourceAddress: addressOfHost(VICTIM.host), sourcePort: VICTIM.port, sourceNode: 'n9' };
+    const source = { sourceAddress: parseIpAddress(VICTIM.host), sourcePort: VICTIM.port, sourceNode: 'n9' };
     const questions = [
       encodePing({ kind: 'ping', node: '', sequence: 1, sourceAddress: undefined, sourcePort: 0, sourceNode: '' }),
       encodePing({ kind: 'ping', node: 'n1', sequence: 1, ...source }),
@@ -151,7 +151,7 @@ describe('spoofed sources (S-3)', () => {
         kind: 'indirectPing',
         node: 'n2',
         sequence: 1,
-        target: addressOfHost(VICTIM.host),
+        target: parseIpAddress(VICTIM.host),
         port: 53,
         nack: true,
         ...source,
@@ -170,7 +170,7 @@ describe('spoofed sources (S-3)', () => {
   });
 
   it('receive each queued update only as often as gossip would send it, and then only acks, when they pose as members', () => {
-    const bench = new Bench({ compression: false, gossipIntervalMs: 60_000 }).withMembers(20);
+    const bench = new SwimHarness({ compression: false, gossipIntervalMs: 60_000 }).withMembers(20);
     for (let n = 3; n <= 20; n++) bench.hear(alive(n, 7, { meta: new Uint8Array(300) }));
     bench.forget();
     const ping = encodePing({
@@ -192,8 +192,8 @@ describe('spoofed sources (S-3)', () => {
   });
 
   it('cannot make the node ping an unknown host', () => {
-    const bench = new Bench().withMembers(5);
-    const target = addressOfHost(VICTIM.host);
+    const bench = new SwimHarness().withMembers(5);
+    const target = parseIpAddress(VICTIM.host);
     for (const node of ['n2', 'n77', 'n1', '']) {
       const asked = { kind: 'indirectPing', node, sequence: 3, target, port: 53, nack: true } as const;
       const source = { sourceAddress: undefined, sourcePort: 0, sourceNode: '' };

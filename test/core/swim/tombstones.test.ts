@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { SwimConfig } from '../../../src/core/swim/config.ts';
 import { encodeAck } from '../../../src/wire/memberlist/messages.ts';
-import { alive, Bench, dead, endpoint, record } from './harness.ts';
+import { alive, SwimHarness, dead, endpoint, record } from './harness.ts';
 
 const QUIET: Partial<SwimConfig> = { gossipToTheDeadMs: 2_000, pushPullIntervalMs: 0, tcpPing: false };
 
@@ -14,8 +14,8 @@ const QUIET: Partial<SwimConfig> = { gossipToTheDeadMs: 2_000, pushPullIntervalM
  * Creates a bench in which n1 knows n3, which is kept alive, and has deleted the record of n2, which died or left at
  * incarnation 3.
  */
-function bereaved(settings: Partial<SwimConfig> = {}, { hasLeft = false } = {}): Bench {
-  const bench = new Bench({ ...QUIET, ...settings });
+function benchWithTombstone(settings: Partial<SwimConfig> = {}, { hasLeft = false } = {}): SwimHarness {
+  const bench = new SwimHarness({ ...QUIET, ...settings });
   bench.hear(alive(2, 3));
   bench.hear(dead(2, 3, hasLeft ? 'n2' : 'n9'));
   keep(bench, 8);
@@ -26,7 +26,7 @@ function bereaved(settings: Partial<SwimConfig> = {}, { hasLeft = false } = {}):
 
 /** The incarnation in the alive messages that `keep` repeatedly sends for n3. */
 let incarnation = 1;
-function keep(bench: Bench, seconds: number): void {
+function keep(bench: SwimHarness, seconds: number): void {
   for (let i = 0; i < seconds * 2; i++) {
     incarnation += 1;
     bench.hear(alive(3, incarnation));
@@ -34,13 +34,13 @@ function keep(bench: Bench, seconds: number): void {
   }
 }
 
-function pingsTo(bench: Bench, n: number): number[] {
+function pingsTo(bench: SwimHarness, n: number): number[] {
   return bench.sentOf('ping').flatMap(({ to, message }) => (to === endpoint(n).host ? [message.sequence] : []));
 }
 
 describe('a departed member whose record was deleted', () => {
   it('is pinged rather than revived when others report it alive, and is reported as suspect if it does not respond', () => {
-    const bench = bereaved();
+    const bench = benchWithTombstone();
     bench.exchange([record(2, 3, 'alive')]);
     assert.equal(bench.stateOf(2), undefined);
     const [first] = bench.sent();
@@ -63,7 +63,7 @@ describe('a departed member whose record was deleted', () => {
   });
 
   it('returns immediately when it sends a refutation', () => {
-    const bench = bereaved();
+    const bench = benchWithTombstone();
     bench.exchange([record(2, 1, 'alive')]);
     bench.hear(alive(2, 4));
     assert.equal(bench.stateOf(2), 'alive@4');
@@ -72,7 +72,7 @@ describe('a departed member whose record was deleted', () => {
   });
 
   it('returns after one round trip when a new process with its name responds, regardless of incarnation', () => {
-    const bench = bereaved();
+    const bench = benchWithTombstone();
     bench.exchange([record(2, 1, 'alive')], { join: true });
     assert.equal(bench.stateOf(2), undefined);
     const [sequence = 0] = pingsTo(bench, 2);
@@ -82,7 +82,7 @@ describe('a departed member whose record was deleted', () => {
   });
 
   it('may respond from a different address if the latest claim names it', () => {
-    const bench = bereaved();
+    const bench = benchWithTombstone();
     bench.exchange([record(2, 3, 'alive')]);
     bench.hear(alive(2, 1, { address: Uint8Array.of(10, 0, 0, 7) }));
     const [stale = 0] = pingsTo(bench, 2);
@@ -95,7 +95,7 @@ describe('a departed member whose record was deleted', () => {
   });
 
   it('needs a refutation rather than just an ack if it left gracefully, because the old process may still be running', () => {
-    const bench = bereaved({}, { hasLeft: true });
+    const bench = benchWithTombstone({}, { hasLeft: true });
     bench.exchange([record(2, 3, 'alive')]);
     const [sequence = 0] = pingsTo(bench, 2);
     bench.hear({ kind: 'ack', sequence, payload: undefined });
@@ -105,7 +105,7 @@ describe('a departed member whose record was deleted', () => {
   });
 
   it('is also pinged over TCP when datagrams do not get through', () => {
-    const bench = bereaved({ tcpPing: true });
+    const bench = benchWithTombstone({ tcpPing: true });
     bench.exchange([record(2, 1, 'alive')]);
     bench.forget();
     keep(bench, 1);
@@ -122,7 +122,7 @@ describe('a departed member whose record was deleted', () => {
   });
 
   it('is pinged again only one second after it failed to respond', () => {
-    const bench = bereaved();
+    const bench = benchWithTombstone();
     bench.hear(alive(2, 3));
     bench.advance(1_500);
     assert.equal(pingsTo(bench, 2).length, 3);
@@ -134,15 +134,15 @@ describe('a departed member whose record was deleted', () => {
   });
 
   it('is forgotten when its tombstone expires, when tombstones exceed the member limit, or when they are disabled', () => {
-    const late = bereaved({ tombstoneMs: 60_000 });
+    const late = benchWithTombstone({ tombstoneMs: 60_000 });
     late.advance(60_000);
     late.hear(alive(2, 3));
     assert.equal(late.stateOf(2), 'alive@3');
-    const off = bereaved({ tombstoneMs: 0 });
+    const off = benchWithTombstone({ tombstoneMs: 0 });
     off.hear(alive(2, 3));
     assert.equal(off.stateOf(2), 'alive@3');
     // The tombstone of n2 is evicted by the four members that died after it.
-    const full = bereaved({ membersMax: 4 });
+    const full = benchWithTombstone({ membersMax: 4 });
     for (let n = 10; n < 14; n += 2) {
       full.hear(alive(n, 1), alive(n + 1, 1), dead(n, 1, 'n9'), dead(n + 1, 1, 'n9'));
       keep(full, 30);

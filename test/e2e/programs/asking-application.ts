@@ -12,7 +12,7 @@ import { FunkNode, type NodeOptions } from '../../../src/index.ts';
  * The positive results for one shard under one fencing token. Times are in milliseconds of CLOCK_MONOTONIC, which all
  * processes on a machine share.
  */
-export interface Told {
+export interface OwnershipRecord {
   readonly shard: number;
   readonly epoch: number;
   count: number;
@@ -27,7 +27,7 @@ const BETWEEN_ROUNDS_MS = 2;
 const [settings = '{}', shards = '[]'] = process.argv.slice(2);
 const asked = JSON.parse(shards) as readonly number[];
 const node = new FunkNode(JSON.parse(settings) as NodeOptions);
-const told = new Map<string, Told>();
+const told = new Map<string, OwnershipRecord>();
 
 function askOnce(): void {
   for (const shard of asked) {

@@ -12,11 +12,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fromUtf8 } from '../../../src/base/bytes.ts';
 import type { KvEvent } from '../../../src/model/kv.ts';
 import { until } from '../../support/until.ts';
-import { EtcdLoadClient, RenewedKey, type Seen, WatchedLog } from '../etcd-clients.ts';
+import { EtcdLoadClient, RenewedKey, type ObservedValue, WatchedLog } from '../etcd-clients.ts';
 import { KvLoad } from '../kv-load.ts';
-import { LockRivals } from '../lock-rivals.ts';
+import { LockContenders } from '../lock-rivals.ts';
 import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
-import { freshClusterName, type LogLine, type NodeProcess, PATIENCE_MS, Scratch, settled } from '../node-process.ts';
+import { freshClusterName, type LogLine, type NodeProcess, E2E_TIMEOUT_MS, Scratch, settled } from '../node-process.ts';
 import { SmallDisk } from '../small-disk.ts';
 
 const CLIENTS = 4;
@@ -27,7 +27,7 @@ const ANSWERS_MIN = 100;
 /** This is less than one full-size log file. The node creates smaller files on a small disk. */
 const DISK_MIB = 12;
 const ALL: readonly number[] = [1, 2, 3];
-const HARMS = ['kill', 'pause', 'split', 'fill'] as const;
+const FAULT_KINDS = ['kill', 'pause', 'split', 'fill'] as const;
 
 const [, , prefix = '', faultsMs] = process.argv;
 await using scratch = new Scratch();
@@ -42,9 +42,9 @@ const onEvent = (event: KvEvent): void => {
   for (const key of keys) key.onEvent(event);
 };
 const watches = endpoints.map((_, at) => new WatchedLog(turned(endpoints, at), 2, onEvent));
-const seen: Seen[] = [];
+const seen: ObservedValue[] = [];
 const load = new KvLoad(endpoints, 'load', (order) => new EtcdLoadClient(order, seen));
-await using rivals = await LockRivals.begin(endpoints);
+await using rivals = await LockContenders.begin(endpoints);
 for (const key of keys) key.begin();
 load.begin(CLIENTS);
 
@@ -52,9 +52,9 @@ const faults = { kill: 0, pause: 0, split: 0, fill: 0 };
 const isEnough = (): boolean => faults.fill > 0 && load.answered >= ANSWERS_MIN;
 let count = 0;
 for (const end = performance.now() + Number(faultsMs); performance.now() < end || !isEnough(); count++) {
-  const harm = HARMS[count % HARMS.length] as (typeof HARMS)[number];
+  const harm = FAULT_KINDS[count % FAULT_KINDS.length] as (typeof FAULT_KINDS)[number];
   faults[harm] += 1;
-  await suffer(harm, ALL[Math.floor(count / HARMS.length) % ALL.length] as number);
+  await injectFault(harm, ALL[Math.floor(count / FAULT_KINDS.length) % ALL.length] as number);
   await sleep(1_000 + Math.random() * 1_000);
 }
 
@@ -62,16 +62,16 @@ await rivals.end();
 await Promise.all(keys.map(async (key) => await key.stopRenewing()));
 const figures = await load.end();
 const store = new EtcdLoadClient(endpoints, seen);
-await until('leases that nobody renews end', async () => await areGone(keys, store), PATIENCE_MS);
-await store.put('last', 'x', { timeoutMs: PATIENCE_MS });
+await until('leases that nobody renews end', async () => await areGone(keys, store), E2E_TIMEOUT_MS);
+await store.put('last', 'x', { timeoutMs: E2E_TIMEOUT_MS });
 const last = seen.at(-1)?.revision ?? 0;
 // A watch that starts this late reads all events from the history.
 watches.push(new WatchedLog(endpoints, 2));
-for (const watch of watches) await watch.reached(last, PATIENCE_MS);
+for (const watch of watches) await watch.reached(last, E2E_TIMEOUT_MS);
 for (const watch of watches) watch.close();
 await store.close();
 
-const [log = [], ...others] = watches.map(({ events }) => events.map(inWords));
+const [log = [], ...others] = watches.map(({ events }) => events.map(formatKvEvent));
 for (const other of others) assert.deepEqual(other, log);
 checkLog(watches[0]?.events ?? [], seen);
 assert.deepEqual(
@@ -90,7 +90,7 @@ function start(at: number): NodeProcess {
   return scratch.start({ id: `n${at}`, cluster, interface: addressOf(at), wrap, args: [...args, '--shards', '30'] });
 }
 
-async function suffer(harm: (typeof HARMS)[number], at: number): Promise<void> {
+async function injectFault(harm: (typeof FAULT_KINDS)[number], at: number): Promise<void> {
   const node = nodes.get(at) as NodeProcess;
   switch (harm) {
     case 'kill': {
@@ -118,10 +118,10 @@ async function suffer(harm: (typeof HARMS)[number], at: number): Promise<void> {
       const first = nodes.get(1) as NodeProcess;
       const from = first.lines.length;
       disk.fill();
-      await first.waitFor('a full disk', hasRoom('full'), PATIENCE_MS, from);
+      await first.waitFor('a full disk', hasRoom('full'), E2E_TIMEOUT_MS, from);
       await sleep(500 + Math.random() * 1_000);
       disk.free();
-      await first.waitFor('room again', hasRoom('enough'), PATIENCE_MS, from);
+      await first.waitFor('room again', hasRoom('enough'), E2E_TIMEOUT_MS, from);
     }
   }
 }
@@ -135,11 +135,11 @@ function turned<Item>(items: readonly Item[], by: number): Item[] {
 }
 
 async function areGone(keys: readonly RenewedKey[], store: EtcdLoadClient): Promise<string | true> {
-  const held = await Promise.all(keys.map(async ({ name }) => await store.get(name, { timeoutMs: PATIENCE_MS })));
+  const held = await Promise.all(keys.map(async ({ name }) => await store.get(name, { timeoutMs: E2E_TIMEOUT_MS })));
   return held.every((kv) => kv === undefined) || 'a key is left';
 }
 
-function inWords({ kind, kv }: KvEvent): string {
+function formatKvEvent({ kind, kv }: KvEvent): string {
   return `${kv.modRevision} ${kind} ${fromUtf8(kv.key)} ${kv.version} ${fromUtf8(kv.value)}`;
 }
 
@@ -147,7 +147,7 @@ function inWords({ kind, kv }: KvEvent): string {
  * Checks that each change to a key follows the previous one, and that the log contains everything that clients
  * observed.
  */
-function checkLog(events: readonly KvEvent[], seen: readonly Seen[]): void {
+function checkLog(events: readonly KvEvent[], seen: readonly ObservedValue[]): void {
   const versions = new Map<string, number>();
   const written = new Map<string, string>();
   let before = 0;

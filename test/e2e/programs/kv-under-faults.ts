@@ -23,11 +23,11 @@ await settled([...nodes.values()], { voters: 3 });
 const figures: object[] = [];
 for (const kind of kinds) {
   const [harm = '', lastsMs = ''] = kind.split('=');
-  figures.push(await underHarm(harm, Number(lastsMs)));
+  figures.push(await runUnderFault(harm, Number(lastsMs)));
 }
 process.stdout.write(`${JSON.stringify(figures)}\n`);
 
-async function underHarm(harm: string, lastsMs: number): Promise<object> {
+async function runUnderFault(harm: string, lastsMs: number): Promise<object> {
   const load = new KvLoad(
     ALL.map((at) => `${addressOf(at)}:7948`),
     harm,
@@ -37,7 +37,7 @@ async function underHarm(harm: string, lastsMs: number): Promise<object> {
   let harms = 0;
   const end = performance.now() + lastsMs;
   while (performance.now() < end) {
-    await doHarm(harm, harms);
+    await injectFault(harm, harms);
     harms += 1;
   }
   const healedAt = performance.now();
@@ -52,7 +52,7 @@ function start(at: number): NodeProcess {
   return scratch.start({ id: `n${at}`, cluster, interface: addressOf(at), netns: namespaceOf(prefix, at), args });
 }
 
-async function doHarm(harm: string, time: number): Promise<void> {
+async function injectFault(harm: string, time: number): Promise<void> {
   switch (harm) {
     case 'kill':
       return await kill();

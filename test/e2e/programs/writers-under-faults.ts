@@ -46,7 +46,7 @@ try {
   for (const at of ALL) start(at);
   await allWritten('at the beginning');
   const end = performance.now() + Number(lastsMs);
-  while (performance.now() < end) await doHarm();
+  while (performance.now() < end) await injectFault();
   const healedAt = performance.now();
   await allWritten('after the harm');
   const healedMs = Math.round(performance.now() - healedAt);
@@ -81,7 +81,7 @@ async function allWritten(when: string): Promise<void> {
   await until(`every shard is written for by its owner ${when}`, look, SETTLED_MS);
 }
 
-async function doHarm(): Promise<void> {
+async function injectFault(): Promise<void> {
   const kinds = { kill, pause, oneWay, flap, alone, clockStep };
   const [kind, harm] = pick(Object.entries(kinds));
   harms[kind] = (harms[kind] ?? 0) + 1;

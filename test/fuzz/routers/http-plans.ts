@@ -23,7 +23,7 @@ export interface HttpPlan {
 export class PlannedError extends Error {}
 
 /** Matches hop-by-hop headers, headers that a proxy may change (RFC 9110, 7.6), and the routers' own headers. */
-const OF_HOP =
+const HOP_BY_HOP =
   /^(?:connection|keep-alive|proxy-(?:authenticate|authorization|connection)|te|trailer|transfer-encoding|upgrade|expect|date|x-forwarded-for|funknode-(?:shard|hops|map|redirect)):/;
 
 /** Returns the header lines that must be identical with and without a proxy. */
@@ -32,7 +32,7 @@ export function endToEndLines(lines: readonly string[]): string[] {
     .filter((line) => line.startsWith('connection:'))
     .flatMap((line) => line.slice('connection:'.length).split(','))
     .map((name) => `${name.trim().toLowerCase()}:`);
-  return lines.filter((line) => !OF_HOP.test(line) && !named.some((name) => line.startsWith(name)));
+  return lines.filter((line) => !HOP_BY_HOP.test(line) && !named.some((name) => line.startsWith(name)));
 }
 
 export function digest(bytes: string | Uint8Array): string {

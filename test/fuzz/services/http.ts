@@ -20,7 +20,7 @@ const HEADERS: readonly string[] = ['host', 'accept', 'authorization', 'token', 
 const METHODS: readonly string[] = ['HEAD', 'POST', 'PUT', 'OPTIONS', 'CONNECT', 'TRACE', 'PRI'];
 /** Streams and long polls stay open, so they are closed after being idle for this long. */
 const IDLE_MS = 600;
-const AT_ONCE = 20;
+const CONCURRENCY = 20;
 
 /**
  * Opens several concurrent connections per round. Resolves with the number of connections, grouped by the status of
@@ -44,8 +44,8 @@ export async function fuzzHttp(target: Target, values: AwkwardValues, rounds: nu
     const status = answer.toString('latin1', 9, 12) || 'none';
     tally.set(status, (tally.get(status) ?? 0) + 1);
   };
-  for (let round = 0; round < rounds; round++) await Promise.all(Array.from({ length: AT_ONCE }, send));
-  await target.assertUnharmed();
+  for (let round = 0; round < rounds; round++) await Promise.all(Array.from({ length: CONCURRENCY }, send));
+  await target.assertHealthy();
   assert.ok(!tally.has('500'), 'no request fails with 500');
   return tally;
 }

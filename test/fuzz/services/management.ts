@@ -1,7 +1,7 @@
 /** Fuzzes the management port through raw HTTP/2, which allows metadata that gRPC libraries refuse to send. */
 import assert from 'node:assert/strict';
 import type { ClientHttp2Session, IncomingHttpHeaders } from 'node:http2';
-import { PATIENCE_MS } from '../../e2e/node-process.ts';
+import { E2E_TIMEOUT_MS } from '../../e2e/node-process.ts';
 import { until } from '../../support/until.ts';
 import type { AwkwardValues, Header } from '../awkward-values.ts';
 import { generateRequest, PROTO_METHODS, type ProtoMethod } from './proto-requests.ts';
@@ -87,7 +87,7 @@ export async function fuzzManagement(
       const isCompared = FORWARDED.test(call.name) && headers.length === 0 && request['stale'] !== true;
       const result = isCompared
         ? compareNodes(target, sessions, call)
-        : callGrpc(session, { ...call, headers }, LASTING.test(call.name) ? CANCEL_MS : PATIENCE_MS);
+        : callGrpc(session, { ...call, headers }, LASTING.test(call.name) ? CANCEL_MS : E2E_TIMEOUT_MS);
       const counted = result.then(({ status = 'none', details }) => {
         // grpc-js also returns INTERNAL for metadata that it cannot parse.
         if (status === '13' && headers.length === 0) assert.fail(`${call.name} failed with INTERNAL: ${details}`);
@@ -117,15 +117,15 @@ async function compareNodes(
 ): Promise<GrpcResult> {
   let direct: GrpcResult = { status: undefined, details: '' };
   const agree = async (): Promise<string | true> => {
-    direct = await callGrpc(sessions.to(target.leader, 'root'), call, PATIENCE_MS);
+    direct = await callGrpc(sessions.to(target.leader, 'root'), call, E2E_TIMEOUT_MS);
     const changesState = direct.status === '0' && !/Range$|PlanShards$/.test(call.name);
     if (changesState) return true;
-    const forwarded = await callGrpc(sessions.to(target.follower, 'root'), call, PATIENCE_MS);
+    const forwarded = await callGrpc(sessions.to(target.follower, 'root'), call, E2E_TIMEOUT_MS);
     const [first, second] = [JSON.stringify(direct), JSON.stringify(forwarded)];
-    if (direct.status === undefined) await target.assertUnharmed();
+    if (direct.status === undefined) await target.assertHealthy();
     return (direct.status !== undefined && first === second) || `leader ${first}, follower ${second}`;
   };
-  await until(`both nodes answer ${call.name} ${call.body.toString('hex', 0, 200)} alike`, agree, PATIENCE_MS);
+  await until(`both nodes answer ${call.name} ${call.body.toString('hex', 0, 200)} alike`, agree, E2E_TIMEOUT_MS);
   return direct;
 }
 
@@ -134,7 +134,7 @@ async function storeLargeValues(session: ClientHttp2Session): Promise<void> {
   const put = PROTO_METHODS.find(({ name }) => name === 'funk.v1.Kv/Put') ?? assert.fail('there is no Put');
   for (let at = 0; at < 6; at++) {
     const body = encode(put, { key: Buffer.from(`big/${at}`), value: Buffer.alloc(1_000_000) });
-    await callGrpc(session, { name: put.name, body }, PATIENCE_MS);
+    await callGrpc(session, { name: put.name, body }, E2E_TIMEOUT_MS);
   }
 }
 

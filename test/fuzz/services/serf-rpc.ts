@@ -55,7 +55,7 @@ const WORDS: readonly string[] = [
   'fn.weight',
 ];
 const IDLE_MS = 200;
-const AT_ONCE = 10;
+const CONCURRENCY = 10;
 
 /** Opens several connections per round, each with pipelined requests. Resolves with the number of bytes received. */
 export async function fuzzSerfRpc(target: Target, values: AwkwardValues, rounds: number): Promise<number> {
@@ -71,7 +71,7 @@ export async function fuzzSerfRpc(target: Target, values: AwkwardValues, rounds:
     const answer = await exchange(socket, Buffer.concat([...opening, ...requests]), IDLE_MS);
     answered += answer.length;
   };
-  for (let round = 0; round < rounds; round++) await Promise.all(Array.from({ length: AT_ONCE }, send));
+  for (let round = 0; round < rounds; round++) await Promise.all(Array.from({ length: CONCURRENCY }, send));
   return answered;
 }
 

@@ -11,7 +11,7 @@ import { connectManagement, type ManagementClient, readCredential } from '../../
 import type { Credential } from '../../../src/io/tls/credential-file.ts';
 import { clusterTls } from '../../../src/io/tls/secure-options.ts';
 import { type Endpoint, formatEndpoint } from '../../../src/model/endpoint.ts';
-import { type NodeProcess, PATIENCE_MS, type Scratch } from '../../e2e/node-process.ts';
+import { type NodeProcess, E2E_TIMEOUT_MS, type Scratch } from '../../e2e/node-process.ts';
 import { until } from '../../support/until.ts';
 
 export const CLUSTER_NAME = 'fuzzed';
@@ -83,7 +83,7 @@ export class Target {
   }
 
   /** Asserts that both processes are running and responsive, and have neither logged nor counted an internal error. */
-  async assertUnharmed(): Promise<void> {
+  async assertHealthy(): Promise<void> {
     for (const node of this.nodes) {
       let page = '';
       const scrape = async (): Promise<string | true> => {
@@ -91,10 +91,10 @@ export class Target {
         const socket = this.open({ host: node.host, port: PORTS.http }, 'http/1.1', 'root');
         let failure = '';
         socket.on('error', ({ message }) => (failure = message));
-        page = (await exchange(socket, 'GET /metrics HTTP/1.0\r\n\r\n', PATIENCE_MS)).toString();
+        page = (await exchange(socket, 'GET /metrics HTTP/1.0\r\n\r\n', E2E_TIMEOUT_MS)).toString();
         return page.startsWith('HTTP/1.1 200') || `${failure}${page.slice(0, 300)}`;
       };
-      await until(`${node.id} serves its metrics`, scrape, PATIENCE_MS);
+      await until(`${node.id} serves its metrics`, scrape, E2E_TIMEOUT_MS);
       assertNoErrorLogged(node);
       const counts = page.match(/^funknode_node_internal_errors_total.*/gm) ?? [];
       assert.ok(counts.length > 0, 'the counter of internal errors is exported');
@@ -123,7 +123,7 @@ function assertNoErrorLogged({ id, process: node }: TargetNode): void {
 }
 
 function connectTo({ host }: TargetNode, credentials: Credential | undefined): Promise<ManagementClient> {
-  const limits = { timeoutMs: PATIENCE_MS, connectTimeoutMs: PATIENCE_MS };
+  const limits = { timeoutMs: E2E_TIMEOUT_MS, connectTimeoutMs: E2E_TIMEOUT_MS };
   return connectManagement(`${host}:${PORTS.management}`, { ...limits, ...(credentials && { credentials }) });
 }
 

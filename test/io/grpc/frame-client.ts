@@ -170,7 +170,10 @@ export class FrameClient {
       reply.text = fields.get('grpc-message') ?? '';
     }
     return new Map(
-      [...replies].map(([id, { body, end, text }]) => [id, { messages: textsOf(Buffer.concat(body)), end, text }]),
+      [...replies].map(([id, { body, end, text }]) => [
+        id,
+        { messages: splitMessages(Buffer.concat(body)), end, text },
+      ]),
     );
   }
 
@@ -204,7 +207,7 @@ export class FrameClient {
 }
 
 /** Splits the payload of DATA frames into messages. */
-export function textsOf(body: Buffer): string[] {
+export function splitMessages(body: Buffer): string[] {
   const found: string[] = [];
   for (let at = 0; at + 5 <= body.length; ) {
     const end = at + 5 + body.readUInt32BE(at + 1);

@@ -7,7 +7,7 @@ import { skipUnderWine } from '../../tools/platform-needs.ts';
 import { AUTHORITY } from '../../servers/routing/certificates.ts';
 import { CHAT, ECHO, HOLD, POUR, SUM, TestServer } from './test-server.ts';
 
-const PATIENCE_MS = 20_000;
+const WAIT_TIMEOUT_MS = 20_000;
 /** With hundreds of calls, Node.js's HTTP/2 client issues a single write with as many buffers. */
 const MANY_CALLS = { skip: skipUnderWine('socket writes of more than 1,024 buffers') };
 const same = (bytes: Buffer): Buffer => bytes;
@@ -69,7 +69,7 @@ describe('a grpc-js client', () => {
     await until(
       'the calls have come that far',
       () => server.log.includes('cancelled') || String(server.log.length),
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
     );
     server.log.length = 0;
     const calls = Array.from({ length: 500 }, (_, at) => {
@@ -79,13 +79,13 @@ describe('a grpc-js client', () => {
     await until(
       'the calls have come that far',
       () => server.log.length === 250 || String(server.log.length),
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
     );
     for (const call of calls) call?.cancel();
     await until(
       'the calls have come that far',
       () => server.log.length === 500 || String(server.log.length),
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
     );
     assert.equal(server.log.filter((line) => line === 'cancelled').length, 250);
     assert.equal(String(await unary(client, ECHO, Buffer.from('goes on'))), 'goes on');
@@ -124,7 +124,7 @@ describe('a grpc-js client', () => {
     await until(
       'the calls have come that far',
       () => server.log.length === 1 || String(server.log.length),
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
     );
     const closed = server.grpc.close(100);
     assert.equal(await held, 'UNAVAILABLE etcdserver: server stopped');

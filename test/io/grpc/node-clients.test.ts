@@ -13,7 +13,7 @@ import { call, frame, headers, message, numbers, SAY, setting } from './frame-cl
 import { CHAT, ECHO, TestServer } from './test-server.ts';
 import { failTest } from '../../fake-failures.ts';
 
-const PATIENCE_MS = 10_000;
+const WAIT_TIMEOUT_MS = 10_000;
 const HEADERS = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' } as const;
 
 async function ask(
@@ -100,11 +100,11 @@ describe('Node.js clients', () => {
     await once(silent, 'close');
     const first = connect(port, '127.0.0.1').resume();
     first.write(Buffer.concat([PREFACE, frame('settings', 0, 0)]));
-    await until('the first is there', () => server.grpc.connectionCount === 1 || 'no', PATIENCE_MS);
+    await until('the first is there', () => server.grpc.connectionCount === 1 || 'no', WAIT_TIMEOUT_MS);
     await once(connect(port, '127.0.0.1').resume(), 'close');
     first.write(frame('data', 0, 0));
     await once(first, 'close');
-    await until('the first is gone', () => server.grpc.connectionCount === 0 || 'no', PATIENCE_MS);
+    await until('the first is gone', () => server.grpc.connectionCount === 0 || 'no', WAIT_TIMEOUT_MS);
   });
 
   it('do not time out because the server was stalled', async () => {
@@ -120,7 +120,7 @@ describe('Node.js clients', () => {
     socket.write(
       Buffer.concat([PREFACE, frame('settings', 0, 0), headers(1, SAY), frame('data', 0, 1, text.subarray(0, 9))]),
     );
-    await until('the call has begun', () => hasBegun || 'no', PATIENCE_MS);
+    await until('the call has begun', () => hasBegun || 'no', WAIT_TIMEOUT_MS);
     // From here, the event loop runs timers before it reads incoming data.
     await new Promise(setImmediate);
     socket.write(frame('data', 1, 1, text.subarray(9)));
@@ -153,7 +153,7 @@ describe('Node.js clients', () => {
       Buffer.concat([PREFACE, frame('settings', 0, 0), setting(SETTING.initialWindowSize, 0x7000_0000), window]),
     );
     for (let id = 1; id < 800; id += 2) socket.push(call(id, SAY, 'x'.repeat(16_000)));
-    await until('the socket is closed', () => socket.destroyed || 'no', PATIENCE_MS);
+    await until('the socket is closed', () => socket.destroyed || 'no', WAIT_TIMEOUT_MS);
     assert.ok(socket.writableLength < 1_500_000, `${socket.writableLength} bytes`);
     assert.equal(grpc.connectionCount, 0);
   });

@@ -9,7 +9,18 @@ import type { Call } from '../../../src/io/grpc/call.ts';
 import type { GrpcCall } from '../../../src/io/grpc/grpc-call.ts';
 import { FLAG, FRAME, PREFACE, SETTING } from '../../../src/io/grpc/http2/protocol.ts';
 import { budget } from '../../budget.ts';
-import { call, CHAT, frame, FrameClient, headers, message, numbers, SAY, setting, textsOf } from './frame-client.ts';
+import {
+  call,
+  CHAT,
+  frame,
+  FrameClient,
+  headers,
+  message,
+  numbers,
+  SAY,
+  setting,
+  splitMessages,
+} from './frame-client.ts';
 
 const RUNS: number = budget({ quick: 1_000, full: 5_000, long: 1_000_000 });
 const COUNT = '/test.Test/Count';
@@ -47,7 +58,7 @@ const garbage: fc.Arbitrary<Buffer> = fc
   .map(([type, flags, id, bytes]) => frame(type, flags, id, bytes));
 
 /** Encodes an action as frames. `newest` is the highest stream ID that the client has opened. */
-function bytesOf({ what, path, at, size, isEnd }: Act, newest: number, broken: Buffer): Buffer {
+function encodeAction({ what, path, at, size, isEnd }: Act, newest: number, broken: Buffer): Buffer {
   const id = Math.max(1, newest - at * 2);
   const text = message('x'.repeat(size));
   switch (what) {
@@ -89,7 +100,7 @@ describe('random frames', () => {
           const check = (one: GrpcCall, text: Uint8Array): void => {
             const count = received.get(one) ?? 0;
             received.set(one, count + 1);
-            const expected = textsOf(sent.get((one as Call).id) ?? Buffer.alloc(0))[count];
+            const expected = splitMessages(sent.get((one as Call).id) ?? Buffer.alloc(0))[count];
             if (!acts.some(({ what }) => what === 'garbage'))
               assert.equal(Buffer.from(text).toString('latin1'), expected);
           };
@@ -128,7 +139,7 @@ describe('random frames', () => {
           ]);
           client.send(headers(newest, CHAT));
           for (const one of acts) {
-            const bytes = bytesOf(one, newest, broken);
+            const bytes = encodeAction(one, newest, broken);
             if (one.what === 'call' || one.what === 'open') newest += 2;
             if (one.what === 'wait') client.wait(one.size);
             const id = one.what === 'call' ? newest : Math.max(1, newest - one.at * 2);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { adminCredential } from '../../../src/io/offline/admin-credential.ts';
 import { NothingToRecoverError } from '../../../src/io/offline/offline-recovery.ts';
-import { IdentityFolder, identityOf } from '../../../src/io/tls/identity-folder.ts';
+import { IdentityFolder, parseCertificateIdentity } from '../../../src/io/tls/identity-folder.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { TestAuthority } from '../tls/test-authority.ts';
 
@@ -28,7 +28,7 @@ describe('a new credential for the root user', () => {
   it('is signed with the CA key that a voter stores', () => {
     const { user, certificate, authorities, domain, clusterName } = adminCredential(dataOf('n1', ours.authority));
     assert.deepEqual([user, domain, clusterName], ['root', ours.domain, ours.domain]);
-    assert.deepEqual(identityOf(certificate), { kind: 'user', domain: ours.domain, user: 'root' });
+    assert.deepEqual(parseCertificateIdentity(certificate), { kind: 'user', domain: ours.domain, user: 'root' });
     const [authority = ''] = authorities;
     assert.ok(new X509Certificate(certificate).verify(new X509Certificate(authority).publicKey));
   });

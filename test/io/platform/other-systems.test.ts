@@ -23,7 +23,7 @@ import { placeLog } from '../../../src/io/storage/log-folder.ts';
 import { SystemDisk } from '../../../src/io/storage/system-disk.ts';
 import { readCredentials } from '../../../src/io/tls/credential-file.ts';
 import { bindAny } from '../../../src/io/transport/bind.ts';
-import { probeOf } from '../../../src/node/application-check.ts';
+import { createProbe } from '../../../src/node/application-check.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
 const root: string = tempDir('systems');
@@ -185,7 +185,7 @@ describe('process handling on macOS', () => {
     simulate('darwin');
     replace(childProcess, 'spawn', () => Object.assign(new EventEmitter(), { pid: 4711 }));
     const kills = replace(process, 'kill', () => fail('EPERM'));
-    assert.match((await probeOf('check', 1, () => 0)()) ?? '', /within 1ms/);
+    assert.match((await createProbe('check', 1, () => 0)()) ?? '', /within 1ms/);
     await new Promise(setImmediate);
     assert.deepEqual(kills, [[-4711, 'SIGKILL']]);
   });

@@ -12,7 +12,7 @@ import type { AgreedCopy } from '../../../src/model/backup.ts';
 import { type ClusterId, memberId, NO_INDEX, type NodeId, type DataId } from '../../../src/model/ids.ts';
 import { finishMovingAside, moveDataAside } from '../../../src/io/storage/quarantine.ts';
 import { readDirectory } from '../../../src/io/storage/data-directory.ts';
-import { beginAnew } from '../../../src/io/offline/new-cluster.ts';
+import { initializeNewCluster } from '../../../src/io/offline/new-cluster.ts';
 import { budget } from '../../budget.ts';
 import { explore, KEEP_ALL, LOSE_ALL, PowerCut, SimulatedDisk } from './simulated-disk.ts';
 
@@ -31,7 +31,7 @@ const created = copyOfLog(
 
 function begin(disk: SimulatedDisk, clusterId: ClusterId, dataId: DataId, aside: string | undefined): void {
   const names = { clusterId, voters: new Map([[NODE, dataId]]) };
-  beginAnew(
+  initializeNewCluster(
     disk,
     FOLDER,
     {

@@ -54,7 +54,7 @@ function fullLog(): DrivenLog {
   return log;
 }
 
-function roomsTold(log: DrivenLog): DiskSpace[] {
+function reportedSpaceLevels(log: DrivenLog): DiskSpace[] {
   return log.replies.flatMap((reply) => (reply.kind === 'room' ? [reply.room] : []));
 }
 
@@ -78,7 +78,7 @@ describe('the log on a full device', () => {
   it('continues in its current segment, reports low space and then no space, and holds back writes that do not fit', () => {
     const log = fullLog();
     const acknowledged = fillUp(log);
-    assert.deepEqual(roomsTold(log), ['low', 'full']);
+    assert.deepEqual(reportedSpaceLevels(log), ['low', 'full']);
     assert.ok(acknowledged.length >= 8, 'what was left of the segment was used');
     log.submit([append(acknowledged.length + 1)]);
     assert.equal(log.done.length, acknowledged.length, 'nothing is acknowledged that is not written');
@@ -100,7 +100,7 @@ describe('the log on a full device', () => {
   it('still writes terms and votes while it accepts no entries', () => {
     const log = fullLog();
     const acknowledged: Operation[] = [vote];
-    for (let index = 1; roomsTold(log).at(-1) !== 'full'; index++) {
+    for (let index = 1; reportedSpaceLevels(log).at(-1) !== 'full'; index++) {
       log.run([append(index), quiet]);
       acknowledged.push(append(index));
     }
@@ -118,14 +118,14 @@ describe('the log on a full device', () => {
     const next = acknowledged.length;
     const held = [append(next), term(3), append(next + 1, 4)];
     log.submit(held.slice(1));
-    log.actor.lookForRoom();
+    log.actor.checkFreeSpace();
     log.submit([]);
     assert.equal(log.done.length, acknowledged.length, 'there is still no room');
     log.disk.capacityBytes = 1024 * KIB;
-    log.actor.lookForRoom();
+    log.actor.checkFreeSpace();
     log.submit([quiet]);
     assert.equal(log.done.length, acknowledged.length + held.length);
-    assert.deepEqual(roomsTold(log), ['low', 'full', 'enough']);
+    assert.deepEqual(reportedSpaceLevels(log), ['low', 'full', 'enough']);
     assertState(
       new DrivenLog(log.disk.afterCrash(LOSE_ALL), SEGMENT).recovered,
       stateAfter([...acknowledged, ...held]),
@@ -159,7 +159,7 @@ describe('the log on a full device', () => {
       new DrivenLog(log.disk.afterCrash(LOSE_ALL), SEGMENT).recovered,
       stateAfter([...acknowledged, append(next), save(30, 30)]),
     );
-    assert.equal(roomsTold(log).at(-1), 'enough');
+    assert.equal(reportedSpaceLevels(log).at(-1), 'enough');
   });
 
   it('rejects a snapshot from the leader without changing anything or keeping part of it', () => {
@@ -209,7 +209,7 @@ describe('the log on a full device', () => {
     const live = (log: DrivenLog): void => {
       for (const operation of wanted) log.submit([operation, quiet]);
       log.disk.capacityBytes = 1024 * KIB;
-      log.actor.lookForRoom();
+      log.actor.checkFreeSpace();
       log.submit([quiet]);
       log.submit([quiet]);
     };
@@ -222,7 +222,7 @@ describe('the log on a full device', () => {
     const before = whole.disk.operations;
     live(whole);
     assert.equal(whole.done.length, wanted.length);
-    assert.deepEqual(roomsTold(whole), ['low', 'full', 'enough']);
+    assert.deepEqual(reportedSpaceLevels(whole), ['low', 'full', 'enough']);
     for (let cut = 0; cut < whole.disk.operations - before; cut++) {
       const log = fresh();
       log.disk.cutPowerAfter(cut);
@@ -283,7 +283,7 @@ function runSteps(steps: readonly Step[], seed: number): void {
   const current = (): LogState => states[states.length - 1] as LogState;
   for (const wanted of [...steps, { kind: 'crash' as const, cut: 0 }]) {
     if (wanted.kind === 'capacity') log.disk.capacityBytes = wanted.kib * KIB;
-    else if (wanted.kind === 'look') log.actor.lookForRoom();
+    else if (wanted.kind === 'look') log.actor.checkFreeSpace();
     if (wanted.kind === 'crash') {
       log.disk.cutPowerAfter(wanted.cut);
       const last = term(current().hardState.term + 1);
@@ -296,14 +296,14 @@ function runSteps(steps: readonly Step[], seed: number): void {
       log = new DrivenLog(again.disk, SEGMENT);
       continue;
     }
-    const operation = operationOf(wanted, current());
+    const operation = toOperation(wanted, current());
     if (operation !== undefined) states.push(after(current(), operation));
     log.submit(operation === undefined ? (wanted.kind === 'quiet' ? [quiet] : []) : [operation]);
     assert.equal(log.failure, undefined, log.failure?.message);
   }
 }
 
-function operationOf(wanted: Step, state: LogState): Operation | undefined {
+function toOperation(wanted: Step, state: LogState): Operation | undefined {
   const own = Math.max(1, state.hardState.term);
   if (wanted.kind === 'append') {
     const known = state.hardState.term >= 1 ? {} : { hardState: hardState(1) };

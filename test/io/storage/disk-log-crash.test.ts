@@ -110,7 +110,12 @@ function assertPrefix(log: DrivenLog, states: readonly LogState[], acknowledged:
  * Recovers the log and continues writing to it. A torn write may claim more entries than are present if it is reported
  * as torn, but no other deviation is allowed.
  */
-function recoverAndGoOn(disk: SimulatedDisk, states: readonly LogState[], acknowledged: number, context: string): void {
+function recoverAndContinue(
+  disk: SimulatedDisk,
+  states: readonly LogState[],
+  acknowledged: number,
+  context: string,
+): void {
   const log = new DrivenLog(disk);
   const count = assertPrefix(log, states, acknowledged, context);
   const state = states[count] as LogState;
@@ -132,7 +137,7 @@ function enumerate(operations: readonly Operation[], seed: number): number {
     log.disk.cutPowerAfter(cut);
     log.run(operations);
     const crash = (chooser: Chooser): void =>
-      recoverAndGoOn(log.disk.afterCrash(chooser), states, log.acknowledged, `power cut before operation ${cut}`);
+      recoverAndContinue(log.disk.afterCrash(chooser), states, log.acknowledged, `power cut before operation ${cut}`);
     crash(LOSE_ALL);
     crash(KEEP_ALL);
     recoveries += 2 + explore(CRASHES_PER_POINT, () => random.next(), crash);
@@ -161,8 +166,8 @@ describe('the log after a power failure', () => {
         const disk = log.disk.afterCrash(KEEP_ALL);
         disk.cutPowerAfter(second);
         const again = tryOpen(disk);
-        recoverAndGoOn(disk.afterCrash(LOSE_ALL), states, log.acknowledged, `cuts ${cut} and ${second}`);
-        recoverAndGoOn(disk.afterCrash(KEEP_ALL), states, log.acknowledged, `cuts ${cut} and ${second}`);
+        recoverAndContinue(disk.afterCrash(LOSE_ALL), states, log.acknowledged, `cuts ${cut} and ${second}`);
+        recoverAndContinue(disk.afterCrash(KEEP_ALL), states, log.acknowledged, `cuts ${cut} and ${second}`);
         if (again !== undefined) break;
       }
     }
@@ -174,7 +179,7 @@ describe('the log after a power failure', () => {
       disk.cutPowerAfter(cut);
       const log = tryOpen(disk);
       for (const chooser of [LOSE_ALL, KEEP_ALL])
-        recoverAndGoOn(disk.afterCrash(chooser), [EMPTY_STATE], 0, `cut ${cut}`);
+        recoverAndContinue(disk.afterCrash(chooser), [EMPTY_STATE], 0, `cut ${cut}`);
       if (log !== undefined) return;
     }
   });
@@ -234,7 +239,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 /** Converts a step into an operation that a Raft core could request in this state. */
-function operationOf(wanted: Step, state: LogState): Operation | undefined {
+function toOperation(wanted: Step, state: LogState): Operation | undefined {
   const term = Math.max(1, state.hardState.term);
   const known = state.hardState.term >= 1 ? {} : { hardState: hardState(1) };
   const floor = Math.max(state.keepFrom, (state.snapshot?.meta.lastLog.index ?? 0) + 1);
@@ -283,7 +288,7 @@ function runSteps(steps: readonly Step[], seed: number): void {
       continue;
     }
     if (wanted.kind === 'close') log.close();
-    const operation = operationOf(wanted, state);
+    const operation = toOperation(wanted, state);
     if (operation !== undefined) {
       pending = after(state, operation);
       if (log.run([operation])) [state, pending] = [pending, undefined];
@@ -337,13 +342,13 @@ describe('the log on a failing disk', () => {
         log.disk.failOnce(operation, errno, '', skip);
         if (log.run(operations)) break;
         assert.ok(log.failure instanceof DiskFailedError, `${operation} ${skip}: ${log.failure?.message}`);
-        recoverAndGoOn(
+        recoverAndContinue(
           log.disk.afterKill(),
           statesOf(operations),
           log.acknowledged,
           `${operation} ${skip}, process restarted`,
         );
-        recoverAndGoOn(
+        recoverAndContinue(
           log.disk.afterCrash(LOSE_ALL),
           statesOf(operations),
           log.acknowledged,
@@ -378,7 +383,7 @@ describe('the log on a failing disk', () => {
     const more = [quiet, append(5, 1), quiet, append(6, 1), quiet, append(7, 1), quiet, append(8, 40, 1, 1500)];
     assert.equal(log.run(more), true, log.failure?.message);
     assert.equal(log.done.length, 5, 'the last does not fit, and waits');
-    log.actor.lookForRoom();
+    log.actor.checkFreeSpace();
     log.submit([]);
     assert.equal(log.done.length, 6);
     assertState(

@@ -5,7 +5,7 @@ import { NO_INDEX } from '../../../src/model/ids.ts';
 import type { RecoveredLog } from '../../../src/model/log.ts';
 import { DamagedLogError, IdentityMismatchError } from '../../../src/io/storage/disk-errors.ts';
 import { recoverWal } from '../../../src/io/storage/disk-log-recovery.ts';
-import type { WalPlace } from '../../../src/io/storage/disk-log-recovery.ts';
+import type { WalLocation } from '../../../src/io/storage/disk-log-recovery.ts';
 import { BATCH_HEADER_BYTES, batchSize, encodeBatch, readBatchHeader } from '../../../src/wire/raft/batch.ts';
 import { FormatFault } from '../../../src/wire/raft/format-fault.ts';
 import { encodeRecords } from '../../../src/wire/raft/record.ts';
@@ -29,7 +29,7 @@ const STEPS: { readonly first: number; readonly rest: number; readonly snapshot:
 const DAMAGES: number = budget({ quick: 50, full: 400, long: 5_000 });
 const WAL = `${FOLDER}/wal`;
 const SNAP = `${FOLDER}/snap`;
-const PLACE: WalPlace = {
+const PLACE: WalLocation = {
   walFolder: WAL,
   snapFolder: SNAP,
   clusterId: CLUSTER,
@@ -65,15 +65,15 @@ function writtenDisk(keepFrom = 1): SimulatedDisk {
   return log.disk.afterCrash(KEEP_ALL);
 }
 
-interface Place {
+interface BatchLocation {
   readonly path: string;
   readonly start: number;
   readonly end: number;
 }
 
 /** Returns the locations of all batches in the order in which they were written. */
-function batchesOf(files: Files): Place[] {
-  const found: Place[] = [];
+function batchesOf(files: Files): BatchLocation[] {
+  const found: BatchLocation[] = [];
   for (const path of walPaths(files)) {
     const bytes = files.get(path) as Uint8Array;
     for (let at = SEGMENT_HEADER_BYTES; at < bytes.length; ) {
@@ -128,7 +128,7 @@ describe('a corrupt log', () => {
   const files = writtenDisk().files();
   const whole = recover(files) as RecoveredLog;
   const batches = batchesOf(files);
-  const last = batches[batches.length - 1] as Place;
+  const last = batches[batches.length - 1] as BatchLocation;
 
   it('reads back what was written before any corruption is injected', () => {
     assert.deepEqual(indexes(whole), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
@@ -189,7 +189,7 @@ describe('a corrupt log', () => {
     const durable = batches.slice(0, -1);
     for (let i = 0; i < DAMAGES; i++) {
       const pick = (): { path: string; at: number } => {
-        const { path, start, end } = durable[Math.floor(random.next() * durable.length)] as Place;
+        const { path, start, end } = durable[Math.floor(random.next() * durable.length)] as BatchLocation;
         return { path, at: start + 512 * Math.floor((random.next() * (end - start)) / 512) };
       };
       const a = pick();
@@ -249,7 +249,7 @@ describe('a corrupt log', () => {
   });
 
   it('uses the checksum chain to detect a block that was replaced by another block written for the same position', () => {
-    const [, first, second] = batches as [Place, Place, Place];
+    const [, first, second] = batches as [BatchLocation, BatchLocation, BatchLocation];
     assert.equal(first.path, second.path);
     const header = readBatchHeader(files.get(first.path) as Uint8Array, first.start);
     assert.ok(!(header instanceof FormatFault));
@@ -261,7 +261,7 @@ describe('a corrupt log', () => {
   });
 
   it('is rejected on every start, and its data is left untouched', () => {
-    const first = batches[1] as Place;
+    const first = batches[1] as BatchLocation;
     const disk = newDisk().withFiles(flipped(files, first.path, first.start + 200));
     for (let i = 0; i < 3; i++) {
       const { operations } = disk;
@@ -277,7 +277,7 @@ describe('a corrupt log', () => {
 describe('a torn last batch', () => {
   const files = writtenDisk().files();
   const batches = batchesOf(files);
-  const last = batches[batches.length - 1] as Place;
+  const last = batches[batches.length - 1] as BatchLocation;
 
   it('does not prevent startup, whichever 512-byte boundary the write reached', () => {
     for (let at = last.start; at <= last.end; at += 512) {

@@ -7,7 +7,7 @@ import { DiskLog, type LogLink } from '../../../src/io/storage/disk-log.ts';
 import type { LogReply, LogRequest } from '../../../src/io/storage/disk-log-messages.ts';
 
 /** A link that records posted requests and responds with success. */
-class KeptLink implements LogLink {
+class RecordingLink implements LogLink {
   readonly posted: { readonly request: LogRequest; readonly transfer: readonly ArrayBuffer[] }[] = [];
   #listener: (reply: LogReply) => void = () => undefined;
   #onGone: (error: Error) => void = () => undefined;
@@ -36,7 +36,7 @@ class KeptLink implements LogLink {
 }
 
 /** A link that delivers the last response and the thread's exit in the same turn, as can happen on a busy machine. */
-class BusyLink extends KeptLink {
+class BusyLink extends RecordingLink {
   override post(request: LogRequest, transfer: readonly ArrayBuffer[]): void {
     setImmediate(() => {
       super.post(request, transfer);
@@ -47,7 +47,7 @@ class BusyLink extends KeptLink {
 
 describe('the disk thread', () => {
   it('reports a failure once, even if no call is pending, and does not report a requested shutdown', async () => {
-    const [told, link] = [[] as string[], new KeptLink()];
+    const [told, link] = [[] as string[], new RecordingLink()];
     const log = await DiskLog.openWith(link, undefined);
     log.onFailure(({ message }) => told.push(message));
     link.say({ kind: 'failed', failure: { kind: 'disk', operation: 'sync', path: '/wal/1', errno: 'EIO' } });
@@ -58,7 +58,7 @@ describe('the disk thread', () => {
     log.onFailure(({ message }) => told.push(`late: ${message}`));
     assert.equal(told.length, 2, 'whoever comes later hears it at once');
 
-    const ended = await DiskLog.openWith(new KeptLink(), undefined);
+    const ended = await DiskLog.openWith(new RecordingLink(), undefined);
     ended.onFailure(({ message }) => told.push(message));
     await ended.close();
     assert.equal(told.length, 2);
@@ -71,7 +71,7 @@ describe('the disk thread', () => {
     await closed.close();
     assert.equal(told.length, 0);
 
-    const link = new KeptLink();
+    const link = new RecordingLink();
     link.post = () => void link.end();
     const lost = await DiskLog.openWith(link, undefined);
     lost.onFailure(({ message }) => told.push(message));
@@ -80,7 +80,7 @@ describe('the disk thread', () => {
   });
 
   it('receives snapshots in their own memory, even if they arrived in a pooled Buffer', async () => {
-    const link = new KeptLink();
+    const link = new RecordingLink();
     const log = await DiskLog.openWith(link, undefined);
     // A small Buffer is a slice of a pool that must not be transferred to another thread. Node.js 21 and later throw if
     // it is.

@@ -12,16 +12,16 @@ import { placeLog } from '../../../src/io/storage/log-folder.ts';
 import { SystemDisk } from '../../../src/io/storage/system-disk.ts';
 import { createAuthority, issueCertificate, newDomain, newKeyPair } from '../../../src/io/tls/authority.ts';
 import { writeCredential } from '../../../src/io/tls/credential-file.ts';
-import { IdentityFolder, type KeptIdentity } from '../../../src/io/tls/identity-folder.ts';
+import { IdentityFolder, type StoredIdentity } from '../../../src/io/tls/identity-folder.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { keepRound } from '../../../src/node/security/secure-rounds.ts';
+import { saveRound } from '../../../src/node/security/secure-rounds.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { skipOnWindows, skipUnderWine } from '../../tools/platform-needs.ts';
 
 const NOBODY = 65_534;
 const root = tempDir('durable');
 
-function newIdentity(): KeptIdentity {
+function newIdentity(): StoredIdentity {
   const [domain, now, { privateKey: key, publicKey }] = [newDomain(), Date.now(), newKeyPair()];
   const authority = createAuthority(domain, now);
   const identity = { kind: 'node', domain, role: 'voter', nodeId: 'n1' as NodeId } as const;
@@ -80,7 +80,7 @@ describe('a power failure preserves', () => {
     'a new data directory and its parents': (base) => makeFolder(join(base, 'state/funknode/shop/1')),
     'the directory of --wal-dir': (base) => placeLog(base, join(base, 'fast/logs')),
     'a new tls/': (base) => new IdentityFolder(base).create({ material, authority }, [new Uint8Array(16)]),
-    'the stage of securing a running cluster': (base) => keepRound(join(base, 'data'), 'sent'),
+    'the stage of securing a running cluster': (base) => saveRound(join(base, 'data'), 'sent'),
     'a credential': (base) => writeCredential(credential, join(base, 'config/funkctl/shop.json')),
   };
   for (const [name, work] of Object.entries(cases))
@@ -99,8 +99,8 @@ describe('a power failure preserves', () => {
     const next = createAuthority(newDomain(), Date.now());
     for (const change of [
       () => folder.renew(newIdentity().material),
-      () => folder.keepNextAuthority(next),
-      () => folder.keepAuthority(next),
+      () => folder.saveNextAuthority(next),
+      () => folder.saveAuthority(next),
       () => folder.finish(),
       () => folder.create(newIdentity(), []),
     ])

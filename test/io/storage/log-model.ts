@@ -13,7 +13,7 @@ import type {
 import type { DiskPort } from '../../../src/model/ports/disk-port.ts';
 import { LogActor } from '../../../src/io/storage/disk-log-actor.ts';
 import type { LogOpening, LogReply } from '../../../src/io/storage/disk-log-messages.ts';
-import { errorOf } from '../../../src/io/storage/disk-log-messages.ts';
+import { toStorageError } from '../../../src/io/storage/disk-log-messages.ts';
 import { encodePersistBatch } from '../../../src/io/storage/disk-log-wal.ts';
 import { PowerCut, SimulatedDisk } from './simulated-disk.ts';
 
@@ -190,7 +190,7 @@ export class DrivenLog<Disk extends DiskPort = SimulatedDisk> {
 
   get failure(): Error | undefined {
     const failed = this.replies.find((reply) => reply.kind === 'failed');
-    return failed?.kind === 'failed' ? errorOf(failed.failure) : undefined;
+    return failed?.kind === 'failed' ? toStorageError(failed.failure) : undefined;
   }
 
   /** The IDs of the operations that were acknowledged as durable. */

@@ -40,7 +40,7 @@ import { type LogState, type Operation, snapshotMeta } from './log-model.ts';
 import { KEEP_ALL } from './simulated-disk.ts';
 
 /** The files of a data directory by name, and encoded values that are stored in other files. */
-interface KeptFormat {
+interface FormatFixture {
   readonly files: Readonly<Record<string, string>>;
   readonly identity: string;
   readonly cluster: string;
@@ -118,7 +118,7 @@ function appliedKv(batch: Uint8Array): Kv {
   return kv;
 }
 
-function filesOfToday(): ReadonlyMap<string, Uint8Array> {
+function currentFiles(): ReadonlyMap<string, Uint8Array> {
   const log = new DrivenLog(newDisk());
   assert.equal(log.run(OPERATIONS), true, log.failure?.message);
   return log.disk.afterCrash(KEEP_ALL).files();
@@ -132,13 +132,13 @@ function unpacked(text: string): Uint8Array {
   return gunzipSync(Buffer.from(text, 'base64'));
 }
 
-function read(version: string): KeptFormat {
-  return JSON.parse(readFileSync(`${FOLDER}/${version}.json`, 'utf8')) as KeptFormat;
+function read(version: string): FormatFixture {
+  return JSON.parse(readFileSync(`${FOLDER}/${version}.json`, 'utf8')) as FormatFixture;
 }
 
 function writeFormat(version: string): void {
-  const files = Object.fromEntries([...filesOfToday()].map(([path, bytes]) => [path, packed(bytes)]));
-  const kept: KeptFormat = {
+  const files = Object.fromEntries([...currentFiles()].map(([path, bytes]) => [path, packed(bytes)]));
+  const kept: FormatFixture = {
     files,
     identity: packed(encodeIdentity(IDENTITY)),
     cluster: packed(encodeClusterFile(CLUSTER)),
@@ -180,7 +180,7 @@ describe('on-disk format', () => {
 
   it(`${NEWEST} matches the current output byte for byte`, () => {
     const kept = read(String(NEWEST));
-    const today = filesOfToday();
+    const today = currentFiles();
     assert.deepEqual([...today.keys()].sort(), Object.keys(kept.files).sort());
     for (const [path, bytes] of today)
       assert.ok(equalBytes(bytes, unpacked(kept.files[path] as string)), `${path} is written in another way`);
@@ -191,7 +191,7 @@ describe('on-disk format', () => {
   });
 
   it('from a newer version is rejected, and its log is left unchanged', () => {
-    const files = new Map([...filesOfToday()].map(([path, bytes]) => [path, bytes.slice()]));
+    const files = new Map([...currentFiles()].map(([path, bytes]) => [path, bytes.slice()]));
     for (const [path, bytes] of files) {
       if (!path.endsWith('.wal')) continue;
       const view = new DataView(bytes.buffer);

@@ -5,7 +5,7 @@
 // Command: npm run test:proofs
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { failuresOf } from '../../sim/planted-tests.ts';
+import { findFailingTests } from '../../sim/planted-tests.ts';
 import { isPlantedNow } from '../../sim/seeds-for.ts';
 import { breakRule, copyBuilt, removePlanted } from '../../sim/planting.ts';
 import { STORAGE_BUGS } from './storage-bugs.ts';
@@ -22,7 +22,7 @@ describe('a planted storage bug', () => {
   for (const [name, pattern, change] of STORAGE_BUGS.filter((_, place) => isPlantedNow(place))) {
     it(`is detected: ${name}`, async (t) => {
       const mend = breakRule(folder, change);
-      const failed = await failuresOf(folder, TESTS, pattern);
+      const failed = await findFailingTests(folder, TESTS, pattern);
       mend();
       assert.notDeepEqual(failed, [], 'some test fails');
       t.diagnostic(`by: ${failed[0]}`);

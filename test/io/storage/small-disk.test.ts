@@ -60,7 +60,7 @@ class SmallNode {
 
   /** Simulates the check for free space that runs every second. */
   look(): void {
-    this.log.actor.lookForRoom();
+    this.log.actor.checkFreeSpace();
     this.#goOn();
   }
 

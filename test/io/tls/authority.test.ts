@@ -13,7 +13,7 @@ import { TestAuthority } from './test-authority.ts';
 const ours = new TestAuthority();
 
 /** Performs a TLS handshake, and returns the URI that the server sees in the client's certificate, or the error. */
-async function shake(server: TlsMaterial, client: TlsMaterial): Promise<string> {
+async function handshake(server: TlsMaterial, client: TlsMaterial): Promise<string> {
   const listening = createServer({
     cert: server.certificate,
     key: server.key,
@@ -45,19 +45,22 @@ async function shake(server: TlsMaterial, client: TlsMaterial): Promise<string> 
 describe('cluster certificates', () => {
   it('are accepted by TLS, and identify their owner', async () => {
     const server = ours.node('n1').material;
-    assert.equal(await shake(server, ours.user('root').material), `URI:spiffe://${ours.domain}/user/root`);
-    const seen = await shake(server, ours.node('n2', 'non-voter').material);
+    assert.equal(await handshake(server, ours.user('root').material), `URI:spiffe://${ours.domain}/user/root`);
+    const seen = await handshake(server, ours.node('n2', 'non-voter').material);
     assert.ok(seen.startsWith(`URI:spiffe://${ours.domain}/node/non-voter/n2, DNS:localhost, IP Address:127.0.0.1`));
   });
 
   it('are rejected if they are from another CA or have expired', async () => {
     const server = ours.node('n1').material;
     assert.match(
-      await shake(server, { ...new TestAuthority(ours.domain).user('root').material, authorities: server.authorities }),
+      await handshake(server, {
+        ...new TestAuthority(ours.domain).user('root').material,
+        authorities: server.authorities,
+      }),
       /UNABLE|SELF_SIGNED/,
     );
-    assert.equal(await shake(server, ours.user('root', { lifeMs: -1_000 }).material), 'CERT_HAS_EXPIRED');
-    await assert.rejects(shake(new TestAuthority().node('n1').material, ours.user('root').material), /certificate/);
+    assert.equal(await handshake(server, ours.user('root', { lifeMs: -1_000 }).material), 'CERT_HAS_EXPIRED');
+    await assert.rejects(handshake(new TestAuthority().node('n1').material, ours.user('root').material), /certificate/);
   });
 
   it('are backdated by one day and valid for 90 days or the requested time, including dates from 2050 on', () => {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { OwnCertificateError, OwnCertificates } from '../../../src/io/tls/own-certificates.ts';
 import type { TlsMaterial } from '../../../src/io/tls/tls-identity.ts';
-import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+import { RecordingLogger } from '../../servers/management/cluster-of-two.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { TestAuthority } from './test-authority.ts';
 
@@ -16,7 +16,7 @@ const [caFile, certFile, keyFile] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) 
   string,
 ];
 const files = { caFile, certFile, keyFile };
-const options = { logger: new KeptLog(), now: Date.now, lookEveryMs: 20 };
+const options = { logger: new RecordingLogger(), now: Date.now, lookEveryMs: 20 };
 
 function write({ certificate, key }: TlsMaterial): void {
   writeFileSync(caFile, ours.authority.certificate);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { fingerprintOf, isRightSecret, newToken, parseToken } from '../../../src/io/tls/token-text.ts';
+import { fingerprintOf, verifySecret, newToken, parseToken } from '../../../src/io/tls/token-text.ts';
 import { TestAuthority } from './test-authority.ts';
 
 const { certificate } = new TestAuthority().authority;
@@ -14,8 +14,8 @@ describe('a token string', () => {
       assert.ok(typeof parts !== 'string');
       assert.equal(parts.fingerprint, fingerprintOf(certificate));
       assert.equal(parts.id, id);
-      assert.ok(isRightSecret(parts.secret, secretHash));
-      assert.ok(!isRightSecret(parts.secret.with(0, (parts.secret[0] as number) ^ 1), secretHash));
+      assert.ok(verifySecret(parts.secret, secretHash));
+      assert.ok(!verifySecret(parts.secret.with(0, (parts.secret[0] as number) ^ 1), secretHash));
     }
   });
 

@@ -12,7 +12,7 @@ const RANGE = { from: '/a/', to: '/a0' };
 /** Each link orders the members differently, and this many links cover every order. */
 const LINKS = 8;
 
-class Asker implements Disposable {
+class LinkClient implements Disposable {
   readonly told: EtcdInput[] = [];
   readonly log: readonly string[];
   readonly #link: EtcdLink;
@@ -26,12 +26,12 @@ class Asker implements Disposable {
     });
   }
 
-  static async open(members: readonly FakeEtcdMember[]): Promise<Asker> {
+  static async open(members: readonly FakeEtcdMember[]): Promise<LinkClient> {
     let post: (input: EtcdInput) => void = () => undefined;
     const log: string[] = [];
     const logger: Logger = { log: (_level, _event, { text }) => void log.push(String(text)), child: () => logger };
     const link = await EtcdLink.open({ endpoints: members.map(({ url }) => url) }, (input) => post(input), logger);
-    return new Asker(log, (onInput) => {
+    return new LinkClient(log, (onInput) => {
       post = onInput;
       return link;
     });
@@ -60,7 +60,7 @@ describe('the link to a standalone etcd', () => {
     await using bad = await FakeEtcdMember.start(1);
     const asked = async (links: number): Promise<void> => {
       for (let at = 0; at < links; at++) {
-        using asker = await Asker.open([bad, good]);
+        using asker = await LinkClient.open([bad, good]);
         const begun = performance.now();
         assert.equal((await asker.ask()).kind, 'range');
         const tookMs = performance.now() - begun;
@@ -77,7 +77,7 @@ describe('the link to a standalone etcd', () => {
   it('returns etcd’s rejection, and explains who needed which permission', async () => {
     await using member = await FakeEtcdMember.start(1);
     member.refusal = { code: status.PERMISSION_DENIED, details: 'etcdserver: permission denied' };
-    using asker = await Asker.open([member]);
+    using asker = await LinkClient.open([member]);
     const reason =
       'etcdserver: permission denied: a node without a certificate needs permission to read the keys from /a/ up to /a0';
     assert.deepEqual(await asker.ask(), { kind: 'failed', reason, isRefused: true });
@@ -86,7 +86,7 @@ describe('the link to a standalone etcd', () => {
   it('sends no requests if the endpoints belong to two etcd clusters', async () => {
     await using one = await FakeEtcdMember.start(1);
     await using other = await FakeEtcdMember.start(2);
-    using asker = await Asker.open([one, other]);
+    using asker = await LinkClient.open([one, other]);
     const answer = await asker.ask();
     assert.ok(answer.kind === 'failed' && answer.isRefused);
     assert.match(answer.reason, /belong to different etcd clusters: check --etcd-endpoints/);
@@ -97,7 +97,7 @@ describe('the link to a standalone etcd', () => {
     await using good = await FakeEtcdMember.start(1);
     await using late = await FakeEtcdMember.start(2);
     late.isSilent = true;
-    using asker = await Asker.open([good, late]);
+    using asker = await LinkClient.open([good, late]);
     assert.equal((await asker.ask()).kind, 'range');
     late.isSilent = false;
     await until('it is refused', () => asker.log.some((text) => text.startsWith(late.url)) || 'not yet', 10_000);
@@ -106,7 +106,7 @@ describe('the link to a standalone etcd', () => {
     const answer = await asker.ask();
     assert.equal(answer.kind === 'failed' && answer.reason, `${good.url}: the attempt timed out`);
 
-    using alone = await Asker.open([good, good]);
+    using alone = await LinkClient.open([good, good]);
     assert.equal((await alone.ask()).kind, 'failed');
     good.isSilent = false;
     assert.equal((await alone.ask()).kind, 'range');
@@ -114,14 +114,14 @@ describe('the link to a standalone etcd', () => {
 
   it('resumes a watch from the same revision on another member', async () => {
     const members = [await FakeEtcdMember.start(1), await FakeEtcdMember.start(1)];
-    using asker = await Asker.open(members);
+    using asker = await LinkClient.open(members);
     await asker.ask();
     asker.watch(6);
     const watched = (): FakeEtcdMember | undefined => members.find(({ watchedFrom }) => watchedFrom.length > 0);
     await until('one is watched', () => watched() !== undefined || 'none is', 5_000);
     const first = watched() as FakeEtcdMember;
     const second = members.find((member) => member !== first) as FakeEtcdMember;
-    first.tell('/a/x', 8);
+    first.notifyWatchers('/a/x', 8);
     const events = (): number => asker.told.filter(({ kind }) => kind === 'etcdEvents').length;
     await until('it has told', () => events() === 1 || 'nothing', 5_000);
     // The watch neither fails nor closes. Only other unanswered requests reveal that the member has hung.
@@ -129,7 +129,7 @@ describe('the link to a standalone etcd', () => {
     assert.equal((await asker.ask()).kind, 'range');
     await until('the other is watched', () => second.watchedFrom.length > 0 || 'it is not', 5_000);
     assert.deepEqual(second.watchedFrom, [9]);
-    second.tell('/a/y', 9);
+    second.notifyWatchers('/a/y', 9);
     await until('it tells', () => events() === 2 || 'nothing', 5_000);
     assert.ok(!asker.told.some(({ kind }) => kind === 'etcdWatchEnded'), 'the core need not know');
     for (const member of members) await member[Symbol.asyncDispose]();
@@ -140,7 +140,7 @@ describe('the link to a standalone etcd', () => {
       await using one = await FakeEtcdMember.start(1);
       await using other = await FakeEtcdMember.start(1);
       const members = [one, other];
-      using asker = await Asker.open(members);
+      using asker = await LinkClient.open(members);
       await asker.ask();
       asker.watch(6);
       const watched = (): FakeEtcdMember | undefined => members.find(({ watchedFrom }) => watchedFrom.length > 0);

@@ -9,12 +9,12 @@ import {
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import type { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from '../../../src/gen/etcd-messages.ts';
-import type { Given } from '../../../src/wire/etcd/message-codec.ts';
+import type { MessageInit } from '../../../src/wire/etcd/message-codec.ts';
 import { ROOT } from '../../tools/source-tree.ts';
 
 interface WatchStream {
   on(event: 'data', listener: (request: WatchRequest) => void): void;
-  write(response: Given<WatchResponse>): void;
+  write(response: MessageInit<WatchResponse>): void;
 }
 
 export class FakeEtcdMember implements AsyncDisposable {
@@ -43,8 +43,8 @@ export class FakeEtcdMember implements AsyncDisposable {
     });
     member.#server.addService(loaded['etcdserverpb.KV'] as ServiceDefinition, {
       Range: (
-        _call: ServerUnaryCall<RangeRequest, Given<RangeResponse>>,
-        answer: sendUnaryData<Given<RangeResponse>>,
+        _call: ServerUnaryCall<RangeRequest, MessageInit<RangeResponse>>,
+        answer: sendUnaryData<MessageInit<RangeResponse>>,
       ) => member.#onRange(answer),
       Txn: () => undefined,
     });
@@ -61,12 +61,12 @@ export class FakeEtcdMember implements AsyncDisposable {
   }
 
   /** Notifies all watchers that `key` was written at `revision`. */
-  tell(key: string, revision: number): void {
+  notifyWatchers(key: string, revision: number): void {
     const kv = { key: Buffer.from(key), value: Buffer.from('v'), createRevision: revision, modRevision: revision };
     for (const stream of this.#streams) stream.write({ events: [{ type: 'PUT', kv }] });
   }
 
-  #onRange(answer: sendUnaryData<Given<RangeResponse>>): void {
+  #onRange(answer: sendUnaryData<MessageInit<RangeResponse>>): void {
     if (this.isSilent) return;
     if (this.refusal !== undefined) answer(this.refusal);
     else answer(null, { header: { clusterId: String(this.clusterId), revision: 5 }, kvs: [], more: false });

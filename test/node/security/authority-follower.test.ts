@@ -17,14 +17,14 @@ import { GossipKeys } from '../../../src/node/security/gossip-keys.ts';
 import type { NodeLoop } from '../../../src/node/node-loop.ts';
 import { type FakeMember, FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
-import { KeptLog, serve, type ServedNode } from '../../servers/management/cluster-of-two.ts';
+import { RecordingLogger, serve, type ServedNode } from '../../servers/management/cluster-of-two.ts';
 import { FakeAuthStore } from '../../servers/management/fake-auth-store.ts';
 
 const FORMER_KEY = new Uint8Array(32).fill(7);
 const ours = new TestAuthority();
 const ROLES: Readonly<Record<string, NodeKind>> = { n1: 'voter', n2: 'voter', n3: 'non-voter' };
 const store = new FakeAuthStore();
-const logger = new KeptLog();
+const logger = new RecordingLogger();
 
 interface TestNode extends ServedNode {
   readonly identity: CurrentIdentity;

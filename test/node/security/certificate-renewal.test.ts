@@ -7,12 +7,12 @@ import type { NodeId } from '../../../src/model/ids.ts';
 import { CertificateRenewal } from '../../../src/node/security/certificate-renewal.ts';
 import { openSecurity } from '../../../src/node/security/open-security.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
-import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+import { RecordingLogger } from '../../servers/management/cluster-of-two.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
 const dataDir = tempDir('renewal');
 const config = { ...resolveNodeConfig({ interface: '127.0.0.1' }), secure: true };
-const clock = { logger: new KeptLog(), now: Date.now };
+const clock = { logger: new RecordingLogger(), now: Date.now };
 
 describe('a voter’s certificate', () => {
   it('is renewed with a new key and saved each time that half of its lifetime has passed', async () => {

@@ -6,7 +6,7 @@ import { formatEndpoint } from '../../../src/model/endpoint.ts';
 import { ForeignClusters } from '../../../src/node/security/foreign-clusters.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
-import { KeptLog, type ServedNode, serve } from '../../servers/management/cluster-of-two.ts';
+import { RecordingLogger, type ServedNode, serve } from '../../servers/management/cluster-of-two.ts';
 
 const ours = new TestAuthority();
 
@@ -21,7 +21,7 @@ describe('a second cluster with the same name', () => {
       nodeWith(undefined),
       nodeWith(ours.node('n2')),
     ]);
-    const log = new KeptLog();
+    const log = new RecordingLogger();
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
     const identity = ours.node('n1');
     using clusters = new ForeignClusters({ handle, identity, logger: log, now: Date.now, patienceMs: 0 });
@@ -59,7 +59,7 @@ describe('a second cluster with the same name', () => {
     const { server } = await nodeWith(new TestAuthority().node('n9'));
     t.after(() => server.close());
     const handle = new FakeNodeHandle(fakeView({ id: 'n1' }));
-    const options = { handle, identity: ours.node('n1'), logger: new KeptLog(), now: Date.now, patienceMs: 0 };
+    const options = { handle, identity: ours.node('n1'), logger: new RecordingLogger(), now: Date.now, patienceMs: 0 };
     using clusters = new ForeignClusters({ ...options, isSilent: true });
     clusters.heard([server.endpoint]);
     const signal = AbortSignal.timeout(60_000);

@@ -7,7 +7,7 @@ import { formatEndpoint } from '../../../src/model/endpoint.ts';
 import { joinByToken, type TokenJoin } from '../../../src/node/security/join-by-token.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
-import { KeptLog, type ServedNode, serve } from '../../servers/management/cluster-of-two.ts';
+import { RecordingLogger, type ServedNode, serve } from '../../servers/management/cluster-of-two.ts';
 import { FakeAuthStore } from '../../servers/management/fake-auth-store.ts';
 
 const open: ServedNode[] = [];
@@ -27,17 +27,17 @@ async function cluster(): Promise<{ readonly address: string; readonly token: st
   return { address: formatEndpoint(served.server.endpoint), token };
 }
 
-function joinOf(token: string, join: readonly string[], change: Partial<TokenJoin> = {}): TokenJoin {
+function tokenJoinFor(token: string, join: readonly string[], change: Partial<TokenJoin> = {}): TokenJoin {
   const config = resolveNodeConfig({ interface: '127.0.0.1', join });
   const subject = { nodeId: 'n9', hosts: [], clusterName: config.clusterName };
   const { signal } = new AbortController();
-  return { config, token, subject, logger: new KeptLog(), now: Date.now, signal, peers: [], ...change };
+  return { config, token, subject, logger: new RecordingLogger(), now: Date.now, signal, peers: [], ...change };
 }
 
 describe('a node with a token', () => {
   it('gets its certificate from the first responding node of the token’s cluster', async () => {
     const [wanted, other] = [await cluster(), await cluster()];
-    const { clusterName, authority } = await joinByToken(joinOf(wanted.token, [other.address, wanted.address]));
+    const { clusterName, authority } = await joinByToken(tokenJoinFor(wanted.token, [other.address, wanted.address]));
     assert.deepEqual([clusterName, authority !== undefined], ['clusterfunk', true]);
   });
 
@@ -45,18 +45,21 @@ describe('a node with a token', () => {
     const [wanted, other] = [await cluster(), await cluster()];
     const refused = (join: TokenJoin, text: RegExp): Promise<void> =>
       assert.rejects(joinByToken(join), (error) => error instanceof ConfigError && text.test(error.message));
-    await refused(joinOf(wanted.token, [other.address]), /a different cluster than the token/);
-    const join = joinOf(wanted.token, [wanted.address]);
+    await refused(tokenJoinFor(wanted.token, [other.address]), /a different cluster than the token/);
+    const join = tokenJoinFor(wanted.token, [wanted.address]);
     await refused({ ...join, subject: { ...join.subject, clusterName: 'shop' } }, /--cluster-name clusterfunk$/);
   });
 
   it('reports what it is waiting for, and keeps waiting until it is stopped', async () => {
     const stop = new AbortController();
-    const logger = new KeptLog();
+    const logger = new RecordingLogger();
     logger.log = (_level, _event, fields) => stop.abort(new Error(String(fields['text'])));
     const { token } = await cluster();
     const [gone] = [await cluster()];
     await open.pop()?.server.close();
-    await assert.rejects(joinByToken(joinOf(token, [gone.address], { signal: stop.signal, logger })), /ECONNREFUSED/);
+    await assert.rejects(
+      joinByToken(tokenJoinFor(token, [gone.address], { signal: stop.signal, logger })),
+      /ECONNREFUSED/,
+    );
   });
 });

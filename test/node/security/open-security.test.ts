@@ -10,18 +10,18 @@ import { newToken } from '../../../src/io/tls/token-text.ts';
 import type { ClusterId, NodeId } from '../../../src/model/ids.ts';
 import type { Logger } from '../../../src/model/ports/logger.ts';
 import { openSecurity, type SecurityStart } from '../../../src/node/security/open-security.ts';
-import { keepRound } from '../../../src/node/security/secure-rounds.ts';
+import { saveRound } from '../../../src/node/security/secure-rounds.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
-import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+import { RecordingLogger } from '../../servers/management/cluster-of-two.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { skipOnWindows } from '../../tools/platform-needs.ts';
 
 const DAY_MS = 86_400_000;
 const base = tempDir('identity');
 const settings = resolveNodeConfig({ interface: '127.0.0.1' });
-const log = new KeptLog();
+const log = new RecordingLogger();
 
-function startOf(name: string, change: Partial<SecurityStart> = {}): SecurityStart {
+function securityStartFor(name: string, change: Partial<SecurityStart> = {}): SecurityStart {
   return {
     config: { ...settings, secure: true },
     nodeId: 'n1' as NodeId,
@@ -42,40 +42,40 @@ async function refused(start: SecurityStart, text: RegExp): Promise<void> {
 
 describe('a node’s identity', () => {
   it('is created once for a new cluster, and loaded on later starts with or without the option', async () => {
-    const first = await openSecurity(startOf('made'));
+    const first = await openSecurity(securityStartFor('made'));
     const [own] = first?.identity.material.certificate.split(/(?<=END CERTIFICATE-----\n)/) ?? [];
     assert.match(new X509Certificate(own ?? '').subjectAltName ?? '', /\/node\/voter\/n1,/);
     assert.deepEqual([first?.config.bootstrap, first?.keys.signing !== undefined], [true, true]);
-    const later = startOf('made', { config: settings, clusterId: 'c'.repeat(22) as ClusterId });
+    const later = securityStartFor('made', { config: settings, clusterId: 'c'.repeat(22) as ClusterId });
     const second = await openSecurity(later);
     assert.deepEqual(second?.identity.material, first?.identity.material);
     assert.deepEqual(second?.keys.signing, first?.keys.signing);
     assert.equal(second?.config.bootstrap, false);
     assert.equal(second?.config.keyringFile, join(base, 'made/tls/gossip-keys.json'));
-    assert.equal(await openSecurity(startOf('plain', { config: settings })), undefined);
+    assert.equal(await openSecurity(securityStartFor('plain', { config: settings })), undefined);
   });
 
   it('is stored in private files, and startup restores their permissions and logs it', {
     skip: skipOnWindows('file modes'),
   }, async () => {
-    await openSecurity(startOf('open'));
+    await openSecurity(securityStartFor('open'));
     const path = join(base, 'open/tls/node.pem');
     assert.deepEqual([statSync(path).mode & 0o777, statSync(join(base, 'open/tls')).mode & 0o777], [0o600, 0o700]);
     chmodSync(path, 0o644);
     log.lines.length = 0;
-    await openSecurity(startOf('open'));
+    await openSecurity(securityStartFor('open'));
     assert.equal(statSync(path).mode & 0o777, 0o600);
     assert.match(JSON.stringify(log.lines), /other users of this machine could read or write it/);
   });
 
   it('is created for the cluster that the node already has data for, and waits for the other nodes', async () => {
     const clusterId = 'c'.repeat(22) as ClusterId;
-    const alone = await openSecurity(startOf('alone', { clusterId, isOnlyVoter: true }));
+    const alone = await openSecurity(securityStartFor('alone', { clusterId, isOnlyVoter: true }));
     assert.deepEqual([alone?.config.bootstrap, alone?.isUnfinished, alone?.identity.plain], [false, true, 'refused']);
     // These are the options that the node is normally started with.
     const config = { ...settings, secure: true, join: ['127.0.0.1:1'], bootstrapExpect: 3 };
     const again = async (): Promise<readonly unknown[]> => {
-      const { identity, config: used } = (await openSecurity(startOf('running', { clusterId, config }))) ?? {};
+      const { identity, config: used } = (await openSecurity(securityStartFor('running', { clusterId, config }))) ?? {};
       return [identity?.plain, used?.gossipVerifyIncoming, used?.gossipVerifyOutgoing];
     };
     assert.deepEqual(
@@ -85,22 +85,22 @@ describe('a node’s identity', () => {
         ['sent', false, false],
       ],
     );
-    keepRound(join(base, 'running'), 'accepted');
+    saveRound(join(base, 'running'), 'accepted');
     assert.deepEqual(await again(), ['accepted', false, true]);
-    keepRound(join(base, 'running'), 'refused');
+    saveRound(join(base, 'running'), 'refused');
     assert.deepEqual(await again(), ['refused', true, true]);
   });
 
   it('is reissued after it has expired if the node has the CA key', async () => {
-    const first = await openSecurity(startOf('ended'));
+    const first = await openSecurity(securityStartFor('ended'));
     const now = (): number => Date.now() + 200 * DAY_MS;
-    const second = await openSecurity(startOf('ended', { now }));
+    const second = await openSecurity(securityStartFor('ended', { now }));
     assert.notEqual(second?.identity.material.certificate, first?.identity.material.certificate);
     assert.deepEqual(new IdentityFolder(join(base, 'ended')).read()?.material, second?.identity.material);
   });
 
   it('waits for the clock to be set, and logs that it is waiting', async () => {
-    await openSecurity(startOf('clock'));
+    await openSecurity(securityStartFor('clock'));
     let now = 60_000;
     const said: string[] = [];
     const log: Logger['log'] = (_level, _event, { text }) => {
@@ -108,13 +108,13 @@ describe('a node’s identity', () => {
       now = Date.now();
     };
     const logger: Logger = { log, child: () => logger };
-    assert.ok((await openSecurity(startOf('clock', { now: () => now, logger }))) !== undefined);
+    assert.ok((await openSecurity(securityStartFor('clock', { now: () => now, logger }))) !== undefined);
     assert.match(said.join(), /^this machine's clock shows 1970-01-01T.* waiting until the clock is set$/);
   });
 
   it('is usable immediately after a clock that was three days ahead is corrected', async () => {
-    await openSecurity(startOf('ahead', { now: () => Date.now() + 3 * DAY_MS }));
-    const security = await openSecurity(startOf('ahead', { signal: AbortSignal.abort() }));
+    await openSecurity(securityStartFor('ahead', { now: () => Date.now() + 3 * DAY_MS }));
+    const security = await openSecurity(securityStartFor('ahead', { signal: AbortSignal.abort() }));
     const chain = certificatesIn(security?.identity.material.certificate ?? '');
     assert.deepEqual(
       chain.map((pem) => Date.parse(new X509Certificate(pem).validFrom) < Date.now()),
@@ -123,36 +123,45 @@ describe('a node’s identity', () => {
   });
 
   it('suggests a fix when the clock is plausible but the CA is not valid yet', async () => {
-    await openSecurity(startOf('far-ahead', { now: () => Date.now() + 1_000 * DAY_MS }));
-    const logger = new KeptLog();
-    await assert.rejects(openSecurity(startOf('far-ahead', { logger, signal: AbortSignal.abort() })), /abort/);
+    await openSecurity(securityStartFor('far-ahead', { now: () => Date.now() + 1_000 * DAY_MS }));
+    const logger = new RecordingLogger();
+    await assert.rejects(openSecurity(securityStartFor('far-ahead', { logger, signal: AbortSignal.abort() })), /abort/);
     assert.match(JSON.stringify(logger.lines), /a clock was ahead: wait until \d{4}-.*, or stop all nodes, move tls\//);
   });
 
   it('is rejected with a suggested fix when it does not match the configuration', async () => {
-    await openSecurity(startOf('other'));
+    await openSecurity(securityStartFor('other'));
     const token = newToken(new TestAuthority().authority.certificate).text;
     await refused(
-      startOf('other', { nodeId: 'n2' as NodeId }),
+      securityStartFor('other', { nodeId: 'n2' as NodeId }),
       /contains the certificate of n1, but this node is n2: move/,
     );
-    await refused(startOf('other', { config: { ...settings, token } }), /a different cluster than .*other[\\/]tls/);
+    await refused(
+      securityStartFor('other', { config: { ...settings, token } }),
+      /a different cluster than .*other[\\/]tls/,
+    );
     const joining = { ...settings, secure: true, join: ['127.0.0.1:1'] };
     await refused(
-      startOf('new', { config: joining }),
+      securityStartFor('new', { config: joining }),
       /secure: this option creates a new cluster .*: to join .* use --token/,
     );
     await refused(
-      startOf('new', { config: { ...joining, join: [], bootstrapExpect: 3 } }),
+      securityStartFor('new', { config: { ...joining, join: [], bootstrapExpect: 3 } }),
       /secure: cannot be combined/,
     );
-    await refused(startOf('new', { config: { ...settings, plainConnections: 'sent' } }), /has no certificate yet/);
-    await refused(startOf('new', { config: { ...settings, token: 'hunter2' } }), /neither a token.*\(ENOENT\)$/);
     await refused(
-      startOf('new', { config: { ...settings, token: token.slice(0, 60) } }),
+      securityStartFor('new', { config: { ...settings, plainConnections: 'sent' } }),
+      /has no certificate yet/,
+    );
+    await refused(
+      securityStartFor('new', { config: { ...settings, token: 'hunter2' } }),
+      /neither a token.*\(ENOENT\)$/,
+    );
+    await refused(
+      securityStartFor('new', { config: { ...settings, token: token.slice(0, 60) } }),
       /token: the value is truncated/,
     );
     writeFileSync(join(base, 'other/tls/node.pem'), 'x');
-    await assert.rejects(openSecurity(startOf('other')), IdentityFolderError);
+    await assert.rejects(openSecurity(securityStartFor('other')), IdentityFolderError);
   });
 });

@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Logger } from '../../../src/model/ports/logger.ts';
-import { takeRootPassword } from '../../../src/node/security/root-password.ts';
+import { applyPendingRootPassword } from '../../../src/node/security/root-password.ts';
 import { Users } from '../../servers/access/users.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
@@ -19,7 +19,7 @@ test('root gets the password from the file and regains all permissions, and the 
   let end = (): void => undefined;
   await new Promise<void>((resolve) => {
     const logger: Logger = { log: () => resolve(), child: () => logger };
-    end = takeRootPassword(folder, { store: users.store, logins: access, logger });
+    end = applyPendingRootPassword(folder, { store: users.store, logins: access, logger });
   });
   end();
   assert.equal(existsSync(path), false);

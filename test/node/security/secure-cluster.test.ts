@@ -6,9 +6,9 @@ import { resolveNodeConfig } from '../../../src/config/node-config.ts';
 import { readCredential } from '../../../src/io/tls/credential-file.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { openSecurity } from '../../../src/node/security/open-security.ts';
-import { secureWhenLed } from '../../../src/node/security/secure-cluster.ts';
+import { secureOnceLeaderKnown } from '../../../src/node/security/secure-cluster.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
-import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+import { RecordingLogger } from '../../servers/management/cluster-of-two.ts';
 import { FakeAuthStore } from '../../servers/management/fake-auth-store.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
@@ -24,7 +24,7 @@ const config = { ...resolveNodeConfig({ interface: '127.0.0.1' }), secure: true 
 /** Resolves with the path of the credential that the log reports. */
 async function secured(name: string, store: FakeAuthStore, leader: string | undefined): Promise<string> {
   const { signal } = new AbortController();
-  const lines = new KeptLog();
+  const lines = new RecordingLogger();
   const clock = { logger: lines, now: Date.now };
   const dataDir = join(base, name);
   const security = await openSecurity({
@@ -42,7 +42,7 @@ async function secured(name: string, store: FakeAuthStore, leader: string | unde
   const logged = new Promise<string>((resolve) => {
     lines.log = (_level, event, fields) => event === 'secured' && resolve(String(fields['credential']));
   });
-  const end = secureWhenLed({ security, handle, store, ...clock });
+  const end = secureOnceLeaderKnown({ security, handle, store, ...clock });
   if (leader === undefined) {
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(store.auth.revision, 1);

@@ -6,10 +6,10 @@ import { EMPTY_CONFIGURATION } from '../../../src/model/log.ts';
 import type { MemberStatus } from '../../../src/model/member.ts';
 import type { MemberView } from '../../../src/model/node-view.ts';
 import { TAG_PLAIN, TAG_ROLE } from '../../../src/model/tags.ts';
-import { keepRound, keptRound, SecureRounds } from '../../../src/node/security/secure-rounds.ts';
+import { saveRound, readSavedRound, SecureRounds } from '../../../src/node/security/secure-rounds.ts';
 import { FakeNodeHandle, fakeMember, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
-import { KeptLog } from '../../servers/management/cluster-of-two.ts';
+import { RecordingLogger } from '../../servers/management/cluster-of-two.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 
 const authority = new TestAuthority();
@@ -44,7 +44,7 @@ class Cluster {
       },
     });
     this.#handles.push(handle);
-    const rounds = new SecureRounds({ identity, dataDir: undefined, logger: new KeptLog() });
+    const rounds = new SecureRounds({ identity, dataDir: undefined, logger: new RecordingLogger() });
     this.rounds.set(id, rounds);
     this.identities.set(id, identity);
     handle.change({ members: this.#members, configuration: EMPTY_CONFIGURATION });
@@ -106,10 +106,10 @@ describe('securing a running cluster', () => {
 
   it('persists its progress on each node', () => {
     const folder = tempDir('rounds');
-    keepRound(folder, 'refused');
-    assert.equal(keptRound(folder), undefined, 'it was created secured');
-    keepRound(folder, 'sent');
-    keepRound(folder, 'refused');
-    assert.equal(keptRound(folder), 'refused');
+    saveRound(folder, 'refused');
+    assert.equal(readSavedRound(folder), undefined, 'it was created secured');
+    saveRound(folder, 'sent');
+    saveRound(folder, 'refused');
+    assert.equal(readSavedRound(folder), 'refused');
   });
 });

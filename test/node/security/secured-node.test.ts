@@ -43,7 +43,7 @@ async function answer(at: Endpoint, client: SecureConnect, path: string): Promis
 }
 
 /** For each port, a function that returns the gRPC or HTTP status that the given client receives. */
-const ASKED: Readonly<Record<string, (at: Endpoint, client: SecureConnect) => Promise<number>>> = {
+const STATUS_PROBES: Readonly<Record<string, (at: Endpoint, client: SecureConnect) => Promise<number>>> = {
   'ep.clusterfunk.management': (at, client) => grpcStatus(at, client, '/funk.v1.Node/GetStatus'),
   'ep.serf': (at, client) => grpcStatus(at, client, '/funk.v1.Node/GetStatus'),
   'ep.client': (at, client) => grpcStatus(at, client, '/etcdserverpb.Maintenance/Status'),
@@ -188,7 +188,7 @@ describe('a secured node', () => {
       };
       const found = Object.entries(table).map(async ([name, [material]]) => {
         const client = new SecureConnect({ plain: 'refused', material });
-        const codes = await Promise.all(Object.entries(ASKED).map(([tag, ask]) => ask(at(tag), client)));
+        const codes = await Promise.all(Object.entries(STATUS_PROBES).map(([tag, ask]) => ask(at(tag), client)));
         return [name, [material, ...codes]] as const;
       });
       assert.deepEqual(Object.fromEntries(await Promise.all(found)), table);

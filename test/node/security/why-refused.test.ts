@@ -3,7 +3,7 @@ import { after, it } from 'node:test';
 import type { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { whyRefused } from '../../../src/node/security/why-refused.ts';
+import { findRejectionCause } from '../../../src/node/security/why-refused.ts';
 import { UserAccess } from '../../../src/servers/access/user-access.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';
@@ -24,7 +24,8 @@ async function nodeWith(identity: CurrentIdentity): Promise<Endpoint> {
 
 it('a rejected node learns whether it was removed or the CA was rotated while it was away', async () => {
   const { material } = ours.node('n2');
-  const why = (at: Endpoint): Promise<string | undefined> => whyRefused([at], material, new AbortController().signal);
+  const why = (at: Endpoint): Promise<string | undefined> =>
+    findRejectionCause([at], material, new AbortController().signal);
   const present = ours.node('n1');
   const at = await nodeWith(present);
   assert.equal(await why(at), undefined);

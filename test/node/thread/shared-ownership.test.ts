@@ -21,7 +21,7 @@ const SHARD = 7 as ShardId;
 /** The wall clock time at monotonic time 0. */
 const AHEAD = 1_700_000_000_000;
 
-class HandClock implements Clock {
+class ManualClock implements Clock {
   now = 1_000;
   jumped = 0;
 
@@ -39,14 +39,14 @@ class HandClock implements Clock {
 }
 
 interface Rig {
-  readonly clock: HandClock;
+  readonly clock: ManualClock;
   readonly reader: OwnershipReader;
   publish(change?: { until?: number; epochs?: readonly number[]; isStopped?: boolean; ahead?: number }): void;
 }
 
 /** Creates a node with ten shards that serves those given by `epochs`, under a lease that expires at 1,900. */
 function rig(): Rig {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const memory = ownershipMemory();
   const writer = new OwnershipWriter(memory);
   let epochs: readonly number[] = Array.from({ length: 10 }, () => 5);
@@ -134,7 +134,7 @@ describe('ownership as seen from another thread', () => {
   it('is marked as in use from just before a check until the caller’s turn ends, so that its work can finish', async () => {
     const memory = ownershipMemory();
     const writer = new OwnershipWriter(memory);
-    const reader = new OwnershipReader(memory, new HandClock());
+    const reader = new OwnershipReader(memory, new ManualClock());
     assert.equal(writer.isAsking, false);
     reader.owns(SHARD);
     assert.equal(writer.isAsking, true);
@@ -153,7 +153,7 @@ describe('ownership as seen from another thread', () => {
     const data: WriterData = { memory, stop, shardCount: 8 };
     const worker = new Worker(new URL('./programs/shared-ownership-writer.js', import.meta.url), { workerData: data });
     const ended = once(worker, 'message');
-    const clock = new HandClock();
+    const clock = new ManualClock();
     clock.wall = () => clock.now;
     const reader = new OwnershipReader(memory, clock);
     const seen = new Set<number>();

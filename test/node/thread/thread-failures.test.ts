@@ -6,12 +6,12 @@ import type { NodeId } from '../../../src/model/ids.ts';
 import { ConfigError } from '../../../src/config/node-config.ts';
 import { EndpointUnusableError } from '../../../src/io/transport/bind-error.ts';
 import { NotLeaderError, UnknownNodeError } from '../../../src/api/handle-errors.ts';
-import { errorFrom, failureOf } from '../../../src/node/thread/thread-failures.ts';
+import { errorFrom, toThreadFailure } from '../../../src/node/thread/thread-failures.ts';
 
 const KNOWN = [ConfigError, NotLeaderError, UnknownNodeError];
 
 function across(error: unknown): Error {
-  return errorFrom(structuredClone(failureOf(error)), KNOWN);
+  return errorFrom(structuredClone(toThreadFailure(error)), KNOWN);
 }
 
 describe('an error that crosses a thread boundary', () => {

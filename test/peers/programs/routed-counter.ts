@@ -9,17 +9,17 @@ import type { AddressInfo } from 'node:net';
 import { FunkNode, type NodeOptions } from '../../../src/index.ts';
 import { HttpRouting, ShardRouter, shardOfString } from '../../../src/routing.ts';
 
-const TOLD = ['stateChanged', 'leaseLost', 'leaderChanged', 'shardsReleasing', 'waiting'];
+const REPORTED_EVENTS = ['stateChanged', 'leaseLost', 'leaderChanged', 'shardsReleasing', 'waiting'];
 const counts: Map<string, number> = new Map();
 
-function tell(line: Readonly<Record<string, unknown>>): void {
+function printLine(line: Readonly<Record<string, unknown>>): void {
   process.stdout.write(`${JSON.stringify(line)}\n`);
 }
 
 const options = JSON.parse(process.argv[2] ?? '{}') as NodeOptions;
 const node = new FunkNode({ ...options, interface: '127.0.0.1', inMemory: true, thread: 'caller' });
 node.subscribe((event) => {
-  if (TOLD.includes(event.kind)) tell({ ...event, event: event.kind, node: options.nodeId });
+  if (REPORTED_EVENTS.includes(event.kind)) printLine({ ...event, event: event.kind, node: options.nodeId });
 });
 await node.start();
 const router = new ShardRouter(node, { service: 'counter' });
@@ -37,5 +37,5 @@ const server = createServer(
 await once(server, 'listening');
 const { port } = server.address() as AddressInfo;
 await node.setEndpoint('counter', { host: '127.0.0.1', port });
-tell({ event: 'serving', port, node: options.nodeId });
+printLine({ event: 'serving', port, node: options.nodeId });
 process.stdin.on('end', () => process.exit(0)).resume();

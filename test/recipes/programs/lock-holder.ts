@@ -5,7 +5,7 @@
 import { coordination } from '../../../src/recipes.ts';
 
 const [endpoint = '', ttl = '', how = ''] = process.argv.slice(2);
-const WORD_EVERY_MS = 50;
+const REPORT_INTERVAL_MS = 50;
 
 const shared = coordination(endpoint, { namespace: 'holders', ttlMs: Number(ttl) });
 const lock = await shared.lock('one');
@@ -23,4 +23,4 @@ if (how === 'blocks') {
   // Check the lock before any other code has run.
   process.stdout.write(`after the block: ${lock.held()}\n`);
 }
-setInterval(work, WORD_EVERY_MS);
+setInterval(work, REPORT_INTERVAL_MS);

@@ -7,7 +7,7 @@ test('a password is stored as a salted hash that matches only that password', as
   const passwords = new Passwords();
   const kept = await passwords.hash('secret');
   assert.match(kept, /^\$scrypt\$ln=15,r=8,p=1\$[\w+/]{22}\$[\w+/]{43}$/);
-  assert.equal(await new Passwords().isRight('secret', kept), true);
-  assert.equal(await passwords.isRight('Secret', kept), false);
-  assert.equal(await passwords.isRight('', ''), false, 'a user without a password has none that is right');
+  assert.equal(await new Passwords().verify('secret', kept), true);
+  assert.equal(await passwords.verify('Secret', kept), false);
+  assert.equal(await passwords.verify('', ''), false, 'a user without a password has none that is right');
 });

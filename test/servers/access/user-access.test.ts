@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EMPTY_BYTES, utf8 } from '../../../src/base/bytes.ts';
 import { decide } from '../../../src/api/access/access-control.ts';
-import type { Caller, Need } from '../../../src/model/access.ts';
+import type { Caller, AccessRequirement } from '../../../src/model/access.ts';
 import type { UserAccess } from '../../../src/servers/access/user-access.ts';
 import { bearer, certified, Users } from './users.ts';
 
-const READ: Need = { kind: 'readKeys', range: { key: utf8('a'), rangeEnd: EMPTY_BYTES } };
-const OPERATE: Need = { kind: 'manage', right: 'operate' };
+const READ: AccessRequirement = { kind: 'readKeys', range: { key: utf8('a'), rangeEnd: EMPTY_BYTES } };
+const OPERATE: AccessRequirement = { kind: 'manage', right: 'operate' };
 
-async function outcome(access: UserAccess, caller: Caller, need: Need = READ): Promise<string> {
+async function outcome(access: UserAccess, caller: Caller, need: AccessRequirement = READ): Promise<string> {
   return (await decide(access, caller, [need]))?.kind ?? 'allowed';
 }
 

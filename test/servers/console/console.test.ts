@@ -7,10 +7,10 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import type { PictureMessage } from '../../../src/servers/console/view/messages.ts';
+import type { ClusterStateMessage } from '../../../src/servers/console/view/messages.ts';
 import type { AccessControl } from '../../../src/api/access/access-control.ts';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
-import type { AskManagement, LocalAnswer, LocalCall } from '../../../src/api/local-calls.ts';
+import type { CallManagement, LocalAnswer, LocalCall } from '../../../src/api/local-calls.ts';
 import type { PageCaller } from '../../../src/servers/console/page-calls.ts';
 import { Console } from '../../../src/servers/console/console.ts';
 import { foreignHost, isForeignScript } from '../../../src/servers/console/asking-browser.ts';
@@ -49,7 +49,7 @@ describe('the console on the HTTP port', () => {
 
   async function serve(
     access: AccessControl = OPEN_ACCESS,
-    management?: AskManagement,
+    management?: CallManagement,
   ): Promise<{ readonly handle: FakeNodeHandle; readonly port: number; readonly server: HttpServer }> {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1', members }));
     const console = new Console({
@@ -152,7 +152,7 @@ describe('the console on the HTTP port', () => {
     const quiet = handle.listenerCount;
     const { body, headers } = await ask(port, '/console/stream');
     assert.equal(headers['content-type'], 'text/event-stream');
-    const message = JSON.parse(body.slice('data: '.length)) as PictureMessage;
+    const message = JSON.parse(body.slice('data: '.length)) as ClusterStateMessage;
     assert.deepEqual([message.isWhole, message.node?.id, message.members?.length], [true, 'n1', 3]);
     while (handle.listenerCount > quiet) await new Promise((resolve) => setImmediate(resolve));
   });

@@ -30,30 +30,30 @@ function open(answer: unknown): { handle: FakeNodeHandle; vitals: MemberVitals; 
 describe('member vitals', () => {
   it('are requested once for all pages, and never from dead, outdated or unknown members', async () => {
     const { handle, vitals, asked } = open(VITALS);
-    const pages = await Promise.all([1, 2].map(() => vitals.tell(['n1', 'old', 'dead', 'stranger'], noStatus)));
+    const pages = await Promise.all([1, 2].map(() => vitals.collect(['n1', 'old', 'dead', 'stranger'], noStatus)));
     for (const { members } of pages)
       assert.deepEqual(Object.fromEntries(members), { n1: VITALS, old: null, dead: null });
     handle.monotonicMs += 5_000;
-    await vitals.tell(['n1'], noStatus);
+    await vitals.collect(['n1'], noStatus);
     assert.deepEqual(asked, ['n1', 'n1']);
   });
 
   it('are limited to two requests per second, however many members are listed', async () => {
     const { handle, vitals, asked } = open(VITALS);
-    for (let at = 0; at < NAMES.length; at += 60) await vitals.tell(NAMES.slice(at), noStatus);
+    for (let at = 0; at < NAMES.length; at += 60) await vitals.collect(NAMES.slice(at), noStatus);
     assert.equal(asked.length, 256);
     handle.monotonicMs += 10_000;
-    assert.equal((await vitals.tell(NAMES.slice(1_000), noStatus)).members.length, 20);
+    assert.equal((await vitals.collect(NAMES.slice(1_000), noStatus)).members.length, 20);
   });
 
   it('are read from the management port if the HTTP port returns nothing usable', async () => {
     for (const answer of [undefined, null, 'text', { version: {} }]) {
       const { vitals } = open(answer);
-      const { members } = await vitals.tell(['n1'], () =>
+      const { members } = await vitals.collect(['n1'], () =>
         Promise.resolve({ ...VITALS, holdsLease: true, certificateEndsInMs: 0 }),
       );
       assert.deepEqual(members, [['n1', { ...VITALS, holdsLease: true }]]);
-      assert.deepEqual((await vitals.tell(['n2'], noStatus)).members, [['n2', null]]);
+      assert.deepEqual((await vitals.collect(['n2'], noStatus)).members, [['n2', null]]);
     }
   });
 });

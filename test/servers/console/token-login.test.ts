@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import type { LocalCall } from '../../../src/api/local-calls.ts';
-import { hashOfSecret, tokenText } from '../../../src/io/tls/token-text.ts';
+import { hashOfSecret, formatToken } from '../../../src/io/tls/token-text.ts';
 import type { AccessToken } from '../../../src/model/auth.ts';
 import { AuditLog } from '../../../src/servers/access/audit-log.ts';
 import type { UserAccess, UserAccessOptions } from '../../../src/servers/access/user-access.ts';
@@ -19,7 +19,7 @@ import { LineLogger } from '../metrics/sample-node.ts';
 const VALID_MS = 60_000;
 const ID = 'abcdefgh';
 const SECRET = new Uint8Array(16).fill(7);
-const TOKEN = tokenText({ fingerprint: 'a'.repeat(26), id: ID, secret: SECRET });
+const TOKEN = formatToken({ fingerprint: 'a'.repeat(26), id: ID, secret: SECRET });
 
 async function usersWithToken(change: Partial<AccessToken> = {}, role = '@funknode-read'): Promise<Users> {
   const users = new Users();
@@ -120,7 +120,7 @@ describe('a token as the password of the console', () => {
 
   it('leaves logins and failed attempts in the audit log, without the secret', async (t) => {
     const { get, access } = await serve(t, await usersWithToken());
-    const wrong = tokenText({ fingerprint: 'a'.repeat(26), id: ID, secret: new Uint8Array(16) });
+    const wrong = formatToken({ fingerprint: 'a'.repeat(26), id: ID, secret: new Uint8Array(16) });
     assert.equal((await get('/')).status, 200);
     for (const login of [`ann:${wrong}`, `${TOKEN}:`]) assert.equal((await get('/', login)).status, 401);
     const records = access.audit(10);

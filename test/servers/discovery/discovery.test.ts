@@ -8,7 +8,7 @@ import {
   ALL_SERVICE_TYPES,
   type DnsRecord,
   labelOf,
-  ownerOf,
+  parseInstanceLabel,
   SERVICE_TYPE,
 } from '../../../src/servers/discovery/records.ts';
 import { type NameService, resolveJoin } from '../../../src/servers/discovery/resolve-join.ts';
@@ -19,7 +19,7 @@ const ENDPOINTS = { serf: { host: '10.0.0.1', port: 7946 }, mgmt: { host: '10.0.
 const ours = new Announcement({ clusterName: 'shop', nodeId: 'n1' }, ENDPOINTS);
 const askAll = [{ name: SERVICE_TYPE, type: 'PTR' }];
 
-function everythingOf(announcement: Announcement): DnsRecord[] {
+function allRecords(announcement: Announcement): DnsRecord[] {
   const { answers, additionals } = announcement.everything();
   return [...answers, ...additionals];
 }
@@ -30,7 +30,7 @@ function openTable(): ServiceTable {
 
 describe('C5: the DNS records of a node', () => {
   it('are PTR, SRV, TXT and A records for `<cluster>_<kind>_<id>`, as in clusterfunk', () => {
-    const records = everythingOf(ours);
+    const records = allRecords(ours);
     const name = `shop_serf_n1.${SERVICE_TYPE}`;
     assert.equal(SERVICE_TYPE, '_clusterfunk._udp.local');
     assert.deepEqual(records.find(({ type, name: of }) => type === 'PTR' && of === SERVICE_TYPE)?.ttl, 4500);
@@ -46,7 +46,7 @@ describe('C5: the DNS records of a node', () => {
 
   it('use a host name that is unique to the node, so that its goodbye does not affect other nodes', () => {
     const hostOf = (clusterName: string, nodeId: string, host: string): string | undefined =>
-      everythingOf(new Announcement({ clusterName, nodeId }, { serf: { host, port: 1 } })).find(
+      allRecords(new Announcement({ clusterName, nodeId }, { serf: { host, port: 1 } })).find(
         ({ type }) => type === 'A',
       )?.name;
     const names = [
@@ -60,16 +60,14 @@ describe('C5: the DNS records of a node', () => {
   });
 
   it('defer to DNS if the advertised host is a name, and use IPv6 if it is an IPv6 address', () => {
-    const named = everythingOf(
+    const named = allRecords(
       new Announcement({ clusterName: 'a', nodeId: 'b' }, { serf: { host: 'n.example', port: 1 } }),
     );
     assert.deepEqual(
       named.map(({ type }) => type),
       ['PTR', 'SRV', 'TXT'],
     );
-    const six = everythingOf(
-      new Announcement({ clusterName: 'a', nodeId: 'b' }, { serf: { host: 'fe80::1', port: 1 } }),
-    );
+    const six = allRecords(new Announcement({ clusterName: 'a', nodeId: 'b' }, { serf: { host: 'fe80::1', port: 1 } }));
     assert.equal(six.find(({ type }) => type === 'AAAA')?.data, 'fe80::1');
   });
 });
@@ -78,17 +76,17 @@ describe('an instance name', () => {
   const text = (cluster: string): string[] => ['txtv=0', `cluster=${cluster}`];
 
   it('is matched against the whole cluster name, including underscores', () => {
-    assert.deepEqual(ownerOf('x_serf_n1', 'x', []), { kind: 'serf', nodeId: 'n1' });
-    assert.deepEqual(ownerOf('x_mgmt_n_1', 'x', text('x')), { kind: 'mgmt', nodeId: 'n_1' });
-    assert.equal(ownerOf('xy_serf_n1', 'x', []), undefined);
-    assert.equal(ownerOf('x_svc_n1', 'x', []), undefined);
-    assert.equal(ownerOf('x_serf_', 'x', []), undefined);
+    assert.deepEqual(parseInstanceLabel('x_serf_n1', 'x', []), { kind: 'serf', nodeId: 'n1' });
+    assert.deepEqual(parseInstanceLabel('x_mgmt_n_1', 'x', text('x')), { kind: 'mgmt', nodeId: 'n_1' });
+    assert.equal(parseInstanceLabel('xy_serf_n1', 'x', []), undefined);
+    assert.equal(parseInstanceLabel('x_svc_n1', 'x', []), undefined);
+    assert.equal(parseInstanceLabel('x_serf_', 'x', []), undefined);
   });
 
   it("is attributed correctly when one cluster's name is another's followed by a kind", () => {
-    assert.equal(ownerOf('x_serf_serf_a', 'x', text('x_serf')), undefined);
-    assert.deepEqual(ownerOf('x_serf_serf_a', 'x_serf', text('x_serf')), { kind: 'serf', nodeId: 'a' });
-    assert.deepEqual(ownerOf('x_serf_serf_a', 'x', text('x')), { kind: 'serf', nodeId: 'serf_a' });
+    assert.equal(parseInstanceLabel('x_serf_serf_a', 'x', text('x_serf')), undefined);
+    assert.deepEqual(parseInstanceLabel('x_serf_serf_a', 'x_serf', text('x_serf')), { kind: 'serf', nodeId: 'a' });
+    assert.deepEqual(parseInstanceLabel('x_serf_serf_a', 'x', text('x')), { kind: 'serf', nodeId: 'serf_a' });
   });
 
   it('is ignored if it has a different service type', () => {
@@ -129,7 +127,7 @@ describe('an mDNS query', () => {
   it('has its known answers omitted from both the answer and the additional section', () => {
     const types: DnsRecord = { type: 'PTR', name: ALL_SERVICE_TYPES, ttl: 4500, data: SERVICE_TYPE };
     assert.equal(ours.answer([{ name: ALL_SERVICE_TYPES, type: 'PTR' }], [types]), undefined);
-    const details = everythingOf(ours).filter(({ type }) => type !== 'PTR');
+    const details = allRecords(ours).filter(({ type }) => type !== 'PTR');
     const [address, ...others] = details.filter(({ type }) => type === 'A');
     assert.ok(address !== undefined && others.length === 0);
     const asked = [...askAll, { name: ALL_SERVICE_TYPES, type: 'PTR' }];
@@ -150,7 +148,7 @@ describe('an mDNS query', () => {
       ours.answer([{ name: instance.toUpperCase(), type: 'ANY' }], [])?.answers.map(({ type }) => type),
       ['SRV', 'TXT'],
     );
-    const host = everythingOf(ours).find(({ type }) => type === 'A')?.name ?? '';
+    const host = allRecords(ours).find(({ type }) => type === 'A')?.name ?? '';
     assert.deepEqual(ours.answer([{ name: host, type: 'A' }], [])?.answers.length, 1);
     assert.equal(
       ours.answer(
@@ -181,7 +179,7 @@ describe('the service table', () => {
     const [pointer] = ours.everything().answers as [DnsRecord];
     assert.deepEqual(table.take([pointer], 0).found, []);
     assert.deepEqual(table.unresolved(), ['shop_serf_n1']);
-    const { found } = table.take(everythingOf(ours), 10);
+    const { found } = table.take(allRecords(ours), 10);
     assert.deepEqual(
       found.map(({ instance, endpoint }) => [instance, endpoint.port]),
       [
@@ -189,7 +187,7 @@ describe('the service table', () => {
         ['shop_mgmt_n1', 7948],
       ],
     );
-    assert.deepEqual(table.take(everythingOf(ours), 20), { found: [], gone: [] }, 'said again is no news');
+    assert.deepEqual(table.take(allRecords(ours), 20), { found: [], gone: [] }, 'said again is no news');
     assert.equal(table.take(ours.goodbye().answers, 30).gone.length, 0);
     assert.equal(table.nextExpiry(), 1030, 'a second later, so that whoever else holds the name can say so');
     assert.equal(table.expire(1030).gone.length, 2);
@@ -199,10 +197,10 @@ describe('the service table', () => {
 
   it('reports a service again when its port or address changes', () => {
     const table = openTable();
-    table.take(everythingOf(ours), 0);
+    table.take(allRecords(ours), 0);
     const moved = new Announcement({ clusterName: 'shop', nodeId: 'n1' }, { serf: { host: '10.0.0.9', port: 1 } });
     table.take(ours.goodbyeBefore(moved).answers, 5);
-    const { found } = table.take(everythingOf(moved), 10);
+    const { found } = table.take(allRecords(moved), 10);
     assert.deepEqual(
       found.map(({ endpoint }) => endpoint),
       [{ host: '10.0.0.9', port: 1 }],
@@ -215,9 +213,9 @@ describe('the service table', () => {
 
   it('keeps a service that is announced again within a second of its goodbye', () => {
     const table = openTable();
-    table.take(everythingOf(ours), 0);
+    table.take(allRecords(ours), 0);
     table.take(ours.goodbye().answers, 100);
-    table.take(everythingOf(ours), 900);
+    table.take(allRecords(ours), 900);
     assert.deepEqual(table.expire(2000).gone, []);
   });
 
@@ -241,7 +239,7 @@ describe('the service table', () => {
 
   it('removes a service when its TTL expires', () => {
     const table = openTable();
-    table.take(everythingOf(ours), 0);
+    table.take(allRecords(ours), 0);
     assert.equal(table.nextExpiry(), 120_000);
     assert.deepEqual(table.expire(119_999).gone, []);
     assert.equal(table.expire(120_000).gone.length, 2, 'the host is gone, so nobody can be reached');
@@ -250,7 +248,7 @@ describe('the service table', () => {
 
   it('lists records as known answers only while they are fresh', () => {
     const table = openTable();
-    table.take(everythingOf(ours), 0);
+    table.take(allRecords(ours), 0);
     assert.equal(table.knownPointers(59_000).length, 2);
     assert.equal(table.knownPointers(61_000).length, 0, 'so that the host is asked for before it runs out');
   });
@@ -258,7 +256,7 @@ describe('the service table', () => {
   it('ignores addresses that are unusable from this node', () => {
     const table = new ServiceTable((address) => !address.startsWith('127.'));
     const lost = new Announcement({ clusterName: 'shop', nodeId: 'n1' }, { serf: { host: '127.0.0.1', port: 1 } });
-    assert.deepEqual(table.take(everythingOf(lost), 0).found, []);
+    assert.deepEqual(table.take(allRecords(lost), 0).found, []);
   });
 
   it('stays bounded in size, whatever other hosts announce', () => {
@@ -273,7 +271,7 @@ describe('the service table', () => {
   });
 
   it('never throws, regardless of the order in which records arrive', () => {
-    const record = fc.constantFrom(...everythingOf(ours), ...ours.goodbye().answers);
+    const record = fc.constantFrom(...allRecords(ours), ...ours.goodbye().answers);
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.array(record), fc.nat(200_000))), (packets) => {
         const table = openTable();

@@ -4,9 +4,9 @@ import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, it } from 'node:test';
 import {
   contains,
-  linksOf,
+  findMdnsLinks,
   type MachineInterfaces,
-  type Reach,
+  type InterfaceScope,
   unsettledAddresses,
 } from '../../../src/servers/discovery/links.ts';
 
@@ -30,21 +30,21 @@ const LAPTOP: MachineInterfaces = {
   unsettled: new Set(),
 };
 
-function spoken(address: string, reach: Reach, machine: MachineInterfaces = LAPTOP): string[] {
-  return linksOf({ address, name: undefined }, machine, reach).map(
+function describeLinks(address: string, reach: InterfaceScope, machine: MachineInterfaces = LAPTOP): string[] {
+  return findMdnsLinks({ address, name: undefined }, machine, reach).map(
     ({ name, family, isOurs }) => `${name} ${family}${isOurs ? '' : ' listening'}`,
   );
 }
 
 describe('mDNS', () => {
   it('uses only the interface of an explicitly configured address, over both IPv4 and IPv6', () => {
-    assert.deepEqual(spoken('10.0.0.5', 'own interface'), ['eth0 IPv4', 'eth0 IPv6']);
-    assert.deepEqual(spoken('fd00::5', 'own interface'), ['eth0 IPv4', 'eth0 IPv6']);
-    assert.deepEqual(spoken('10.8.0.2', 'own interface'), ['vpn0 IPv4']);
+    assert.deepEqual(describeLinks('10.0.0.5', 'own interface'), ['eth0 IPv4', 'eth0 IPv6']);
+    assert.deepEqual(describeLinks('fd00::5', 'own interface'), ['eth0 IPv4', 'eth0 IPv6']);
+    assert.deepEqual(describeLinks('10.8.0.2', 'own interface'), ['vpn0 IPv4']);
   });
 
   it("otherwise announces on every interface in the address's subnet, and only listens on the rest", () => {
-    assert.deepEqual(spoken('10.0.0.5', 'every interface'), [
+    assert.deepEqual(describeLinks('10.0.0.5', 'every interface'), [
       'eth0 IPv4',
       'eth0 IPv6',
       'wlan0 IPv4',
@@ -55,12 +55,12 @@ describe('mDNS', () => {
 
   it('uses only IPv4 loopback for a node on a loopback address of either family', () => {
     for (const address of ['127.0.0.1', '127.0.0.9', '::1'])
-      assert.deepEqual(spoken(address, 'every interface'), ['loopback IPv4']);
+      assert.deepEqual(describeLinks(address, 'every interface'), ['loopback IPv4']);
   });
 
   it('does not announce while no interface has the address', () => {
-    assert.deepEqual(spoken('10.0.0.9', 'own interface'), []);
-    assert.ok(spoken('10.0.0.9', 'every interface').every((link) => link.endsWith('listening')));
+    assert.deepEqual(describeLinks('10.0.0.9', 'own interface'), []);
+    assert.ok(describeLinks('10.0.0.9', 'every interface').every((link) => link.endsWith('listening')));
   });
 
   it('uses IPv6 only after the kernel has verified the address', () => {
@@ -71,11 +71,11 @@ describe('mDNS', () => {
     ];
     const unsettled = unsettledAddresses(table.join('\n'));
     assert.deepEqual([...unsettled], ['fd00::5', 'fe80::5']);
-    assert.deepEqual(spoken('10.0.0.5', 'own interface', { ...LAPTOP, unsettled }), ['eth0 IPv4']);
+    assert.deepEqual(describeLinks('10.0.0.5', 'own interface', { ...LAPTOP, unsettled }), ['eth0 IPv4']);
   });
 
   it('communicates only with hosts on the same link', () => {
-    const [v4, v6] = linksOf({ address: '10.0.0.5', name: 'eth0' }, LAPTOP, 'own interface');
+    const [v4, v6] = findMdnsLinks({ address: '10.0.0.5', name: 'eth0' }, LAPTOP, 'own interface');
     assert.ok(v4 !== undefined && v6 !== undefined);
     assert.deepEqual(
       ['10.0.0.200', '10.0.1.5', '172.17.0.3'].map((from) => contains(v4.neighbours, from)),

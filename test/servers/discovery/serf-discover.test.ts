@@ -9,7 +9,7 @@ import { SerfDiscover } from '../../../src/servers/discovery/serf-discover.ts';
 import { serfAnswers, serfPeersIn, serfRecords } from '../../../src/servers/discovery/serf-records.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import { until } from '../../support/until.ts';
-import { fromHex, tellVectors, vectors } from '../../vectors.ts';
+import { fromHex, reportVectors, vectors } from '../../vectors.ts';
 
 interface CapturedAnswer {
   readonly name: string;
@@ -50,7 +50,7 @@ const answered = (packets.at(-1)?.decoded.answers ?? []).map(({ type, name, ttl,
 describe('Serf’s mDNS', () => {
   it('responds with the same four records as a real agent, in the same order', (t) => {
     assert.deepEqual(serfRecords(AGENT), answered);
-    tellVectors(t, 'mdns', `${packets.length} packets; ${answered.length} records given as an agent gives them`);
+    reportVectors(t, 'mdns', `${packets.length} packets; ${answered.length} records given as an agent gives them`);
     const asked = { name: '_Serf_mycluster._tcp.local', type: 'PTR' };
     assert.deepEqual(serfAnswers(AGENT, asked), answered, 'whatever the case of the letters');
   });

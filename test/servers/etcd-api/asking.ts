@@ -1,7 +1,7 @@
 /** Helpers that call a node's etcd service directly, without a server. */
 import assert from 'node:assert/strict';
 import { METHODS, type Messages, type Methods } from '../../../src/gen/etcd-messages.ts';
-import { decodeMessage, encodeMessage, type Given } from '../../../src/wire/etcd/message-codec.ts';
+import { decodeMessage, encodeMessage, type MessageInit } from '../../../src/wire/etcd/message-codec.ts';
 import { MessageWriter } from '../../../src/wire/etcd/message-writer.ts';
 import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
 import type { Service, ServiceContext } from '../../../src/servers/etcd-api/service.ts';
@@ -16,7 +16,7 @@ export interface FakeContext extends ServiceContext {
 }
 
 /** Creates a context for n1, which leads n2 and n3 unless another handle is passed. */
-export function contextOf(
+export function createFakeContext(
   handle: FakeNodeHandle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' })),
   store: FakeStoreAccess = new FakeStoreAccess(),
 ): FakeContext {
@@ -27,7 +27,7 @@ export function contextOf(
 export async function replies<Path extends keyof Methods>(
   service: Service,
   path: Path,
-  request: Given<Messages[Methods[Path]['request']]>,
+  request: MessageInit<Messages[Methods[Path]['request']]>,
   metadata: Readonly<Record<string, string>> = {},
 ): Promise<Messages[Methods[Path]['response']][] | string> {
   const method = service[path];
@@ -44,7 +44,7 @@ export async function replies<Path extends keyof Methods>(
 export async function reply<Path extends keyof Methods>(
   service: Service,
   path: Path,
-  request: Given<Messages[Methods[Path]['request']]>,
+  request: MessageInit<Messages[Methods[Path]['request']]>,
 ): Promise<Messages[Methods[Path]['response']]> {
   const all = await replies(service, path, request);
   assert(typeof all !== 'string', `${path}: ${String(all)}`);

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { authService } from '../../../src/servers/etcd-api/auth-service.ts';
-import { contextOf, replies, reply } from './asking.ts';
+import { createFakeContext, replies, reply } from './asking.ts';
 
 test('users have roles, and roles have permissions', async () => {
-  const context = contextOf();
+  const context = createFakeContext();
   const auth = authService(context);
   await reply(auth, '/etcdserverpb.Auth/RoleAdd', { name: 'reader' });
   const perm = { permType: 'READWRITE', key: utf8('a'), rangeEnd: utf8('b') } as const;
@@ -30,7 +30,7 @@ test('users have roles, and roles have permissions', async () => {
 });
 
 test('authentication can be enabled once root has its role, and stays enabled until it is disabled', async () => {
-  const auth = authService(contextOf());
+  const auth = authService(createFakeContext());
   const login = { name: 'root', password: 'secret' };
   assert.equal(await replies(auth, '/etcdserverpb.Auth/AuthEnable', {}), '9 root user does not exist');
   await reply(auth, '/etcdserverpb.Auth/UserAdd', login);
@@ -46,7 +46,7 @@ test('authentication can be enabled once root has its role, and stays enabled un
 });
 
 test('a hashed password is rejected, and an empty password is stored as no password', async () => {
-  const context = contextOf();
+  const context = createFakeContext();
   const auth = authService(context);
   const hashedPassword = Buffer.from(`$2a$10$${'a'.repeat(53)}`).toString('base64');
   const hashes = (): string[] => context.store.auth.users.map(({ passwordHash }) => passwordHash);

@@ -6,7 +6,7 @@ import { clusterService } from '../../../src/servers/etcd-api/cluster-service.ts
 import { etcdIdOf } from '../../../src/servers/etcd-api/reply-header.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { contextOf, replies, reply } from './asking.ts';
+import { createFakeContext, replies, reply } from './asking.ts';
 
 const idOf = (node: string): string => etcdIdOf(node as NodeId);
 
@@ -26,7 +26,7 @@ function shown({ name, peerURLs, clientURLs, isLearner }: Member): string {
 }
 
 test('the member list contains the voters and learners with their addresses', async () => {
-  const { members } = await reply(clusterService(contextOf(handleOf())), '/etcdserverpb.Cluster/MemberList', {
+  const { members } = await reply(clusterService(createFakeContext(handleOf())), '/etcdserverpb.Cluster/MemberList', {
     linearizable: true,
   });
   assert.deepEqual(members.map(shown), [
@@ -39,7 +39,7 @@ test('the member list contains the voters and learners with their addresses', as
 
 test('a gossip member can be added by URL, a learner can be promoted, and a member can be removed', async () => {
   const handle = handleOf();
-  const cluster = clusterService(contextOf(handle));
+  const cluster = clusterService(createFakeContext(handle));
   const peerURLs = ['http://10.0.0.4:7947'];
   const { member, members } = await reply(cluster, '/etcdserverpb.Cluster/MemberAdd', { peerURLs });
   assert.equal(member?.name, 'n4');
@@ -60,7 +60,7 @@ test('a gossip member can be added by URL, a learner can be promoted, and a memb
 });
 
 test('operations that work differently in funknode are rejected with a suggested alternative', async () => {
-  const cluster = clusterService(contextOf(handleOf()));
+  const cluster = clusterService(createFakeContext(handleOf()));
   const add = '/etcdserverpb.Cluster/MemberAdd';
   const [known, unknown] = [['http://10.0.0.2:7947'], ['http://10.0.0.9:7947']];
   assert.equal(await replies(cluster, add, { peerURLs: known }), '9 Peer URLs already exists');
@@ -80,7 +80,7 @@ test('operations that work differently in funknode are rejected with a suggested
 });
 
 test('a follower names the leader if it cannot reach it, and does not forward a request indefinitely', async () => {
-  const cluster = clusterService(contextOf(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2' }))));
+  const cluster = clusterService(createFakeContext(new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n2' }))));
   const [path, request] = ['/etcdserverpb.Cluster/MemberRemove', { ID: idOf('n3') }] as const;
   assert.match(String(await replies(cluster, path, request)), /^14 only the leader n2 can do this/);
   assert.equal(await replies(cluster, path, request, { 'funknode-relayed': '2' }), '14 leader changed');

@@ -15,7 +15,7 @@ import type { GrpcMethod } from '../../../src/io/grpc/grpc-call.ts';
 import { failTest, recordFailures } from '../../fake-failures.ts';
 import { nested } from '../../fuzz/awkward-values.ts';
 import { ECHO, TestServer } from '../../io/grpc/test-server.ts';
-import { contextOf } from './asking.ts';
+import { createFakeContext } from './asking.ts';
 import { GuardedStore } from '../../../src/servers/etcd-api/guarded-store.ts';
 
 const bug = (): never => {
@@ -26,7 +26,7 @@ const bug = (): never => {
  * Returns methods that throw synchronously, in a promise, in a call handler, and while encoding the store's response.
  */
 function brokenMethods(onCancel: () => void): Map<string, GrpcMethod> {
-  const context = contextOf();
+  const context = createFakeContext();
   context.store.ask = (_request, answered) => {
     setImmediate(() => answered({ kind: 'done', revision: 1, result: undefined as never }));
   };
@@ -43,7 +43,7 @@ function brokenMethods(onCancel: () => void): Map<string, GrpcMethod> {
 }
 
 async function startGateway(options: Partial<GatewayOptions>): Promise<{ port: number; url: string } & Disposable> {
-  const methods = new Map(Object.entries(kvService(contextOf())));
+  const methods = new Map(Object.entries(kvService(createFakeContext())));
   const server = createGateway({ methods, pages: new Map(), reportFailure: failTest, ...options });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
@@ -101,7 +101,7 @@ describe('internal errors on the etcd port', () => {
 
   it('fail one request when they occur in the permission check', async () => {
     const { report, reported } = recordFailures();
-    const store = Object.assign(contextOf().store, { reportFailure: report });
+    const store = Object.assign(createFakeContext().store, { reportFailure: report });
     const access = { ...OPEN_ACCESS, isEnforced: true, refusal: bug };
     const guarded = new GuardedStore(store, access, { address: '', identity: undefined, token: undefined });
     const answer = await new Promise((resolve) => guarded.ask({ kind: 'listLeases' }, resolve));
@@ -110,7 +110,7 @@ describe('internal errors on the etcd port', () => {
   });
 
   it('do not leak a partly encoded reply into the next one', () => {
-    const { writer, header } = contextOf();
+    const { writer, header } = createFakeContext();
     const kv = { key: Buffer.from('k'), value: Buffer.from('private'), version: 1, modRevision: 1, createRevision: 1 };
     const range = (kvs: KeyValue[]): Uint8Array =>
       writeKvReply(writer, header, 1, { kind: 'range', kvs, count: 0, more: false });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import { METHODS, type Messages, type Methods } from '../../../src/gen/etcd-messages.ts';
-import { decodeMessage, encodeMessage, type Given } from '../../../src/wire/etcd/message-codec.ts';
+import { decodeMessage, encodeMessage, type MessageInit } from '../../../src/wire/etcd/message-codec.ts';
 import { MessageWriter } from '../../../src/wire/etcd/message-writer.ts';
 import { guardedMethods } from '../../../src/servers/etcd-api/guarded-methods.ts';
 import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
@@ -14,7 +14,7 @@ import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { Users } from '../access/users.ts';
 import { FakeCall } from './fake-call.ts';
 
-type Request<Path extends keyof Methods> = Given<Messages[Methods[Path]['request']]>;
+type Request<Path extends keyof Methods> = MessageInit<Messages[Methods[Path]['request']]>;
 
 /** Keeps a token for each user name. Each user's password is the same as the name. */
 class Clients {
@@ -103,8 +103,8 @@ test('reads and writes require permission, and any operation that reveals a valu
 
 test('every operation in a transaction is checked, including those in the branch that is not taken', async () => {
   const clients = await secured();
-  const get = (key: Uint8Array): Given<Messages['etcdserverpb.RequestOp']> => ({ requestRange: { key } });
-  const put = (key: Uint8Array, prevKv = false): Given<Messages['etcdserverpb.RequestOp']> => ({
+  const get = (key: Uint8Array): MessageInit<Messages['etcdserverpb.RequestOp']> => ({ requestRange: { key } });
+  const put = (key: Uint8Array, prevKv = false): MessageInit<Messages['etcdserverpb.RequestOp']> => ({
     requestPut: { key, value: b, prevKv },
   });
   const attempt = (request: Request<'/etcdserverpb.KV/Txn'>): Promise<string> =>

@@ -5,7 +5,7 @@ import { EMPTY_BYTES, fromUtf8, utf8 } from '../../../src/base/bytes.ts';
 import { METHODS, type Messages, type Methods } from '../../../src/gen/etcd-messages.ts';
 import type { NodeHandle } from '../../../src/api/node-handle.ts';
 import type { NodeId, Term } from '../../../src/model/ids.ts';
-import { decodeMessage, encodeMessage, type Given } from '../../../src/wire/etcd/message-codec.ts';
+import { decodeMessage, encodeMessage, type MessageInit } from '../../../src/wire/etcd/message-codec.ts';
 import { MessageWriter } from '../../../src/wire/etcd/message-writer.ts';
 import { electionService } from '../../../src/servers/etcd-api/election-service.ts';
 import { lockService } from '../../../src/servers/etcd-api/lock-service.ts';
@@ -36,7 +36,7 @@ class Clients {
     await this.store.settle();
   }
 
-  call<Path extends keyof Methods>(path: Path, request: Given<Messages[Methods[Path]['request']]>): FakeCall {
+  call<Path extends keyof Methods>(path: Path, request: MessageInit<Messages[Methods[Path]['request']]>): FakeCall {
     const call = new FakeCall();
     const method = this.#services[path];
     assert(method?.kind === 'unary');
@@ -47,7 +47,7 @@ class Clients {
   /** Returns the single reply, or throws the error. */
   async ask<Path extends keyof Methods>(
     path: Path,
-    request: Given<Messages[Methods[Path]['request']]>,
+    request: MessageInit<Messages[Methods[Path]['request']]>,
   ): Promise<Messages[Methods[Path]['response']]> {
     return this.replyTo(path, this.call(path, request));
   }

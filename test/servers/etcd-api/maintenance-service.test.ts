@@ -14,7 +14,7 @@ import type { Service } from '../../../src/servers/etcd-api/service.ts';
 import { decodeBackup } from '../../../src/wire/raft/backup-file.ts';
 import { FormatFault } from '../../../src/wire/raft/format-fault.ts';
 import { fakeMemberId, FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
-import { contextOf, type FakeContext, replies, reply } from './asking.ts';
+import { createFakeContext, type FakeContext, replies, reply } from './asking.ts';
 import { FakeStoreAccess } from './fake-store-access.ts';
 
 const MIB = 1024 * 1024;
@@ -41,7 +41,7 @@ const put = (key: string, size: number): StoreOperation => ({
 });
 
 test('a full store raises an alarm that clears when keys are deleted', async () => {
-  const context = contextOf(undefined, new FakeStoreAccess(new Kv(3 * MIB)));
+  const context = createFakeContext(undefined, new FakeStoreAccess(new Kv(3 * MIB)));
   const service = serviceOf(context);
   const alarms = async (): Promise<string[]> =>
     (await reply(service, '/etcdserverpb.Maintenance/Alarm', {})).alarms.map(({ alarm }) => alarm);
@@ -60,7 +60,7 @@ test('a full store raises an alarm that clears when keys are deleted', async () 
 });
 
 test('the status reports the leader, and the hash changes with the keys', async () => {
-  const context = contextOf();
+  const context = createFakeContext();
   const service = serviceOf(context);
   const status = await reply(service, '/etcdserverpb.Maintenance/Status', {});
   assert.deepEqual([status.leader, status.raftTerm, status.raftIndex, status.errors], [idOf('n1'), 3, 42, []]);
@@ -79,7 +79,7 @@ test('the status reports the leader, and the hash changes with the keys', async 
 test('leadership is transferred to the specified voter', async () => {
   const members = [{ name: 'n1' }, { name: 'n2' }, { name: 'n3', raft: 'Staging' }] as const;
   const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1', members }));
-  const service = serviceOf(contextOf(handle));
+  const service = serviceOf(createFakeContext(handle));
   const path = '/etcdserverpb.Maintenance/MoveLeader';
   for (const targetID of [idOf('n3'), '7'])
     assert.equal(await replies(service, path, { targetID }), '9 bad leader transferee');
@@ -109,7 +109,7 @@ test('a snapshot has the size and checksum that etcdctl expects, and is a valid 
   });
   for (const size of [0, 1, 300, 65_536, 2_500_000]) {
     const handle = new FakeNodeHandle(fakeView({ id: 'n1', leader: 'n1' }), { copy: () => backup(size) });
-    const parts = await replies(serviceOf(contextOf(handle)), '/etcdserverpb.Maintenance/Snapshot', {});
+    const parts = await replies(serviceOf(createFakeContext(handle)), '/etcdserverpb.Maintenance/Snapshot', {});
     assert(typeof parts !== 'string');
     const file = concatBytes(parts.map(({ blob }) => blob));
     assert.equal(file.length % 512, 32);

@@ -129,7 +129,7 @@ export class MemoryStore implements StoreAccess, WatchHost {
     }
     if (this.hasLeader) for (const act of this.#asked.splice(0)) act();
     if (watchers.isBehind) watchers.catchUp(100);
-    this.#watches.give(watchers.take());
+    this.#watches.deliver(watchers.take());
     this.#watches.onTurnOver();
     for (const listener of this.#listeners) listener();
     if (watchers.isBehind) this.#schedule();

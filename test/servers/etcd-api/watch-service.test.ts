@@ -6,7 +6,7 @@ import type { WatchRequest, WatchResponse } from '../../../src/gen/etcd-messages
 import type { NodeHandle } from '../../../src/api/node-handle.ts';
 import type { NodeId, Term } from '../../../src/model/ids.ts';
 import type { NodeEvent } from '../../../src/model/node-event.ts';
-import { decodeMessage, encodeMessage, type Given } from '../../../src/wire/etcd/message-codec.ts';
+import { decodeMessage, encodeMessage, type MessageInit } from '../../../src/wire/etcd/message-codec.ts';
 import { MessageWriter } from '../../../src/wire/etcd/message-writer.ts';
 import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
 import { watchService } from '../../../src/servers/etcd-api/watch-service.ts';
@@ -38,12 +38,12 @@ class Client extends FakeCall {
     return !this.isFull;
   }
 
-  ask(request: Given<WatchRequest>): this {
+  ask(request: MessageInit<WatchRequest>): this {
     this.onMessage?.(encodeMessage('etcdserverpb.WatchRequest', request));
     return this;
   }
 
-  watch(key: string, options: Given<WatchRequest['createRequest']> = {}): this {
+  watch(key: string, options: MessageInit<WatchRequest['createRequest']> = {}): this {
     return this.ask({ createRequest: { key: utf8(key), ...options } });
   }
 
@@ -55,11 +55,11 @@ class Client extends FakeCall {
 
   /** Returns the replies received since the last call, as short summaries. */
   async heard(): Promise<string[]> {
-    return (await this.replies()).map(inWords);
+    return (await this.replies()).map(summarizeReply);
   }
 }
 
-function inWords(reply: WatchResponse): string {
+function summarizeReply(reply: WatchResponse): string {
   const { watchId, created, canceled, compactRevision, cancelReason, fragment, header, events } = reply;
   const what = events.map(
     ({ type, kv }) => `${type === 'PUT' ? '+' : '-'}${fromUtf8(kv?.key ?? utf8('?'))}${kv?.modRevision}`,
@@ -176,7 +176,7 @@ describe('a watch stream', () => {
       watchId === 0 ? events.map(({ prevKv }) => prevKv && fromUtf8(prevKv.value)) : [],
     );
     assert.deepEqual(before, [undefined, '2', '3']);
-    const filtered = replies.filter(({ watchId, created }) => watchId > 0 && !created).map(inWords);
+    const filtered = replies.filter(({ watchId, created }) => watchId > 0 && !created).map(summarizeReply);
     assert.deepEqual(filtered, ['2@4 +a4', '1@5 -a5']);
   });
 

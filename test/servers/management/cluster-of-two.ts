@@ -17,7 +17,7 @@ import { failTest } from '../../fake-failures.ts';
 export const LOOPBACK = { host: '127.0.0.1', port: 0 };
 
 /** A logger that records its lines. */
-export class KeptLog implements Logger {
+export class RecordingLogger implements Logger {
   readonly lines: { readonly level: LogLevel; readonly event: string; readonly fields: object }[] = [];
 
   log(level: LogLevel, event: string, fields: Readonly<Record<string, unknown>>): void {

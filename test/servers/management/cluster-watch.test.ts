@@ -4,7 +4,7 @@ import { afterEach, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { ClusterWatch } from '../../../src/client/cluster-watch.ts';
-import { shardMapOf } from '../../../src/client/watched-cluster.ts';
+import { toShardMapModel } from '../../../src/client/watched-cluster.ts';
 import { shardMapMessage } from '../../../src/servers/management/node-messages.ts';
 import type { ClusterState } from '../../../src/model/cluster-source.ts';
 import { formatEndpoint } from '../../../src/model/endpoint.ts';
@@ -18,7 +18,7 @@ afterEach(async () => {
   while (open.length > 0) await open.pop()?.();
 });
 
-function watchOf(contacts: readonly string[], clusterName?: string): ClusterWatch {
+function startWatch(contacts: readonly string[], clusterName?: string): ClusterWatch {
   const watch = new ClusterWatch({ contacts: () => contacts, random: new SeededRandom(7), clusterName });
   open.push(() => watch.close());
   watch.start();
@@ -54,7 +54,7 @@ async function twoNodes(): Promise<{ readonly leader: ServedNode; readonly follo
 describe('an external cluster watch', () => {
   it('includes the members, leader and shard map in its first state', async () => {
     const { leader } = await twoNodes();
-    const watch = watchOf([leader.address]);
+    const watch = startWatch([leader.address]);
     assert.equal(watch.picture(), undefined);
     const { clusterName, clusterId, members, leader: led, shardMap } = await seen(watch, () => true);
     assert.deepEqual([clusterName, clusterId, led], ['demo', 'AAAAAAAAAAAAAAAAAAAAAA', 'n1']);
@@ -70,7 +70,7 @@ describe('an external cluster watch', () => {
 
   it('reports changes, and returns the same object while nothing changes', async () => {
     const { leader } = await twoNodes();
-    const watch = watchOf([leader.address]);
+    const watch = startWatch([leader.address]);
     const first = await seen(watch, () => true);
     assert.equal(watch.picture(), first);
     const map = fakeShardMap(['n1'], 100, 80);
@@ -83,7 +83,7 @@ describe('an external cluster watch', () => {
 
   it('reports no leader when all nodes are down, and keeps the rest of the state', async () => {
     const { leader, follower } = await twoNodes();
-    const watch = watchOf([leader.address, follower.address]);
+    const watch = startWatch([leader.address, follower.address]);
     await seen(watch, (picture) => picture.leader === 'n1');
     await Promise.all([leader.server.close(), follower.server.close()]);
     const left = await seen(watch, (picture) => picture.leader === undefined);
@@ -92,7 +92,7 @@ describe('an external cluster watch', () => {
 
   it('fails over without a gap when the watched node dies', async () => {
     const { leader, follower } = await twoNodes();
-    const watch = watchOf([leader.address]);
+    const watch = startWatch([leader.address]);
     await seen(watch, () => true);
     const counts: number[] = [];
     watch.subscribe(() => counts.push(watch.picture()?.members.length ?? 0));
@@ -110,7 +110,7 @@ describe('an external cluster watch', () => {
   it('falls back to its contact addresses when all known nodes are down', async () => {
     const { leader, follower } = await twoNodes();
     const contacts = [leader.address];
-    const watch = watchOf(contacts);
+    const watch = startWatch(contacts);
     await seen(watch, () => true);
     await Promise.all([leader.server.close(), follower.server.close()]);
     await sleep(300);
@@ -127,7 +127,7 @@ describe('an external cluster watch', () => {
     const { leader } = await twoNodes();
     const stranger = await serve(new FakeNodeHandle({ ...fakeView({ id: 's1', leader: 's1' }), clusterName: 'other' }));
     open.push(() => stranger.server.close());
-    const watch = watchOf([stranger.address, leader.address], 'demo');
+    const watch = startWatch([stranger.address, leader.address], 'demo');
     assert.equal((await seen(watch, () => true)).clusterName, 'demo');
     assert.equal(watch.stats().watched, leader.address);
   });
@@ -136,7 +136,7 @@ describe('an external cluster watch', () => {
     const { leader, follower } = await twoNodes();
     const map = fakeShardMap(['n1'], 100, 80);
     leader.handle.change({ shardMap: map });
-    const watch = watchOf([leader.address]);
+    const watch = startWatch([leader.address]);
     await seen(watch, (picture) => picture.shardMap?.version === 80);
     await leader.server.close();
     follower.handle.change({ leader: 'n2' as NodeId });
@@ -161,7 +161,7 @@ describe('an external cluster watch', () => {
       new FakeNodeHandle({ ...view, kind: 'non-member', shardMap: undefined, leader: undefined }),
     );
     open.push(() => seed.server.close());
-    const watch = watchOf([seed.address]);
+    const watch = startWatch([seed.address]);
     const first = await seen(watch, () => true);
     assert.deepEqual([first.leader, first.shardMap], [undefined, undefined]);
     const whole = await seen(watch, (picture) => picture.shardMap !== undefined);
@@ -175,11 +175,11 @@ describe('an external cluster watch', () => {
 
   it('releases everything when closed while watching, connecting or backing off', async () => {
     const { leader } = await twoNodes();
-    const watching = watchOf([leader.address]);
+    const watching = startWatch([leader.address]);
     await seen(watching, () => true);
     const before = leader.handle.listenerCount - 1;
     await watching.close();
-    const nobody = watchOf(['127.0.0.1:9']);
+    const nobody = startWatch(['127.0.0.1:9']);
     await sleep(150);
     await nobody.close();
     for (let turns = 0; leader.handle.listenerCount > before && turns < 100; turns++) await sleep(10);
@@ -190,13 +190,13 @@ describe('an external cluster watch', () => {
 describe('a shard map decoded from a message', () => {
   it('equals the original', () => {
     const map = fakeShardMap(['a', 'b', 'c'], 1_000, 70);
-    assert.deepEqual(shardMapOf(shardMapMessage(map, { parts: 'all' }) as never), map);
+    assert.deepEqual(toShardMapModel(shardMapMessage(map, { parts: 'all' }) as never), map);
   });
 
   it('is undefined if its parts are inconsistent', () => {
     const whole = shardMapMessage(fakeShardMap(['a', 'b'], 10), { parts: 'all' });
-    assert.equal(shardMapOf({ ...whole, ownerOf: [] } as never), undefined);
-    assert.equal(shardMapOf({ ...whole, epochs: [1] } as never), undefined);
-    assert.equal(shardMapOf({ ...whole, ownerOf: Array.from({ length: 10 }, () => 2) } as never), undefined);
+    assert.equal(toShardMapModel({ ...whole, ownerOf: [] } as never), undefined);
+    assert.equal(toShardMapModel({ ...whole, epochs: [1] } as never), undefined);
+    assert.equal(toShardMapModel({ ...whole, ownerOf: Array.from({ length: 10 }, () => 2) } as never), undefined);
   });
 });

@@ -11,7 +11,7 @@ import { loadProtos } from '../../../src/api/management/protos.ts';
 import { FUNK_CODE_KEY } from '../../../src/api/management/status.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { serve, type ServedNode } from './cluster-of-two.ts';
-import { again, run } from '../../cmd/funkctl-program.ts';
+import { runHosted, run } from '../../cmd/funkctl-program.ts';
 import type { Ended } from '../../tools/hosted-program.ts';
 
 const NOTHING = new Uint8Array();
@@ -111,34 +111,34 @@ describe('funk.v1.Kv', () => {
 
   describe('funkctl kv', () => {
     const ask = (...args: string[]): Promise<Ended> => run(['-e', node.address, ...args]);
-    const askAgain = (...args: string[]): Promise<Ended> => again(['-e', node.address, ...args]);
+    const askHosted = (...args: string[]): Promise<Ended> => runHosted(['-e', node.address, ...args]);
 
     it('runs put, get, del and cas', async () => {
       const put = await ask('kv', 'put', 'cfg/a', 'x y');
       assert.match(put.out, /^Revision \d+\n$/);
       assert.deepEqual(await ask('kv', 'get', 'cfg/a'), { code: 0, out: 'x y\n', err: '' });
-      assert.equal((await askAgain('kv', 'cas', 'cfg/b', '1', '--expect-absent')).code, 0);
+      assert.equal((await askHosted('kv', 'cas', 'cfg/b', '1', '--expect-absent')).code, 0);
       const cas = await ask('kv', 'cas', 'cfg/b', '2', '--expect', '7');
       assert.equal(cas.code, 1);
       assert.match(cas.err, /cfg\/b is not as expected: it was last changed in revision \d+/);
-      assert.equal((await askAgain('kv', 'get', 'cfg/', '--prefix')).out, 'cfg/a x y\ncfg/b 1\n');
-      const json = JSON.parse((await askAgain('--json', 'kv', 'get', 'cfg/b')).out) as {
+      assert.equal((await askHosted('kv', 'get', 'cfg/', '--prefix')).out, 'cfg/a x y\ncfg/b 1\n');
+      const json = JSON.parse((await askHosted('--json', 'kv', 'get', 'cfg/b')).out) as {
         kvs: { valueBase64: string }[];
       };
       assert.equal(json.kvs[0]?.valueBase64, Buffer.from(utf8('1')).toString('base64'));
       assert.equal((await ask('kv', 'del', 'cfg/', '--prefix')).out, '2 deleted\n');
-      const gone = await askAgain('kv', 'get', 'cfg/a');
+      const gone = await askHosted('kv', 'get', 'cfg/a');
       assert.deepEqual([gone.code, gone.out], [1, '']);
-      assert.equal((await askAgain('kv', 'cas', 'cfg/b', '2')).code, 2);
+      assert.equal((await askHosted('kv', 'cas', 'cfg/b', '2')).code, 2);
     });
 
     it('lists keys, and accepts set, delete and rm as aliases', async () => {
-      for (const key of ['list/a', 'list/b', 'other']) assert.equal((await askAgain('kv', 'set', key, 'x')).code, 0);
-      assert.deepEqual(await askAgain('kv', 'list', 'list/'), { code: 0, out: 'list/a\nlist/b\n', err: '' });
-      assert.match((await askAgain('kv', 'ls')).out, /^list\/a\nlist\/b\n(?:.*\n)*other$/m);
-      assert.equal((await askAgain('kv', 'delete', 'list/', '--prefix')).out, '2 deleted\n');
-      assert.equal((await askAgain('kv', 'rm', 'other')).out, '1 deleted\n');
-      assert.deepEqual(await askAgain('kv', 'list', 'list/'), { code: 0, out: '', err: '' });
+      for (const key of ['list/a', 'list/b', 'other']) assert.equal((await askHosted('kv', 'set', key, 'x')).code, 0);
+      assert.deepEqual(await askHosted('kv', 'list', 'list/'), { code: 0, out: 'list/a\nlist/b\n', err: '' });
+      assert.match((await askHosted('kv', 'ls')).out, /^list\/a\nlist\/b\n(?:.*\n)*other$/m);
+      assert.equal((await askHosted('kv', 'delete', 'list/', '--prefix')).out, '2 deleted\n');
+      assert.equal((await askHosted('kv', 'rm', 'other')).out, '1 deleted\n');
+      assert.deepEqual(await askHosted('kv', 'list', 'list/'), { code: 0, out: '', err: '' });
     });
 
     it('exits with 4 instead of 1 when the outcome of a write is unknown', async () => {
@@ -152,7 +152,7 @@ describe('funk.v1.Kv', () => {
         ['del', 'a'],
         ['cas', 'a', '1', '--expect-absent'],
       ]) {
-        const { code, out, err } = await again(['-e', lossy.address, '--timeout', '300ms', 'kv', ...verb]);
+        const { code, out, err } = await runHosted(['-e', lossy.address, '--timeout', '300ms', 'kv', ...verb]);
         assert.deepEqual([code, out], [4, ''], verb.join(' '));
         assert.match(err, /read the key before writing again/);
       }

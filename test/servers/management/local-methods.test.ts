@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
 import type { LocalAnswer } from '../../../src/api/local-calls.ts';
-import type { Need } from '../../../src/model/access.ts';
+import type { AccessRequirement } from '../../../src/model/access.ts';
 import { createManagementServer } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { clusterOfTwo } from './cluster-of-two.ts';
@@ -18,7 +18,7 @@ describe("management methods called by the node's other servers", () => {
     const access = {
       ...OPEN_ACCESS,
       isEnforced: true,
-      refusal: (_: unknown, need: Need) =>
+      refusal: (_: unknown, need: AccessRequirement) =>
         need.kind === 'manage' && need.right === 'admin'
           ? ({ kind: 'forbidden', reason: 'not for you' } as const)
           : undefined,

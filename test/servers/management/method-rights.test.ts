@@ -11,7 +11,7 @@ import { SessionExpiredError } from '../../../src/api/kv/kv-errors.ts';
 import type { CertificateIssuer } from '../../../src/io/tls/certificate-issuer.ts';
 import type { KvRequest } from '../../../src/model/kv.ts';
 import { askKv } from '../../../src/servers/management/guarded-kv.ts';
-import { needOfMethod } from '../../../src/servers/management/method-rights.ts';
+import { permissionForMethod } from '../../../src/servers/management/method-rights.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { certified, Users } from '../access/users.ts';
@@ -31,11 +31,11 @@ function refused(status: string): (error: CallRefusedError) => boolean {
 it('allows anonymous callers only WhoAmI and IssueCertificate', () => {
   const services: readonly ServiceDefinition[] = Object.values(loadProtos());
   const paths = services.flatMap((service) => Object.values(service).map(({ path }) => path));
-  assert.deepEqual(paths.filter((path) => needOfMethod(path) === undefined).sort(), [
+  assert.deepEqual(paths.filter((path) => permissionForMethod(path) === undefined).sort(), [
     '/funk.v1.Security/IssueCertificate',
     '/funk.v1.Security/WhoAmI',
   ]);
-  assert.deepEqual(needOfMethod('/funk.v2.New/Method'), { kind: 'manage', right: 'admin' });
+  assert.deepEqual(permissionForMethod('/funk.v2.New/Method'), { kind: 'manage', right: 'admin' });
 });
 
 describe('the management API with authentication enabled', () => {

@@ -19,7 +19,7 @@ import { EndpointUnusableError } from '../../../src/io/transport/bind-error.ts';
 import { createManagementServer } from '../../../src/servers/management/server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { until } from '../../support/until.ts';
-import { clusterOfTwo, KeptLog, LOOPBACK, type ServedNode, serve } from './cluster-of-two.ts';
+import { clusterOfTwo, RecordingLogger, LOOPBACK, type ServedNode, serve } from './cluster-of-two.ts';
 import { failTest, recordFailures } from '../../fake-failures.ts';
 import { InvariantError } from '../../../src/base/assert.ts';
 
@@ -208,7 +208,7 @@ describe('server reflection', () => {
 
 describe('handling of malformed input', () => {
   it('counts garbage, logs it at a limited rate, and keeps serving', async () => {
-    const logger = new KeptLog();
+    const logger = new RecordingLogger();
     const node = await serve(aNode(), { logger });
     const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
     const garbage: (string | Uint8Array)[] = [
@@ -343,7 +343,7 @@ describe('stopping the server', () => {
   });
 
   it('aborts calls that do not finish in time, and logs that', async () => {
-    const logger = new KeptLog();
+    const logger = new RecordingLogger();
     const node = await serve(aNode(), { logger, stopGraceMs: 20 });
     node.handle.answers.drain = () => new Promise(() => undefined);
     const client = await connectManagement(node.address);

@@ -5,7 +5,7 @@ import type { CreateTokenRequest } from '../../../src/gen/funk/v1/CreateTokenReq
 import type { AuthView } from '../../../src/model/auth.ts';
 import { readAuth } from '../../../src/api/access/auth-store.ts';
 import { RefusedError } from '../../../src/api/handle-errors.ts';
-import { fingerprintOf, isRightSecret, parseToken } from '../../../src/io/tls/token-text.ts';
+import { fingerprintOf, verifySecret, parseToken } from '../../../src/io/tls/token-text.ts';
 import { InvalidRequestError } from '../../../src/api/management/errors.ts';
 import { createToken, listTokens, revokeTokens } from '../../../src/servers/management/handlers/security/tokens.ts';
 import type { HandlerContext, UnaryCall } from '../../../src/servers/management/rpc.ts';
@@ -22,13 +22,13 @@ function secured(): { readonly store: FakeStoreAccess; readonly context: Handler
   return { store, context: { store, identity: ours.node('n1') } as unknown as HandlerContext };
 }
 
-function asking<Request>(request: Request): UnaryCall<Request> {
+function fakeUnaryCall<Request>(request: Request): UnaryCall<Request> {
   const caller = { address: '', identity: undefined, token: undefined };
   return { request, caller, hops: 0, deadline: 0, signal: new AbortController().signal };
 }
 
 function create(context: HandlerContext, request: CreateTokenRequest): ReturnType<typeof createToken> {
-  return createToken(context, asking({ ...EMPTY, ...request } as typeof EMPTY));
+  return createToken(context, fakeUnaryCall({ ...EMPTY, ...request } as typeof EMPTY));
 }
 
 function userIn({ users }: AuthView, name: string): readonly string[] | undefined {
@@ -50,7 +50,7 @@ describe('tokens in a secured cluster', () => {
       isForOneUse: false,
     });
     const [kept] = (await readAuth(store)).tokens;
-    assert.ok(kept !== undefined && isRightSecret(parts.secret, kept.secretHash));
+    assert.ok(kept !== undefined && verifySecret(parts.secret, kept.secretHash));
     assert.deepEqual(kept.use, { kind: 'join', role: 'voter' });
     assert.ok(!JSON.stringify(kept).includes(token.slice(-29)));
   });
@@ -73,19 +73,19 @@ describe('tokens in a secured cluster', () => {
     const { store, context } = secured();
     await create(context, { nodeRole: 'voter', lastsMs: 1 });
     await new Promise((resolve) => setTimeout(resolve, 2));
-    assert.deepEqual(await listTokens(context, asking({})), { tokens: [] });
+    assert.deepEqual(await listTokens(context, fakeUnaryCall({})), { tokens: [] });
     const { created } = await create(context, { nodeRole: 'non-voter' });
     await create(context, { user: 'ann', roles: ['root'] });
     assert.equal((await readAuth(store)).tokens.length, 2, 'the one that had ended is deleted');
-    await revokeTokens(context, asking({ id: created?.id ?? '' }));
-    const { tokens = [] } = await listTokens(context, asking({}));
+    await revokeTokens(context, fakeUnaryCall({ id: created?.id ?? '' }));
+    const { tokens = [] } = await listTokens(context, fakeUnaryCall({}));
     assert.deepEqual(
       tokens.map(({ user }) => user),
       ['ann'],
     );
-    await assert.rejects(revokeTokens(context, asking({ id: 'none' })), /token not found/);
-    await revokeTokens(context, asking({ id: '' }));
-    assert.deepEqual((await listTokens(context, asking({}))).tokens, []);
+    await assert.rejects(revokeTokens(context, fakeUnaryCall({ id: 'none' })), /token not found/);
+    await revokeTokens(context, fakeUnaryCall({ id: '' }));
+    assert.deepEqual((await listTokens(context, fakeUnaryCall({}))).tokens, []);
   });
 
   it('are not created for an invalid request, and the error gives the reason', async () => {

@@ -7,7 +7,7 @@ import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import type { Ended } from '../../tools/hosted-program.ts';
 import { Users } from '../access/users.ts';
 import { type ServedNode, serve } from './cluster-of-two.ts';
-import { again } from '../../cmd/funkctl-program.ts';
+import { runHosted } from '../../cmd/funkctl-program.ts';
 
 const users = new Users();
 let node: ServedNode;
@@ -25,7 +25,7 @@ async function done(...words: string[]): Promise<string> {
 }
 
 function ask(...words: string[]): Promise<Ended> {
-  return again(['-e', node.address, '--user', 'root:root', ...words]);
+  return runHosted(['-e', node.address, '--user', 'root:root', ...words]);
 }
 
 describe('users and roles', () => {

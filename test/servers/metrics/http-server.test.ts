@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { describe, it, mock } from 'node:test';
 import { promisify } from 'node:util';
 import { EndpointUnusableError } from '../../../src/io/transport/bind-error.ts';
-import { formatFor, pageOf, type PageSources } from '../../../src/servers/metrics/http-pages.ts';
+import { formatFor, renderPage, type PageSources } from '../../../src/servers/metrics/http-pages.ts';
 import { createHttpServer, type HttpServer } from '../../../src/servers/metrics/http-server.ts';
 import { LoopWatch } from '../../../src/servers/metrics/loop-watch.ts';
 import type { MetricsSource } from '../../../src/servers/metrics/metrics-source.ts';
@@ -125,7 +125,7 @@ describe('http: pages', () => {
     const ours = new TestAuthority();
     const answerWith = async (lifeMs: number): Promise<Record<string, unknown>> => {
       const sources = { handle, identity: ours.node('n1', 'voter', { lifeMs }) } as unknown as PageSources;
-      const { body } = await pageOf('/readyz', '', sources);
+      const { body } = await renderPage('/readyz', '', sources);
       return JSON.parse(body) as Record<string, unknown>;
     };
     const [fresh, overdue] = [await answerWith(90 * 86_400_000), await answerWith(3_600_000)];

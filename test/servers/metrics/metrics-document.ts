@@ -10,7 +10,7 @@ import { sampleMetrics } from './sample-node.ts';
 
 export const DOCUMENT: string = fileURLToPath(new URL('../../../../docs/metrics.md', import.meta.url));
 
-const ROOMS: readonly (readonly [string, string])[] = [
+const SUBSYSTEMS: readonly (readonly [string, string])[] = [
   ['build', 'Build'],
   ['node', 'Node'],
   ['swim', 'Gossip: SWIM'],
@@ -68,7 +68,7 @@ export async function metricsDocument(): Promise<string> {
   const metrics = sampleMetrics();
   const families = await metrics.describe();
   metrics.close();
-  const sections = ROOMS.map(([room, title]) =>
+  const sections = SUBSYSTEMS.map(([room, title]) =>
     section(
       title,
       families.filter(({ name }) => name.startsWith(`funknode_${room}_`)),

@@ -114,9 +114,9 @@ const FIELDS: Readonly<Record<string, (stats: ReturnType<typeof countingStats>) 
 
 describe('metrics: scrape contents', () => {
   it('each node statistic is exported under its own name', async () => {
-    const told = await scrape(sampleNode());
+    const scraped = await scrape(sampleNode());
     const stats = countingStats();
-    for (const [name, field] of Object.entries(FIELDS)) assert.equal(told.get(name), String(field(stats)), name);
+    for (const [name, field] of Object.entries(FIELDS)) assert.equal(scraped.get(name), String(field(stats)), name);
   });
 
   it('a scrape reports current values, and repeated scrapes do not change counters', async () => {
@@ -126,31 +126,31 @@ describe('metrics: scrape contents', () => {
     const stats = countingStats();
     handle.setStats({ swim: { ...stats.swim, probes: 1_000, dropped: {} } });
     for (let i = 0; i < 3; i++) {
-      const told = series((await metrics.render('text')).body);
-      assert.equal(told.get('funknode_swim_probes_total'), '1000');
-      assert.equal(told.has('funknode_swim_dropped_total{reason="badMessage"}'), false);
+      const scraped = series((await metrics.render('text')).body);
+      assert.equal(scraped.get('funknode_swim_probes_total'), '1000');
+      assert.equal(scraped.has('funknode_swim_dropped_total{reason="badMessage"}'), false);
     }
     metrics.close();
   });
 
   it('exactly one state and one role have the value 1', async () => {
-    const told = await scrape(sampleNode());
-    const ones = [...told].filter(([name, value]) => /^funknode_node_(state|role)\{/.test(name) && value === '1');
+    const scraped = await scrape(sampleNode());
+    const ones = [...scraped].filter(([name, value]) => /^funknode_node_(state|role)\{/.test(name) && value === '1');
     assert.deepEqual(
       ones.map(([name]) => name),
       ['funknode_node_state{state="Operational"}', 'funknode_node_role{role="Leader"}'],
     );
-    assert.equal([...told.keys()].filter((name) => name.startsWith('funknode_node_state{')).length, 8);
+    assert.equal([...scraped.keys()].filter((name) => name.startsWith('funknode_node_state{')).length, 8);
   });
 
   it('a waiting node reports the reason and the duration', async () => {
     const handle = sampleNode();
     waitForQuorum(handle);
-    const told = await scrape(handle);
-    assert.equal(told.get('funknode_node_waiting{reason="quorum"}'), '1');
-    assert.equal(told.get('funknode_node_waiting{reason="leader"}'), '0');
-    assert.equal(told.get('funknode_node_waiting_seconds'), '4');
-    assert.equal(told.get('funknode_node_leader_known'), '0');
+    const scraped = await scrape(handle);
+    assert.equal(scraped.get('funknode_node_waiting{reason="quorum"}'), '1');
+    assert.equal(scraped.get('funknode_node_waiting{reason="leader"}'), '0');
+    assert.equal(scraped.get('funknode_node_waiting_seconds'), '4');
+    assert.equal(scraped.get('funknode_node_leader_known'), '0');
   });
 
   it('a node without a log or disk omits those samples instead of reporting zeros', async () => {
@@ -178,17 +178,17 @@ describe('metrics: scrape contents', () => {
     const handle = sampleNode();
     const stats = countingStats();
     handle.setStats({ loop: { ...stats.loop, delayP99Ms: Number.NaN, inputs: Number.NaN } });
-    const told = await scrape(handle);
-    assert.equal(told.has('funknode_loop_delay_p99_seconds'), false);
-    assert.equal(told.has('funknode_loop_inputs_total'), false);
-    assert.equal(told.get('funknode_loop_turns_total'), '1');
+    const scraped = await scrape(handle);
+    assert.equal(scraped.has('funknode_loop_delay_p99_seconds'), false);
+    assert.equal(scraped.has('funknode_loop_inputs_total'), false);
+    assert.equal(scraped.get('funknode_loop_turns_total'), '1');
   });
 
   it('the disk histogram is cumulative, is in seconds, and ends with a +Inf bucket', async () => {
-    const told = await scrape(sampleNode());
+    const scraped = await scrape(sampleNode());
     const name = 'funknode_storage_sync_duration_seconds';
     assert.deepEqual(
-      [...told].filter(([key]) => key.startsWith(name)),
+      [...scraped].filter(([key]) => key.startsWith(name)),
       [
         [`${name}_bucket{le="0.001"}`, '2'],
         [`${name}_bucket{le="0.01"}`, '4'],
@@ -204,9 +204,9 @@ describe('metrics: scrape contents', () => {
     const stats = countingStats();
     const dropped = Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`reason${at}`, 1]));
     handle.setStats({ swim: { ...stats.swim, dropped } });
-    const told = [...(await scrape(handle))].filter(([name]) => name.startsWith('funknode_swim_dropped_total'));
-    assert.equal(told.length, 49);
-    assert.deepEqual(told.at(-1), ['funknode_swim_dropped_total{reason="other"}', '452']);
+    const scraped = [...(await scrape(handle))].filter(([name]) => name.startsWith('funknode_swim_dropped_total'));
+    assert.equal(scraped.length, 49);
+    assert.deepEqual(scraped.at(-1), ['funknode_swim_dropped_total{reason="other"}', '452']);
   });
 
   it('externally supplied names are escaped in labels', async () => {
@@ -232,16 +232,16 @@ describe('metrics: values derived from events', () => {
     handle.emit({ kind: 'shardMapChanged', map: fakeShardMap(['n1'], 10, 61) });
     handle.enter('Operational');
     handle.monotonicMs += 5_000;
-    const told = series((await metrics.render('text')).body);
-    assert.equal(told.get('funknode_node_state_seconds_total{state="Joining"}'), '2');
-    assert.equal(told.get('funknode_node_state_seconds_total{state="Resharding"}'), '0.08');
-    assert.equal(told.get('funknode_node_state_seconds_total{state="Operational"}'), '5');
-    assert.equal(told.get('funknode_node_state_entries_total{state="Operational"}'), '1');
-    assert.equal(told.get('funknode_node_state_age_seconds'), '5');
-    assert.equal(told.get('funknode_node_uptime_seconds'), '7.08');
-    assert.equal(told.get('funknode_sharding_reshard_duration_seconds_bucket{le="0.05"}'), '0');
-    assert.equal(told.get('funknode_sharding_reshard_duration_seconds_bucket{le="0.1"}'), '1');
-    assert.equal(told.get('funknode_sharding_reshard_duration_seconds_sum'), '0.08');
+    const scraped = series((await metrics.render('text')).body);
+    assert.equal(scraped.get('funknode_node_state_seconds_total{state="Joining"}'), '2');
+    assert.equal(scraped.get('funknode_node_state_seconds_total{state="Resharding"}'), '0.08');
+    assert.equal(scraped.get('funknode_node_state_seconds_total{state="Operational"}'), '5');
+    assert.equal(scraped.get('funknode_node_state_entries_total{state="Operational"}'), '1');
+    assert.equal(scraped.get('funknode_node_state_age_seconds'), '5');
+    assert.equal(scraped.get('funknode_node_uptime_seconds'), '7.08');
+    assert.equal(scraped.get('funknode_sharding_reshard_duration_seconds_bucket{le="0.05"}'), '0');
+    assert.equal(scraped.get('funknode_sharding_reshard_duration_seconds_bucket{le="0.1"}'), '1');
+    assert.equal(scraped.get('funknode_sharding_reshard_duration_seconds_sum'), '0.08');
     metrics.close();
     assert.equal(handle.listenerCount, 0);
   });
@@ -255,8 +255,8 @@ describe('metrics: values derived from events', () => {
       handle.monotonicMs += awayMs;
       handle.emit({ kind: 'memberJoined', member });
     }
-    const told = series((await metrics.render('text')).body);
-    assert.equal(told.get('funknode_serf_member_flaps_total'), '1');
+    const scraped = series((await metrics.render('text')).body);
+    assert.equal(scraped.get('funknode_serf_member_flaps_total'), '1');
     metrics.close();
   });
 
@@ -265,8 +265,8 @@ describe('metrics: values derived from events', () => {
     const metrics = sampleMetrics(handle);
     const [ours, theirs] = ['A'.repeat(22) as ClusterId, 'B'.repeat(22) as ClusterId];
     handle.emit({ kind: 'clusterConflict', ours, theirs, node: 'n9' as NodeId });
-    const told = series((await metrics.render('text')).body);
-    assert.equal(told.get('funknode_node_events_total{kind="clusterConflict"}'), '1');
+    const scraped = series((await metrics.render('text')).body);
+    assert.equal(scraped.get('funknode_node_events_total{kind="clusterConflict"}'), '1');
     metrics.close();
   });
 });
@@ -276,8 +276,9 @@ describe('metrics: names and formats', () => {
     const metrics = sampleMetrics();
     const families = await metrics.describe();
     metrics.close();
-    const rooms = 'build|node|swim|serf|raft|kv|sharding|liveness|storage|peers|loop|management|discovery|http|routing';
-    const name = new RegExp(`^funknode_(${rooms})_[a-z0-9_]+$`);
+    const subsystems =
+      'build|node|swim|serf|raft|kv|sharding|liveness|storage|peers|loop|management|discovery|http|routing';
+    const name = new RegExp(`^funknode_(${subsystems})_[a-z0-9_]+$`);
     const ours = families.filter((family) => !/^(process|nodejs)_/.test(family.name));
     assert.ok(ours.length > 90, `${ours.length} families`);
     for (const family of ours) {
@@ -345,9 +346,9 @@ describe('metrics: names and formats', () => {
 
   it("clusterfunk's five series keep their names and labels, and are served separately", async () => {
     const metrics = sampleMetrics();
-    const told = series((await metrics.renderClusterfunk()).body);
+    const scraped = series((await metrics.renderClusterfunk()).body);
     assert.deepEqual(
-      [...told],
+      [...scraped],
       [
         ['cf_cluster_cluster_size{node="n1"}', '3'],
         ['cf_cluster_shard_count{node="n1"}', '2'],

@@ -48,8 +48,11 @@ export const SAMPLE_SERVERS: ServerStats = {
 
 /** Returns stats whose fields are numbered 1, 2, 3, ... in order, so that reading the wrong field is detected. */
 export function countingStats(): NodeStats {
-  const rooms = Object.entries(zeroStats()).map(([room, numbers]) => [room, counting(numbers)]);
-  const stats = Object.fromEntries(rooms) as NodeStats;
+  const subsystems = Object.entries(zeroStats()).map(([subsystemStats, numbers]) => [
+    subsystemStats,
+    counting(numbers),
+  ]);
+  const stats = Object.fromEntries(subsystems) as NodeStats;
   return {
     ...stats,
     swim: { ...stats.swim, dropped: { badMessage: 3, encrypted: 1 } },
@@ -114,9 +117,9 @@ export class LineLogger implements Logger {
   }
 }
 
-function counting(room: unknown): unknown {
-  if (typeof room !== 'object' || room === null) return room;
+function counting(subsystemStats: unknown): unknown {
+  if (typeof subsystemStats !== 'object' || subsystemStats === null) return subsystemStats;
   return Object.fromEntries(
-    Object.entries(room).map(([field, value], at) => [field, typeof value === 'number' ? at + 1 : value]),
+    Object.entries(subsystemStats).map(([field, value], at) => [field, typeof value === 'number' ? at + 1 : value]),
   );
 }

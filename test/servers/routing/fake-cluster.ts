@@ -82,11 +82,11 @@ export class FakeCluster {
       epochs[shard] = version + 1;
     }
     this.#map = { ...this.#map, version, committedAt: (version + 1) as LogIndex, ownerOf, epochs };
-    this.tell(only ?? [...this.#handles.keys()]);
+    this.deliverMap(only ?? [...this.#handles.keys()]);
   }
 
   /** Delivers the latest map to the given nodes. */
-  tell(ids: readonly string[]): void {
+  deliverMap(ids: readonly string[]): void {
     for (const id of ids) {
       this.handle(id).change({ shardMap: this.#map });
       this.handle(id).emit({ kind: 'shardMapChanged', map: this.#map });

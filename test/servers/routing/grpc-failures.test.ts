@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { type ClientHttp2Stream, connect, type OutgoingHttpHeaders } from 'node:http2';
 import { describe, it, type TestContext } from 'node:test';
 import type { ShardId } from '../../../src/model/ids.ts';
-import { frameOf } from '../../../src/servers/routing/grpc-frames.ts';
+import { encodeGrpcFrame } from '../../../src/servers/routing/grpc-frames.ts';
 import { servedOwnership } from '../../../src/servers/routing/grpc-routing.ts';
 import { until } from '../../support/until.ts';
 import { FakeCluster } from './fake-cluster.ts';
@@ -15,7 +15,7 @@ const BUG = new Error('secret detail');
 const fail = (): never => {
   throw BUG;
 };
-const WORD = frameOf(Buffer.from(JSON.stringify({ shard: 1, text: 'hello' })));
+const WORD = encodeGrpcFrame(Buffer.from(JSON.stringify({ shard: 1, text: 'hello' })));
 
 interface GrpcPair {
   readonly forwarder: WordServer;
@@ -130,7 +130,7 @@ describe('error handling in gRPC routing', { timeout: 60_000 }, () => {
     let isCancelled = false;
     owner.handlers.talk = (call) => void call.resume().on('cancelled', () => (isCancelled = true));
     const call = rawCall(t, owner, WORDS.Talk.path);
-    call.write(Buffer.concat([WORD, frameOf(Buffer.from('{'))]));
+    call.write(Buffer.concat([WORD, encodeGrpcFrame(Buffer.from('{'))]));
     assert.equal((await once(call, 'response'))[0]['grpc-status'], String(Status.INTERNAL));
     await until(() => isCancelled);
   });

@@ -189,7 +189,7 @@ export async function wordServers(
   return servers;
 }
 
-export interface Said {
+export interface SayResult {
   readonly echo: Echo | undefined;
   readonly error: ServiceError | undefined;
   readonly metadata: Metadata;
@@ -212,7 +212,7 @@ export class WordClient {
     shard: number,
     text: string,
     options: { readonly metadata?: Metadata; readonly timeoutMs?: number; readonly signal?: AbortSignal } = {},
-  ): Promise<Said> {
+  ): Promise<SayResult> {
     return new Promise((resolve) => {
       let metadata = new Metadata();
       let trailers = new Metadata();

@@ -6,7 +6,7 @@ import * as headers from '../../../src/api/routing/route-headers.ts';
 import { until } from '../../support/until.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import { sumReports } from './report-totals.ts';
-import { type Echo, type Said, WordClient, type WordServer, wordServers, WORDS } from './grpc-rig.ts';
+import { type Echo, type SayResult, WordClient, type WordServer, wordServers, WORDS } from './grpc-rig.ts';
 
 /** The owners of shards 0, 1 and 2, in that order. */
 const NODES = ['n1', 'n2', 'n3'];
@@ -30,7 +30,7 @@ function close(): void {
   for (const server of servers) server.close();
 }
 
-function reasonOf({ error }: Said): string | undefined {
+function reasonOf({ error }: SayResult): string | undefined {
   return error?.metadata.get(headers.HEADER_REASON)[0]?.toString();
 }
 
@@ -226,7 +226,7 @@ describe('gRPC routing', () => {
     const stale = new WordClient(n3);
     const said = stale.say(1, 'newer', { metadata: routed({ [headers.HEADER_MAP]: String(cluster.mapVersion) }) });
     await until(() => n3.router.waiting === 1);
-    cluster.tell(['n2', 'n3']);
+    cluster.deliverMap(['n2', 'n3']);
     assert.equal((await said).echo?.node, 'n1');
     stale.close();
   });
@@ -335,7 +335,7 @@ describe('gRPC routing', () => {
     const said = client.say(1, 'hello');
     // n1 waits for the map that it has not received yet.
     await until(() => n2.seen.length === 1 && n1.router.waiting === 1);
-    cluster.tell(['n1']);
+    cluster.deliverMap(['n1']);
     assert.equal((await said).echo?.node, 'n3');
     assert.deepEqual([n2.seen, n3.seen], [['hello'], ['hello']]);
   });

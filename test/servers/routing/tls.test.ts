@@ -28,7 +28,7 @@ afterEach(() => {
   for (const close of closers.splice(0)) close();
 });
 
-async function openWords(tls: OwnerTls, waitMsMax = 500): Promise<WordClient> {
+async function startWordServers(tls: OwnerTls, waitMsMax = 500): Promise<WordClient> {
   const [authority, key, certificate] = [AUTHORITY, NODE_KEY, NODE_CERTIFICATE].map((pem) => Buffer.from(pem)) as [
     Buffer,
     Buffer,
@@ -85,7 +85,7 @@ async function openShops(tls: OwnerTls, waitMsMax = 500): Promise<(path: string,
 
 describe('routing over TLS', () => {
   it('forwards gRPC calls to their owners with mutual authentication', async () => {
-    const client = await openWords(TRUSTED, 30_000);
+    const client = await startWordServers(TRUSTED, 30_000);
     const said = await Promise.all([0, 1, 2].map((shard) => client.say(shard, 'hello')));
     assert.deepEqual(
       said.map(({ echo }) => echo?.node),
@@ -113,7 +113,7 @@ describe('routing over TLS', () => {
     ['an owner that asks for a certificate, without one', { ca: AUTHORITY, servername: 'owner.test' }],
   ] as const) {
     it(`sends nothing to ${what}, and reports it as unavailable`, async () => {
-      const client = await openWords(tls);
+      const client = await startWordServers(tls);
       const { echo, error } = await client.say(1, 'secret');
       assert.equal(echo, undefined);
       assert.equal(error?.code, Status.UNAVAILABLE);
@@ -126,7 +126,7 @@ describe('routing over TLS', () => {
 
   it('reads the settings again for each connection, so that renewed certificates are used', async () => {
     let settings: OwnerTlsSettings = { ...TRUSTED, ca: STRANGE_AUTHORITY };
-    const client = await openWords(() => settings);
+    const client = await startWordServers(() => settings);
     const ask = await openShops(() => settings);
     assert.notEqual((await client.say(1, 'too early')).error, undefined);
     assert.notEqual((await ask('/1')).status, 200);

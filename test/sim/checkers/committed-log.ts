@@ -25,24 +25,24 @@ export class CommittedLog implements Checker {
   readonly #led: WeakMap<SimulatedProcess, number> = new WeakMap();
 
   afterTurn(_simulation: Simulation, process: SimulatedProcess): void {
-    const standing = process.cluster.raftStatus;
+    const raftState = process.cluster.raftStatus;
     const { written } = process.directory;
-    if (standing === undefined || written.clusterId === undefined || process.cluster.clusterId !== written.clusterId)
+    if (raftState === undefined || written.clusterId === undefined || process.cluster.clusterId !== written.clusterId)
       return;
     const clusterId = written.clusterId;
     const log = this.#committed.get(clusterId) ?? [];
     this.#committed.set(clusterId, log);
-    if (standing.role === 'leader' && this.#led.get(process) !== standing.term) {
-      this.#led.set(process, standing.term);
-      this.#checkComplete(process, log, standing.term);
+    if (raftState.role === 'leader' && this.#led.get(process) !== raftState.term) {
+      this.#led.set(process, raftState.term);
+      this.#checkComplete(process, log, raftState.term);
     }
     const looked = this.#looked.get(process);
     const from = looked?.clusterId === clusterId ? looked.through : 0;
     // Committed entries may replace an old tail that the disk has not yet been asked to truncate.
-    const through = Math.min(standing.commitIndex, standing.durableIndex, written.lastIndex);
+    const through = Math.min(raftState.commitIndex, raftState.durableIndex, written.lastIndex);
     if (through <= from) return;
     for (let index = Math.max(from + 1, written.firstIndex); index <= through; index++)
-      this.#compare(process, log, { index, term: standing.term });
+      this.#compare(process, log, { index, term: raftState.term });
     this.#looked.set(process, { clusterId, through });
   }
 

@@ -26,21 +26,21 @@ export class DurablePromises implements Checker {
   readonly #voteOf: Map<string, string> = new Map();
 
   afterTurn(simulation: Simulation, process: SimulatedProcess): void {
-    const standing = process.cluster.raftStatus;
+    const raftState = process.cluster.raftStatus;
     const { self } = process.cluster;
-    if (standing === undefined) return;
+    if (raftState === undefined) return;
     const { durable } = process.directory;
     if (this.#found.get(process) !== durable.hardState) {
       this.#found.set(process, durable.hardState);
       this.#checkDisk(self, durable);
     }
     const before = this.#seen.get(process);
-    const { term, commitIndex, configuration } = standing;
+    const { term, commitIndex, configuration } = raftState;
     this.#seen.set(process, { member: self, term, commitIndex, configuration });
     const isSame = before?.member === self;
     if (isSame && (term < before.term || commitIndex < before.commitIndex))
       throw new Violation(`I-7: ${process.name} went back to term ${term}, commit index ${commitIndex}`);
-    if (!isSame || commitIndex <= before.commitIndex || standing.role !== 'leader') return;
+    if (!isSame || commitIndex <= before.commitIndex || raftState.role !== 'leader') return;
     // The turn that commits may also append the next configuration, which takes effect immediately.
     this.#checkQuorum(simulation, process, {
       index: commitIndex,

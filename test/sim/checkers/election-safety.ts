@@ -8,12 +8,12 @@ export class ElectionSafety implements Checker {
   readonly #leaderOf: Map<string, string> = new Map();
 
   afterTurn(_simulation: Simulation, process: SimulatedProcess): void {
-    const standing = process.cluster.raftStatus;
-    if (standing === undefined || standing.role !== 'leader') return;
-    const key = `${process.cluster.clusterId}/${standing.term}`;
+    const raftState = process.cluster.raftStatus;
+    if (raftState === undefined || raftState.role !== 'leader') return;
+    const key = `${process.cluster.clusterId}/${raftState.term}`;
     const self = process.cluster.self;
     const first = this.#leaderOf.get(key);
     if (first === undefined) this.#leaderOf.set(key, self);
-    else if (first !== self) throw new Violation(`I-1: term ${standing.term} was led by ${first} and by ${self}`);
+    else if (first !== self) throw new Violation(`I-1: term ${raftState.term} was led by ${first} and by ${self}`);
   }
 }

@@ -11,7 +11,7 @@ import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
 
 /** The clocks are sampled at this interval, because each read allocates a new statistics object. */
-const TURNS_BETWEEN_LOOKS = 32;
+const TURNS_BETWEEN_CHECKS = 32;
 const CLOCKS = ['memberClock', 'eventClock', 'queryClock'] as const;
 
 export class LamportTimes implements Checker {
@@ -23,7 +23,7 @@ export class LamportTimes implements Checker {
 
   afterTurn(_simulation: Simulation, process: SimulatedProcess): void {
     this.#turns += 1;
-    if (this.#turns % TURNS_BETWEEN_LOOKS !== 0) return;
+    if (this.#turns % TURNS_BETWEEN_CHECKS !== 0) return;
     const { memberClock, eventClock, queryClock } = process.cluster.stats().serf;
     const now = { memberClock, eventClock, queryClock };
     const before = this.#clocks.get(process);

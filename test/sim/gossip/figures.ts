@@ -153,7 +153,7 @@ export function slownessTable(cells: readonly SlownessCell[]): string {
 }
 
 /** Returns the plots by file name. */
-export function plotsOf(cells: readonly Cell[], slowness: readonly SlownessCell[]): ReadonlyMap<string, Plot> {
+export function buildPlots(cells: readonly Cell[], slowness: readonly SlownessCell[]): ReadonlyMap<string, Plot> {
   const plots = new Map<string, Plot>();
   const sizes = [...new Set(cells.map(({ nodes }) => nodes))];
   const losses = [...new Set(cells.map(({ loss }) => loss))];

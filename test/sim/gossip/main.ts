@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { plotToSvg } from '../../tools/svg-plot.ts';
-import { alarmTable, deathTable, NOTE, plotsOf, slownessTable, spreadTable } from './figures.ts';
+import { alarmTable, deathTable, NOTE, buildPlots, slownessTable, spreadTable } from './figures.ts';
 import { refusalTable } from './refusals.ts';
 import { study, studySlowness } from './study.ts';
 
@@ -60,7 +60,7 @@ export function runCommandLine(args: readonly string[], print: (text: string) =>
   print(`Idle cluster: measured / theory\n\n${alarmTable(cells)}`);
   if (slowness.length > 0) print(`Slow members\n\n${slownessTable(slowness)}`);
   if (values.plots === undefined) return;
-  for (const [name, plot] of plotsOf(cells, slowness)) {
+  for (const [name, plot] of buildPlots(cells, slowness)) {
     writeFileSync(join(values.plots, name), plotToSvg(plot));
     print(`drawn: ${join(values.plots, name)}`);
   }

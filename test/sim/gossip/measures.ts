@@ -143,12 +143,12 @@ export interface FalseAlarms {
 export function measureAlarms({ world }: Formed, seconds: number, disturbance?: Disturbance): FalseAlarms {
   const suspicions = new Set<string>();
   const deaths = new Set<string>();
-  const isWronged = (name: string): boolean =>
+  const isFalseAlarm = (name: string): boolean =>
     disturbance?.isHealthy(name) ?? world.nodes.some((node) => node.name === name && node.isUp);
   const end = world.watch(({ event }) => {
     if (event.kind !== 'memberSuspected' && event.kind !== 'memberLeft') return;
     const { name, incarnation, state } = event.member;
-    if (!isWronged(name)) return;
+    if (!isFalseAlarm(name)) return;
     if (event.kind === 'memberSuspected') suspicions.add(`${name} ${incarnation}`);
     else if (state === 'dead') deaths.add(`${name} ${incarnation}`);
   });

@@ -32,7 +32,7 @@ export class GossipNode {
   constructor(config: SwimConfig, seed: number, onEvent: (event: SwimEvent) => void) {
     this.name = config.name;
     this.endpoint = config.advertise;
-    this.swim = new Swim({ config, random: new SeededRandom(seed), delegate: delegateOf(onEvent) });
+    this.swim = new Swim({ config, random: new SeededRandom(seed), delegate: createDelegate(onEvent) });
   }
 
   nextAccepted(): StreamId {
@@ -82,7 +82,7 @@ export class GossipNode {
 }
 
 /** Creates a delegate with no layer above gossip. It has no user messages or extra state, and rejects no members. */
-function delegateOf(onEvent: (event: SwimEvent) => void): SwimDelegate {
+function createDelegate(onEvent: (event: SwimEvent) => void): SwimDelegate {
   return {
     onEvent,
     onUserMessage: () => undefined,

@@ -80,7 +80,7 @@ export interface RejectionPlan {
 
 /** Returns the number of live members that are declared dead. */
 export function measureRejection({ nodes, seeds, forMs, whom }: RejectionPlan): number {
-  const wronged = new Set<string>();
+  const falseDeaths = new Set<string>();
   for (let seed = 1; seed <= seeds; seed++) {
     const { world } = form(nodes, { seed: nodes * 1_000 + seed });
     const verdicts = watchVerdicts(world, () => true);
@@ -90,9 +90,9 @@ export function measureRejection({ nodes, seeds, forMs, whom }: RejectionPlan): 
     world.reject(() => false);
     world.run(AFTER_MS);
     verdicts.end();
-    for (const name of verdicts.names) wronged.add(`${seed} ${name}`);
+    for (const name of verdicts.names) falseDeaths.add(`${seed} ${name}`);
   }
-  return wronged.size;
+  return falseDeaths.size;
 }
 
 function watchVerdicts(
@@ -128,11 +128,11 @@ export function refusalTable({ nodes, losses, seeds, deaths: each }: StudyPlan):
       const { firstMs, allMs } = measureRefusals({ ...plan, forMs: Number.POSITIVE_INFINITY });
       const times = [percentile(firstMs, 0.5), percentile(allMs, 0.5), Math.max(...allMs)].map((ms) => ms.toFixed(0));
       const restarts = RESTARTS_MS.map((forMs) => `${forMs} ms: ${measureRefusals({ ...plan, forMs }).reported}`);
-      const wronged = REJECTIONS_MS.map(
+      const falseDeaths = REJECTIONS_MS.map(
         (forMs) => `${forMs} ms: ${measureRejection({ nodes: count, seeds, forMs, whom: 'all' })}`,
       );
       const one = measureRejection({ nodes: count, seeds, forMs: 60 * SECOND, whom: 'one' });
-      return [count, percent(loss), times.join(', '), restarts.join(', '), `${wronged.join(', ')}; by one: ${one}`];
+      return [count, percent(loss), times.join(', '), restarts.join(', '), `${falseDeaths.join(', ')}; by one: ${one}`];
     }),
   );
   return table(head, rows);

@@ -42,11 +42,11 @@ export interface Cell {
   readonly hashes: readonly string[];
 }
 
-export function study(plan: StudyPlan, tell: (line: string) => void): Cell[] {
-  return plan.nodes.flatMap((nodes) => studySize(nodes, plan, tell));
+export function study(plan: StudyPlan, printProgress: (line: string) => void): Cell[] {
+  return plan.nodes.flatMap((nodes) => studySize(nodes, plan, printProgress));
 }
 
-function studySize(nodes: number, plan: StudyPlan, tell: (line: string) => void): Cell[] {
+function studySize(nodes: number, plan: StudyPlan, printProgress: (line: string) => void): Cell[] {
   const cells = plan.losses.map((loss) => ({
     nodes,
     loss,
@@ -82,7 +82,9 @@ function studySize(nodes: number, plan: StudyPlan, tell: (line: string) => void)
     }
     const seconds = (process.cpuUsage().user - cpu) / 1e6;
     const told = `${nodes} nodes, seed ${seed}: ${(world.now / 1_000).toFixed(0)} simulated s, ${world.datagrams} datagrams`;
-    tell(`${told}, ${checkers.events} events checked, ${seconds.toFixed(0)} s of CPU, trace ${world.trace.text}`);
+    printProgress(
+      `${told}, ${checkers.events} events checked, ${seconds.toFixed(0)} s of CPU, trace ${world.trace.text}`,
+    );
   }
   return cells;
 }
@@ -111,7 +113,7 @@ const WAYS = [
   ['paused', 'lifeguard'],
 ] as const;
 
-export function studySlowness(plan: SlownessPlan, tell: (line: string) => void): SlownessCell[] {
+export function studySlowness(plan: SlownessPlan, printProgress: (line: string) => void): SlownessCell[] {
   return plan.slowMs.flatMap((slowMs) =>
     WAYS.map(([how, detector]): SlownessCell => {
       const sums = { deaths: 0, suspicions: 0, nodeHours: 0 };
@@ -124,7 +126,7 @@ export function studySlowness(plan: SlownessPlan, tell: (line: string) => void):
         sums.nodeHours += alarms.nodeHours;
       }
       const told = `${sums.deaths} false deaths, ${sums.suspicions} suspicions in ${sums.nodeHours.toFixed(1)} node-hours`;
-      tell(`${plan.slow} of ${plan.nodes} ${how} for ${slowMs} ms, ${detector}: ${told}`);
+      printProgress(`${plan.slow} of ${plan.nodes} ${how} for ${slowMs} ms, ${detector}: ${told}`);
       return { how, detector, slowMs, ...sums };
     }),
   );

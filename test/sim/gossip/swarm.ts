@@ -40,7 +40,7 @@ const TURN_MS = 500;
 const REJOIN_MS = 5_000;
 /** A pause that is long enough for all other nodes to drop the entries of members that died during it. */
 const SLEEP_MS = 75_000;
-const FORGIVEN_MS = 30_000;
+const HEALTH_RECOVERY_MS = 30_000;
 const FAULTS = ['kill', 'start', 'pause', 'resume', 'leave', 'isolate', 'split', 'heal'] as const;
 type Fault = (typeof FAULTS)[number];
 
@@ -112,7 +112,7 @@ class Swarm {
       this.#checkers.atRest(world);
     }
     const { healedMs, agreedMs } = this.#heal();
-    this.#dieInPeace();
+    this.#checkDeathDetection();
     const { returns, forgottenReturns, events } = this.#checkers;
     return {
       seed: this.#seed,
@@ -226,10 +226,10 @@ class Swarm {
    * out, because other nodes confirm it. While gossip is still sent to a dead member, every node can tell it that it
    * was declared dead.
    */
-  #dieInPeace(): void {
+  #checkDeathDetection(): void {
     const world = this.#world;
     // Nodes that recently had problems use longer timeouts, so let them recover first.
-    world.run(FORGIVEN_MS);
+    world.run(HEALTH_RECOVERY_MS);
     const victim = this.#chance.pick(world.up);
     if (victim === undefined || world.up.length < 4) return;
     // Cut the power instead of killing the process, because a refused connection would prove the death immediately.

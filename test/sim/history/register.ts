@@ -30,11 +30,11 @@ export function describeIllegal(
   operations: readonly RegisterOperation[],
   { longest, stuckAt }: Extract<Verdict, { kind: 'illegal' }>,
 ): string {
-  const line = (index: number): string => textOf(operations[index] as RegisterOperation);
+  const line = (index: number): string => formatOperation(operations[index] as RegisterOperation);
   return `after ${longest.slice(-8).map(line).join('; ')}, there is no valid position for ${line(stuckAt)}`;
 }
 
-function textOf({ client, input, output, call, return: end }: RegisterOperation): string {
+function formatOperation({ client, input, output, call, return: end }: RegisterOperation): string {
   const what =
     input.kind === 'read'
       ? 'read'

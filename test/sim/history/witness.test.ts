@@ -12,7 +12,7 @@ import type { KvItem } from '../../../src/wire/kv/batch.ts';
 import { Chance } from '../chance.ts';
 import { checkLinearizable } from './linearizability.ts';
 import { EMPTY_REGISTER, REGISTER, type RegisterOperation } from './register.ts';
-import { type AskedKv, judgeByLog, type KvEntry } from './witness.ts';
+import { type RecordedKvCall, judgeByLog, type KvEntry } from './witness.ts';
 
 type Mutate = Extract<KvRequest, { kind: 'mutate' }>;
 const NOWHERE = new Uint8Array();
@@ -39,7 +39,7 @@ const query = (key: string, rangeEnd = ''): RangeQuery => ({
  */
 class Story {
   readonly log: KvEntry[] = [];
-  readonly asked: AskedKv[] = [];
+  readonly asked: RecordedKvCall[] = [];
   readonly #kv = new Kv();
   readonly #sessions: number[];
   readonly #seqs: number[];
@@ -70,7 +70,7 @@ class Story {
     return this.#apply({ kind: 'mutate', mutation: request.mutation, session: request.session })[0] as KvReply;
   }
 
-  end(open: ReturnType<Story['ask']>, reply: AskedKv['reply']): void {
+  end(open: ReturnType<Story['ask']>, reply: RecordedKvCall['reply']): void {
     this.asked.push({ ...open, return: reply === undefined ? NEVER : this.#clock++, reply });
   }
 
@@ -90,8 +90,8 @@ class Story {
   }
 
   /** Alters a recorded call, as if it had received a different reply. */
-  change(at: number, change: (asked: AskedKv) => Partial<AskedKv>): void {
-    const asked = this.asked[at] as AskedKv;
+  change(at: number, change: (asked: RecordedKvCall) => Partial<RecordedKvCall>): void {
+    const asked = this.asked[at] as RecordedKvCall;
     this.asked[at] = { ...asked, ...change(asked) };
   }
 
@@ -107,12 +107,12 @@ class Story {
   }
 }
 
-function done(reply: AskedKv['reply']): Extract<KvReply, { kind: 'done' }> {
+function done(reply: RecordedKvCall['reply']): Extract<KvReply, { kind: 'done' }> {
   assert(reply !== undefined && reply !== 'none' && reply.kind === 'done');
   return reply;
 }
 
-function withResult(reply: AskedKv['reply'], result: KvResult): KvReply {
+function withResult(reply: RecordedKvCall['reply'], result: KvResult): KvReply {
   return { ...done(reply), result };
 }
 
@@ -162,7 +162,7 @@ describe('the witness', () => {
   });
 
   const LIES: Readonly<
-    Record<string, readonly [of: number, change: (asked: AskedKv) => Partial<AskedKv>, says: RegExp]>
+    Record<string, readonly [of: number, change: (asked: RecordedKvCall) => Partial<RecordedKvCall>, says: RegExp]>
   > = {
     'a read of what nobody wrote': [
       1,
@@ -231,7 +231,7 @@ describe('the witness', () => {
     made.log.push(...made.log.slice(0, 1), ...made.log.slice(-1));
     assert.throws(() => made.judge(), /I-23: request .* takes effect again/);
     const twice = story();
-    twice.asked.push({ ...(twice.asked[2] as AskedKv), client: 8 });
+    twice.asked.push({ ...(twice.asked[2] as RecordedKvCall), client: 8 });
     assert.throws(() => twice.judge(), /received the same revision for another write/);
   });
 
@@ -242,7 +242,7 @@ describe('the witness', () => {
       const made = randomStory(chance, 4 + chance.below(10));
       made.judge();
       const at = chance.below(made.asked.length);
-      const { reply, request } = made.asked[at] as AskedKv;
+      const { reply, request } = made.asked[at] as RecordedKvCall;
       if (reply === undefined || reply === 'none') continue;
       const revision = done(reply).revision + (chance.isHit(0.5) ? 1 : -1);
       made.change(at, () => ({ reply: { ...done(reply), revision } }));
@@ -261,11 +261,11 @@ describe('the witness', () => {
       const made = randomStory(chance, 2 + chance.below(5));
       const at = chance.below(made.asked.length);
       // Substitute the reply of another call, which is correct at a different position.
-      const other = made.asked[chance.below(made.asked.length)] as AskedKv;
-      const own = made.asked[at] as AskedKv;
+      const other = made.asked[chance.below(made.asked.length)] as RecordedKvCall;
+      const own = made.asked[at] as RecordedKvCall;
       if (other.request.kind === 'read' && own.request.kind === 'read' && other.reply !== undefined)
         made.change(at, () => ({ reply: other.reply }));
-      const isBorneOut = bears(made);
+      const isBorneOut = isAcceptedByWitness(made);
       const verdict = checkLinearizable(REGISTER, made.asked.flatMap(registerOperation)).kind;
       if (isBorneOut) assert.equal(verdict, 'linearizable', JSON.stringify(made.asked));
       else refused += 1;
@@ -285,7 +285,7 @@ function emptyRange(): Extract<KvResult, { kind: 'range' }> {
   return { kind: 'range', kvs: [], more: false, count: 0 };
 }
 
-function bears(made: Story): boolean {
+function isAcceptedByWitness(made: Story): boolean {
   try {
     made.judge();
     return true;
@@ -316,7 +316,7 @@ function randomStory(chance: Chance, operations: number, clients = 3): Story {
   return made;
 }
 
-function registerOperation({ client, call, return: end, request, reply }: AskedKv): RegisterOperation[] {
+function registerOperation({ client, call, return: end, request, reply }: RecordedKvCall): RegisterOperation[] {
   if (request.kind === 'read') {
     const { result } = done(reply);
     const [kv] = result.kind === 'range' ? result.kvs : [];

@@ -26,7 +26,7 @@ export interface KvEntry {
  */
 export type JudgedRequest = KvRequest | Extract<StoreRequest, { kind: 'store' }>;
 
-export interface AskedKv {
+export interface RecordedKvCall {
   readonly client: number;
   readonly request: JudgedRequest;
   /** The position of the call in the sequence of all calls and returns. */
@@ -37,7 +37,7 @@ export interface AskedKv {
   readonly reply: KvReply | 'none' | undefined;
 }
 
-export interface WitnessFigures {
+export interface WitnessStats {
   /** The number of replies that were compared with the replay. */
   readonly compared: number;
   /** The number of calls with an unknown outcome that took effect. */
@@ -47,13 +47,13 @@ export interface WitnessFigures {
 }
 
 interface Placed {
-  readonly asked: AskedKv;
+  readonly asked: RecordedKvCall;
   readonly revision: number;
   /** Whether the operation created its revision, in which case it precedes all operations that saw that revision. */
   readonly hasChanged: boolean;
 }
 
-export function judgeByLog(log: readonly KvEntry[], asked: readonly AskedKv[]): WitnessFigures {
+export function judgeByLog(log: readonly KvEntry[], asked: readonly RecordedKvCall[]): WitnessStats {
   checkClients(asked);
   const model = new KvStoreModel();
   const taken = replay(model, log);
@@ -61,9 +61,9 @@ export function judgeByLog(log: readonly KvEntry[], asked: readonly AskedKv[]): 
   const placed: Placed[] = [];
   for (const one of asked) {
     const { request, reply } = one;
-    const effect = taken.get(markOf(request));
+    const effect = taken.get(writeId(request));
     if (reply === undefined || reply === 'none') {
-      if (markOf(request) === '') continue;
+      if (writeId(request) === '') continue;
       if (effect === undefined) vanished += 1;
       else if (reply === 'none') fail(one, 'it was refused, but it is in the log');
       else {
@@ -96,7 +96,7 @@ function replay(model: KvStoreModel, log: readonly KvEntry[]): ReadonlyMap<strin
     for (const applied of model.apply(index, term, batch)) {
       const { item, isFirst, reply } = applied;
       if ((item.kind !== 'mutate' && item.kind !== 'store') || !isFirst || reply.kind === 'refused') continue;
-      const mark = markOf(item);
+      const mark = writeId(item);
       if (mark === '') continue;
       if (taken.has(mark)) throw new Violation(`I-23: request ${mark} takes effect again at ${index}`);
       taken.set(mark, applied);
@@ -108,14 +108,17 @@ function checkOrder(placed: Placed[]): void {
   placed.sort(
     (a, b) => a.revision - b.revision || Number(b.hasChanged) - Number(a.hasChanged) || a.asked.call - b.asked.call,
   );
-  let latest: AskedKv | undefined;
+  let latest: RecordedKvCall | undefined;
   let before: Placed | undefined;
   for (const each of placed) {
     const { asked } = each;
     if (each.hasChanged && before?.hasChanged === true && before.revision === each.revision)
       fail(asked, `client ${before.asked.client} received the same revision for another write`);
     if (latest !== undefined && asked.return < latest.call)
-      fail(asked, `it completed before this request started, but this request is ordered before it: ${textOf(latest)}`);
+      fail(
+        asked,
+        `it completed before this request started, but this request is ordered before it: ${formatCall(latest)}`,
+      );
     if (latest === undefined || asked.call > latest.call) latest = asked;
     before = each;
   }
@@ -125,9 +128,9 @@ function checkOrder(placed: Placed[]): void {
  * Checks what each client can verify on its own (testing.md 4): its reads never go back in time, and every value that
  * it reads was written.
  */
-function checkClients(asked: readonly AskedKv[]): void {
+function checkClients(asked: readonly RecordedKvCall[]): void {
   const written = new Set(asked.flatMap(({ request }) => valuesOf(request)));
-  const newest = new Map<number, AskedKv>();
+  const newest = new Map<number, RecordedKvCall>();
   for (const one of [...asked].sort((a, b) => a.call - b.call)) {
     const { reply, request, client } = one;
     if (reply === undefined || reply === 'none' || reply.kind === 'refused') continue;
@@ -170,21 +173,21 @@ function shownIn(result: KvResult): readonly KeyValue[] {
 }
 
 /** Returns the identifier of a write in the log, or an empty string for a read. */
-function markOf(request: JudgedRequest | KvItem): string {
+function writeId(request: JudgedRequest | KvItem): string {
   if (request.kind === 'store') return valuesIn(request.operation).join();
   if (request.kind !== 'mutate' || request.session === undefined) return '';
   return `${request.session.session}/${request.session.seq}`;
 }
 
-function revisionOf(reply: AskedKv['reply']): number {
+function revisionOf(reply: RecordedKvCall['reply']): number {
   return reply !== undefined && reply !== 'none' && reply.kind === 'done' ? reply.revision : 0;
 }
 
-function fail(asked: AskedKv, why: string): never {
-  throw new Violation(`WITNESS: ${textOf(asked)}: ${why}`);
+function fail(asked: RecordedKvCall, why: string): never {
+  throw new Violation(`WITNESS: ${formatCall(asked)}: ${why}`);
 }
 
-function textOf({ client, call, return: end, request, reply }: AskedKv): string {
+function formatCall({ client, call, return: end, request, reply }: RecordedKvCall): string {
   const what = JSON.stringify(request, (_, value: unknown) => (value instanceof Uint8Array ? fromUtf8(value) : value));
   const heard = reply === undefined ? 'unknown' : reply === 'none' ? 'refused' : replyText(reply);
   return `[${call}..${end}] client ${client} ${what} = ${heard}`;

@@ -9,7 +9,7 @@ const ROOT: string = fileURLToPath(new URL('../../../..', import.meta.url));
 export const LIST = 'test/sim/unreached.txt';
 
 /** The source location of a block. */
-export interface Place {
+export interface SourceLocation {
   readonly file: string;
   readonly line: number;
   /** The text of the line on which the block starts. */
@@ -29,7 +29,7 @@ export function readSource(path: string): string {
 }
 
 /** Maps blocks in compiled files to source locations, one file at a time. */
-export class SourcePlaces {
+export class SourceLocator {
   readonly #files: Map<string, { readonly code: string; readonly map: SourceMap; readonly lines: string[] }> =
     new Map();
 
@@ -37,16 +37,16 @@ export class SourcePlaces {
    * Returns a block's locations. There are several if it spans multiple switch cases, and none if it only reports a
    * broken invariant.
    */
-  of(block: Block): Place[] {
+  of(block: Block): SourceLocation[] {
     const { code } = this.#file(block.path);
     const starts = casesIn(code, block);
     return starts.flatMap((start, place) => {
       const text = code.slice(start, starts[place + 1] ?? block.end);
-      return isFailureAlone(text) ? [] : [this.#placeOf(block, start)];
+      return isOnlyInvariantFailure(text) ? [] : [this.#placeOf(block, start)];
     });
   }
 
-  #placeOf({ path, seeds }: Block, start: number): Place {
+  #placeOf({ path, seeds }: Block, start: number): SourceLocation {
     const { code, map, lines } = this.#file(path);
     const before = code.slice(0, start).split('\n');
     const entry = map.findEntry(before.length - 1, before.at(-1)?.length ?? 0);
@@ -82,7 +82,7 @@ export function casesIn(code: string, { start, end }: { readonly start: number; 
 }
 
 /** Returns whether the code only reports a broken invariant, or contains no statement. */
-export function isFailureAlone(code: string): boolean {
+export function isOnlyInvariantFailure(code: string): boolean {
   const text = code
     .replaceAll(/\/\*.*?\*\/|^\s*\/\/.*$/gms, '')
     .trim()
@@ -106,7 +106,7 @@ export function parseList(text: string): Unreached[] {
  * Returns the unreached blocks that are not in the list. A list entry matches all identical lines in its file, and `*`
  * matches the whole file.
  */
-export function notReviewed(holes: readonly Place[], list: readonly Unreached[]): Place[] {
+export function notReviewed(holes: readonly SourceLocation[], list: readonly Unreached[]): SourceLocation[] {
   const known = new Set(list.map(({ file, text }) => `${file} | ${text}`));
   return holes.filter(({ file, text }) => !known.has(`${file} | ${text}`) && !known.has(`${file} | *`));
 }

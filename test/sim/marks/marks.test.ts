@@ -7,20 +7,20 @@ import { before, describe, it } from 'node:test';
 import { BlockCoverage } from './block-coverage.ts';
 import {
   casesIn,
-  isFailureAlone,
+  isOnlyInvariantFailure,
   LIST,
   notReviewed,
   parseList,
-  type Place,
+  type SourceLocation,
   readSource,
-  SourcePlaces,
+  SourceLocator,
 } from './holes.ts';
 import { Marks } from './marks.ts';
 import { reportMarks } from './report.ts';
 
 describe('the marks from three seeds', () => {
   const marks = new Marks();
-  let places: Place[] = [];
+  let places: SourceLocation[] = [];
 
   before(async () => {
     const coverage = new BlockCoverage();
@@ -32,7 +32,7 @@ describe('the marks from three seeds', () => {
       marks.add(await coverage.take());
     }
     coverage.end();
-    const sources = new SourcePlaces();
+    const sources = new SourceLocator();
     places = marks.blocks().flatMap((block) => sources.of(block));
   });
 
@@ -110,9 +110,9 @@ describe('marks', () => {
       ' }\n',
       'break;',
     ])
-      assert.ok(isFailureAlone(code), code);
+      assert.ok(isOnlyInvariantFailure(code), code);
     for (const code of ['return;', '{ a();\n throw b; }', 'throw a;\n b();', 'case 1:\n return c;'])
-      assert.ok(!isFailureAlone(code), code);
+      assert.ok(!isOnlyInvariantFailure(code), code);
   });
 });
 
@@ -122,7 +122,7 @@ describe(`the list ${LIST}`, () => {
       { file: 'src/a.ts', text: 'if (a | b) {', reason: 'never asked' },
     ]);
     assert.throws(() => parseList('src/a.ts | if (a)'), /:1 is not/);
-    const hole: Place = { file: 'src/a.ts', line: 7, text: 'b();', seeds: 0 };
+    const hole: SourceLocation = { file: 'src/a.ts', line: 7, text: 'b();', seeds: 0 };
     assert.deepEqual(notReviewed([hole], [{ file: 'src/a.ts', text: 'c();', reason: '' }]), [hole]);
     assert.deepEqual(notReviewed([hole], [{ file: 'src/a.ts', text: 'b();', reason: '' }]), []);
     assert.deepEqual(notReviewed([hole], [{ file: 'src/a.ts', text: '*', reason: '' }]), []);

@@ -1,5 +1,5 @@
 /** Reports the blocks that no seed reached, and those that few seeds reached. */
-import { LIST, notReviewed, parseList, type Place, readSource, SourcePlaces } from './holes.ts';
+import { LIST, notReviewed, parseList, type SourceLocation, readSource, SourceLocator } from './holes.ts';
 import type { Marks } from './marks.ts';
 
 const LEAST = 10;
@@ -8,7 +8,7 @@ const OPEN = 'open: ';
 
 /** Prints the report, and returns the number of unreached blocks that have not been reviewed. */
 export function reportMarks(marks: Marks, print: (text: string) => void): number {
-  const places = new SourcePlaces();
+  const places = new SourceLocator();
   const blocks = marks.blocks();
   const holes = inOrder(blocks.filter(({ seeds }) => seeds === 0).flatMap((block) => places.of(block)));
   const list = parseList(readSource(LIST));
@@ -19,10 +19,10 @@ export function reportMarks(marks: Marks, print: (text: string) => void): number
       holes,
       list.filter(({ reason }) => !reason.startsWith(OPEN)),
     ).length - unknown.length;
-  for (const place of unknown) print(lineOf(place));
+  for (const place of unknown) print(formatLocation(place));
   const reached = blocks.filter(({ seeds }) => seeds > 0).sort((a, b) => a.seeds - b.seeds);
   print(`the ${LEAST} least reached:`);
-  for (const place of reached.flatMap((block) => places.of(block)).slice(0, LEAST)) print(lineOf(place));
+  for (const place of reached.flatMap((block) => places.of(block)).slice(0, LEAST)) print(formatLocation(place));
   print(
     `${marks.seeds} seeds, ${reached.length} blocks reached, ${holes.length} not: ` +
       `${holes.length - unknown.length} of them as reviewed in ${LIST} (${open} open), ${unknown.length} not reviewed`,
@@ -31,11 +31,11 @@ export function reportMarks(marks: Marks, print: (text: string) => void): number
 }
 
 /** Sorts the locations, keeping one per line. */
-function inOrder(places: readonly Place[]): Place[] {
+function inOrder(places: readonly SourceLocation[]): SourceLocation[] {
   const byLine = new Map(places.map((place) => [`${place.file}:${place.line}`, place]));
   return [...byLine.values()].sort((a, b) => (a.file === b.file ? a.line - b.line : a.file < b.file ? -1 : 1));
 }
 
-function lineOf({ file, line, text, seeds }: Place): string {
+function formatLocation({ file, line, text, seeds }: SourceLocation): string {
   return `${seeds === 0 ? 'not reached' : `${seeds} seeds`}: ${file}:${line} ${text}`;
 }

@@ -9,10 +9,10 @@ import { ROOT } from '../source-tree.ts';
 /** Returns the reasons by mutant key. */
 export function readEquivalent(): Map<string, string> {
   const lines = readFileSync(join(ROOT, 'test/tools/mutants/equivalent.txt'), 'utf8').split('\n');
-  return new Map(lines.filter((line) => line.startsWith('src/')).map(entryOf));
+  return new Map(lines.filter((line) => line.startsWith('src/')).map(parseEntry));
 }
 
-function entryOf(line: string): [string, string] {
+function parseEntry(line: string): [string, string] {
   const parts = line.split(' | ');
   return [parts.slice(0, -1).join(' | '), parts.at(-1) ?? ''];
 }

@@ -7,8 +7,8 @@ import { parseArgs } from 'node:util';
 import { fileURLToPath } from 'node:url';
 import { removePlanted } from '../../sim/planting.ts';
 import { readEquivalent } from './equivalent.ts';
-import { filesOf, type Mutant, mutantsOf } from './mutant-list.ts';
-import { type Net, NETS } from './nets.ts';
+import { listCoreFiles, type Mutant, generateMutants } from './mutant-list.ts';
+import { type MutantSuite, NETS } from './nets.ts';
 import { type Seeds, Trials, type Verdict } from './trials.ts';
 
 const USAGE = `npm run mutants -- --in raft|sharding|swim [--every 5] [--from 1] [--core 100] [--nodes 3] [--workers 1]
@@ -45,7 +45,7 @@ const built = fileURLToPath(new URL('../../..', import.meta.url));
 const equivalent = readEquivalent();
 const named =
   values.ids === undefined ? undefined : new Set(readFileSync(values.ids, 'utf8').match(/\S+:\d+:\d+:\w+/g));
-const list = mutantsOf(built, filesOf(built, room));
+const list = generateMutants(built, listCoreFiles(built, room));
 const sample = list.mutants
   .filter(({ number }) => number >= Number(values.from) && (number - Number(values.from)) % Number(values.every) === 0)
   .filter(
@@ -58,7 +58,7 @@ if (values.list)
   for (const { id, key } of sample) console.log(`${id}  ${equivalent.has(key) ? '(equivalent) ' : ''}${key}`);
 else await tryAll(net, { core: Number(values.core), nodes: Number(values.nodes) });
 
-async function tryAll(of: Net, seeds: Seeds): Promise<void> {
+async function tryAll(of: MutantSuite, seeds: Seeds): Promise<void> {
   const tally = new Map<string, number>();
   const startedAt = performance.now();
   const workers = Number(values.workers);
@@ -74,7 +74,7 @@ async function tryAll(of: Net, seeds: Seeds): Promise<void> {
   const onVerdict = (number: number, verdict: Verdict): void => {
     const outcome = verdict.isKilled ? verdict.layer : 'survived';
     tally.set(outcome, (tally.get(outcome) ?? 0) + 1);
-    tell(byNumber.get(number) as Mutant, verdict);
+    printVerdict(byNumber.get(number) as Mutant, verdict);
     done += 1;
     if (done % TOLD_EVERY === 0) console.error(`${done} of ${tried.length}, ${tally.get('survived') ?? 0} survived`);
   };
@@ -99,7 +99,7 @@ async function tryAll(of: Net, seeds: Seeds): Promise<void> {
   );
 }
 
-function tell({ id, key }: Mutant, { isKilled, layer, by, why }: Verdict): void {
+function printVerdict({ id, key }: Mutant, { isKilled, layer, by, why }: Verdict): void {
   if (!isKilled) console.log(`survived ${id}  (${why})\n  ${key}`);
   else if (values.only !== undefined) console.log(`killed ${id}\n  ${key}\n  ${layer}: ${by}: ${why}`);
 }

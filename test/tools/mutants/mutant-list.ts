@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Node } from 'typescript/unstable/ast';
 import { API } from 'typescript/unstable/sync';
 import { tempDir } from '../../support/temp-dir.ts';
-import { type Edit, editsOf } from './operators.ts';
+import { type Edit, generateEdits } from './operators.ts';
 import { withSwitches } from './switches.ts';
 
 export interface Mutant {
@@ -29,7 +29,7 @@ export interface MutantList {
 const SHOWN_MAX = 110;
 
 /** Generates the mutants of these files, in order. The paths are relative to `built`. */
-export function mutantsOf(built: string, files: readonly string[]): MutantList {
+export function generateMutants(built: string, files: readonly string[]): MutantList {
   const mutants: Mutant[] = [];
   const switched = new Map<string, string>();
   readTrees(
@@ -38,7 +38,7 @@ export function mutantsOf(built: string, files: readonly string[]): MutantList {
       const file = files[place] as string;
       const path = join(built, file);
       const source = readFileSync(path, 'utf8');
-      const edits = editsOf(tree, source);
+      const edits = generateEdits(tree, source);
       switched.set(file, withSwitches(tree, source, edits, mutants.length + 1));
       mutants.push(...named(file.replace(/\.js$/, '.ts'), path, source, edits, mutants.length + 1));
     },
@@ -62,11 +62,11 @@ function named(file: string, path: string, source: string, edits: readonly Edit[
 }
 
 /** Returns the built files of a core, sorted by name. */
-export function filesOf(built: string, room: string): string[] {
-  return readdirSync(join(built, 'src/core', room), { recursive: true, encoding: 'utf8' })
+export function listCoreFiles(built: string, coreName: string): string[] {
+  return readdirSync(join(built, 'src/core', coreName), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.js'))
     .sort()
-    .map((name) => `src/core/${room}/${name}`);
+    .map((name) => `src/core/${coreName}/${name}`);
 }
 
 /** Parses each file on its own, without resolving imports or reading libraries. */

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { removePlanted } from '../../sim/planting.ts';
 import { tempDir } from '../../support/temp-dir.ts';
 import { readEquivalent } from './equivalent.ts';
-import { mutantsOf } from './mutant-list.ts';
+import { generateMutants } from './mutant-list.ts';
 import { Trials, type Verdict } from './trials.ts';
 
 const built: string = fileURLToPath(new URL('../../..', import.meta.url));
@@ -55,7 +55,7 @@ describe('mutants', () => {
   it('of a small sample are as expected, and exclude assertions, strings, settings and constructor assignments', () => {
     const folder = tempDir('sample');
     writeFileSync(join(folder, 'sample.js'), SAMPLE);
-    const { mutants, switched } = mutantsOf(folder, ['sample.js']);
+    const { mutants, switched } = generateMutants(folder, ['sample.js']);
     assert.match(switched.get('sample.js') ?? '', /\$m\(11\) \? \(Math\.max\(count, this\.#left\)\) : \(Math\.min/);
     assert.deepEqual(
       mutants.map(({ id, key }) => `${id.replace('sample.ts:', '')}: ${key.split(' | ')[2]}`),
@@ -64,7 +64,7 @@ describe('mutants', () => {
   });
 
   it('that break behavior are killed by a named test', async () => {
-    const list = mutantsOf(built, ['src/core/raft/candidate.js']);
+    const list = generateMutants(built, ['src/core/raft/candidate.js']);
     const deadly = list.mutants.filter(({ key }) => key.includes('becomeLeader(state); → ;'));
     const harmless = list.mutants.filter(({ key }) => key.includes('state.counters.electionsStarted += 2'));
     const verdicts: Verdict[] = [];
@@ -89,7 +89,7 @@ describe('mutants', () => {
   it('that were reviewed as equivalent are still generated', () => {
     const reviewed = [...readEquivalent().keys()];
     const files = new Set(reviewed.map((key) => key.replace(/\.ts \| .*/, '.js')));
-    const keys = new Set(mutantsOf(built, [...files]).mutants.map(({ key }) => key));
+    const keys = new Set(generateMutants(built, [...files]).mutants.map(({ key }) => key));
     const stale = reviewed.filter((key) => !keys.has(key));
     assert.deepEqual(stale, [], 'a line of equivalent.txt is about code that has changed: look again');
   });

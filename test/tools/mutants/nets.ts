@@ -1,6 +1,6 @@
 /** The tests and simulators that each core's mutants are run against, cheapest first. */
 
-export interface Net {
+export interface MutantSuite {
   /** The core's step tests and scripts, relative to `test/`. */
   readonly steps: readonly string[];
   /** The step tests of the parent core, which owns this one. */
@@ -28,7 +28,7 @@ const OF_CLUSTER: readonly string[] = [
   'core/cluster/replica/following',
 ];
 
-export const NETS: Readonly<Record<string, Net>> = {
+export const NETS: Readonly<Record<string, MutantSuite>> = {
   raft: {
     steps: [
       'core/raft/leading',

@@ -66,7 +66,7 @@ const SWAPPED_CALLS: Readonly<Record<string, string>> = {
   some: 'every',
   every: 'some',
 };
-const OF_MATH = ['min', 'max', 'floor', 'ceil'];
+const MATH_FUNCTIONS = ['min', 'max', 'floor', 'ceil'];
 /**
  * Integers from this value up are settings such as times, sizes and limits, for which a different value is not a bug.
  */
@@ -76,14 +76,14 @@ const INNER: readonly SyntaxKind[] = [
   SyntaxKind.ArrowFunction,
   SyntaxKind.ClassDeclaration,
 ];
-const SPEECH = /^(?:assert|unreachable|check)$/;
+const ASSERTION_NAMES = /^(?:assert|unreachable|check)$/;
 
 /** Returns all edits to try, in source order. */
-export function editsOf(file: Node, source: string): Edit[] {
+export function generateEdits(file: Node, source: string): Edit[] {
   const edits: Edit[] = [];
   const add: Add = (kind, place, text, { anchor = place, around = anchor } = {}) => {
     const start = place.getStart();
-    if (source.slice(start, place.end) === text || isOfModule(place)) return;
+    if (source.slice(start, place.end) === text || isModuleLevel(place)) return;
     edits.push({ kind, start, end: place.end, text, anchor, around });
   };
   const visit = (node: Node): void => {
@@ -111,7 +111,7 @@ function isLeftAlone(node: Node, source: string): boolean {
       return isSentence(whenTrue, source) && isSentence(whenFalse, source);
     }
     case SyntaxKind.CallExpression:
-      return SPEECH.test(lastName((node as CallExpression).expression, source));
+      return ASSERTION_NAMES.test(lastName((node as CallExpression).expression, source));
     default:
       return false;
   }
@@ -198,7 +198,7 @@ function changeCall(node: CallExpression, source: string, add: Add): void {
   if (expression.kind !== SyntaxKind.PropertyAccessExpression) return;
   const name = lastName(expression, source);
   const other = SWAPPED_CALLS[name];
-  if (other === undefined || OF_MATH.includes(name) !== textOf(expression, source).startsWith('Math.')) return;
+  if (other === undefined || MATH_FUNCTIONS.includes(name) !== textOf(expression, source).startsWith('Math.')) return;
   add('call', (expression as unknown as { name: Node }).name, other, { anchor: node });
 }
 
@@ -244,7 +244,7 @@ function isText(node: Node): boolean {
 }
 
 /** Returns whether the node is outside all functions and classes, and therefore part of a named constant. */
-function isOfModule(node: Node): boolean {
+function isModuleLevel(node: Node): boolean {
   for (let place = node.parent; place !== undefined; place = place.parent) {
     if (INNER.includes(place.kind)) return false;
   }

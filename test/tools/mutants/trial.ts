@@ -14,11 +14,11 @@ import type * as Model from '../../core/sharding/model/cluster.ts';
 import type * as GossipSwarm from '../../sim/gossip/swarm.ts';
 import type * as NodeSwarm from '../../sim/swarm.ts';
 import { type Collected, takeCollected } from './collected-tests.ts';
-import type { Net } from './nets.ts';
+import type { MutantSuite } from './nets.ts';
 import { SWITCH } from './switches.ts';
 
 interface Order {
-  readonly net: Net;
+  readonly net: MutantSuite;
   readonly coreSeeds: number;
   readonly nodeSeeds: number;
   readonly mutants: readonly number[];
@@ -143,7 +143,7 @@ async function testsOf(layer: string, names: readonly string[]): Promise<Test[]>
   return found;
 }
 
-async function coreOf({ core }: Net): Promise<RunSeed> {
+async function coreOf({ core }: MutantSuite): Promise<RunSeed> {
   if (core === 'gossip') {
     const { runSwarm } = await loaded<typeof GossipSwarm>('sim/gossip/swarm');
     return (seed) => runSwarm(seed, { nodesLeast: 4, nodesMost: 12, lossMost: 0.1 });

@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import { copyBuilt } from '../../sim/planting.ts';
 import { ROOT } from '../source-tree.ts';
 import type { MutantList } from './mutant-list.ts';
-import type { Net } from './nets.ts';
+import type { MutantSuite } from './nets.ts';
 
 export interface Seeds {
   readonly core: number;
@@ -26,18 +26,18 @@ export interface Verdict {
 const RUNNER = "from 'node:test'";
 const HEAP_MB = 600;
 /** A test is considered hung if it takes this many times as long as the slowest test without a mutant. */
-const PATIENCE = 6;
-const PATIENCE_LEAST_MS = 4_000;
-const PATIENCE_FIRST_MS = 120_000;
+const TIMEOUT_FACTOR = 6;
+const TIMEOUT_MIN_MS = 4_000;
+const FIRST_TIMEOUT_MS = 120_000;
 
 export class Trials {
-  readonly #net: Net;
+  readonly #net: MutantSuite;
   readonly #seeds: Seeds;
   readonly #folder: string;
-  #patienceMs = PATIENCE_FIRST_MS;
+  #patienceMs = FIRST_TIMEOUT_MS;
   #child: ChildProcess | undefined;
 
-  constructor(net: Net, { switched }: MutantList, seeds: Seeds) {
+  constructor(net: MutantSuite, { switched }: MutantList, seeds: Seeds) {
     this.#net = net;
     this.#seeds = seeds;
     this.#folder = copyBuilt(['src', ...net.folders]);
@@ -49,15 +49,15 @@ export class Trials {
     }
   }
 
-  /** Tries the mutants in order, and passes each verdict to `tell` as soon as it is known. */
-  async run(numbers: readonly number[], tell: (number: number, verdict: Verdict) => void): Promise<void> {
+  /** Tries the mutants in order, and passes each verdict to `onVerdict` as soon as it is known. */
+  async run(numbers: readonly number[], onVerdict: (number: number, verdict: Verdict) => void): Promise<void> {
     let rest = numbers;
     let spoilt: number | undefined;
     while (rest.length > 0) {
       const before = rest.length;
       const end = await this.#runSome(rest, (number, verdict) => {
         rest = rest.slice(1);
-        tell(number, verdict);
+        onVerdict(number, verdict);
       });
       if (end === 'spoilt' && spoilt === rest[0]) throw new Error(`mutant ${spoilt}: a test also fails without it`);
       spoilt = end === 'spoilt' ? rest[0] : undefined;
@@ -71,7 +71,7 @@ export class Trials {
 
   async #runSome(
     mutants: readonly number[],
-    tell: (number: number, verdict: Verdict) => void,
+    onVerdict: (number: number, verdict: Verdict) => void,
   ): Promise<'ended' | 'spoilt'> {
     const order = join(this.#folder, 'order.json');
     const { core: coreSeeds, nodes: nodeSeeds } = this.#seeds;
@@ -92,28 +92,31 @@ export class Trials {
       why = 'it hangs';
       child.kill('SIGKILL');
     };
-    let silence = setTimeout(onSilence, PATIENCE_FIRST_MS);
+    let silence = setTimeout(onSilence, FIRST_TIMEOUT_MS);
     for await (const line of createInterface({ input: child.stdout })) {
       const [what = '', ...words] = line.split('\t');
       longestMs = Math.max(longestMs, performance.now() - saidAt);
       saidAt = performance.now();
       if (what === 'mutant') open = Number(words[0]);
       else if (what === 'begun') [layer = '', by = ''] = words;
-      else if (what === 'rehearsed') this.#patienceMs = Math.max(PATIENCE_LEAST_MS, PATIENCE * longestMs);
+      else if (what === 'rehearsed') this.#patienceMs = Math.max(TIMEOUT_MIN_MS, TIMEOUT_FACTOR * longestMs);
       else if (what === 'spoilt') isSpoilt = true;
       else if (open !== undefined) {
         const isKilled = what === 'killed';
         const [first = '', test = '', message = ''] = words;
-        tell(open, isKilled ? { isKilled, layer: first, by: test, why: message } : { isKilled, layer, by, why: first });
+        onVerdict(
+          open,
+          isKilled ? { isKilled, layer: first, by: test, why: message } : { isKilled, layer, by, why: first },
+        );
         open = undefined;
       }
       if (isSpoilt) child.kill('SIGKILL');
       clearTimeout(silence);
-      silence = setTimeout(onSilence, open === undefined ? PATIENCE_FIRST_MS : this.#patienceMs);
+      silence = setTimeout(onSilence, open === undefined ? FIRST_TIMEOUT_MS : this.#patienceMs);
     }
     clearTimeout(silence);
     if (isSpoilt) return 'spoilt';
-    if (open !== undefined) tell(open, { isKilled: true, layer, by, why });
+    if (open !== undefined) onVerdict(open, { isKilled: true, layer, by, why });
     else if (complaint !== '') throw new Error(complaint);
     return 'ended';
   }

@@ -30,7 +30,7 @@ const library = loadSync(
   { includeDirs: [FOLDER], longs: String, enums: String, defaults: true, arrays: true },
 ) as unknown as Readonly<Record<string, Codec>>;
 
-function valueOf(field: Field, depth: number): fc.Arbitrary<unknown> {
+function arbitraryValue(field: Field, depth: number): fc.Arbitrary<unknown> {
   if (field.values !== undefined) return fc.constantFrom(...field.values);
   switch (field.type) {
     case 'bytes':
@@ -50,12 +50,12 @@ function valueOf(field: Field, depth: number): fc.Arbitrary<unknown> {
     case 'uint64-text':
       return fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }).map(String);
     default:
-      return messageOf(field.type as MessageName, depth + 1);
+      return arbitraryMessage(field.type as MessageName, depth + 1);
   }
 }
 
 /** Generates arbitrary messages in which at most one field of a oneof group is set. */
-function messageOf(name: MessageName, depth = 0): fc.Arbitrary<Record<string, unknown>> {
+function arbitraryMessage(name: MessageName, depth = 0): fc.Arbitrary<Record<string, unknown>> {
   const fields = fieldsOf(name);
   const group = fields.filter((field) => field.isInGroup);
   return fc.nat(group.length).chain((chosen) =>
@@ -64,7 +64,7 @@ function messageOf(name: MessageName, depth = 0): fc.Arbitrary<Record<string, un
         fields.map((field) => {
           const isAbsent = (field.isInGroup && field !== group[chosen]) || (depth > 3 && field.type.includes('.'));
           if (isAbsent) return [field.name, fc.constant(defaultOf(field))];
-          const value = valueOf(field, depth);
+          const value = arbitraryValue(field, depth);
           return [field.name, field.isList ? fc.array(value, { maxLength: 2 }) : value];
         }),
       ),
@@ -77,7 +77,7 @@ function messageOf(name: MessageName, depth = 0): fc.Arbitrary<Record<string, un
  * Normalizes a value for comparison with the library, which uses strings for 64-bit numbers, Buffers for bytes, and
  * null for a missing message.
  */
-function told(value: unknown): unknown {
+function normalize(value: unknown): unknown {
   return JSON.parse(
     JSON.stringify(value, (_, held: unknown) => {
       if (held instanceof Uint8Array) return Buffer.from(held).toString('hex');
@@ -93,9 +93,9 @@ test('encoding and decoding match the protobuf library', () => {
   for (const name of NAMES) {
     const codec = library[name] as Codec;
     fc.assert(
-      fc.property(messageOf(name), (message) => {
+      fc.property(arbitraryMessage(name), (message) => {
         const bytes = encodeMessage(name, message);
-        assert.deepEqual(told(codec.deserialize(Buffer.from(bytes))), told(message), name);
+        assert.deepEqual(normalize(codec.deserialize(Buffer.from(bytes))), normalize(message), name);
         assert.deepEqual(decodeMessage(name, codec.serialize(message)), message, name);
       }),
       { numRuns: 3, seed: 7 },

@@ -27,7 +27,7 @@ export class DiskSpaceWatch {
   onReport(state: DiskSpace, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { replica } = this.#context.ownMember;
     const isRepeated = state === this.state && state !== 'enough';
-    if (isRepeated && replica.raft !== undefined) replica.snapshots.hasten(now, effects);
+    if (isRepeated && replica.raft !== undefined) replica.snapshots.takeUrgently(now, effects);
     this.state = state;
   }
 

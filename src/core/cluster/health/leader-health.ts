@@ -22,12 +22,12 @@ const TRANSFER_MS = 5_000;
  * Nodes that share a disk or a machine have the same problem at the same time. This delay lets gossip report that
  * before leadership moves from one of them to another.
  */
-const HEAR_OTHERS_MS = 500;
+const AWAIT_PEER_REPORTS_MS = 500;
 /**
  * Event loop delay is measured over ten seconds, so other nodes on the same busy machine may report theirs that much
  * later.
  */
-const HEAR_OTHERS_LOOP_MS = 12_000;
+const AWAIT_PEER_LOOP_REPORTS_MS = 12_000;
 /**
  * The delay before leadership is transferred to a preferred voter. It doubles after each failed attempt, up to the
  * maximum.
@@ -91,8 +91,8 @@ export class LeaderHealth {
       return;
     }
     this.#preference = undefined;
-    const hearMs = this.#problem === 'loop' ? HEAR_OTHERS_LOOP_MS : HEAR_OTHERS_MS;
-    this.#transferAt ??= Math.max(now + hearMs, this.#lastTryAt + TRANSFER_MS);
+    const reportWaitMs = this.#problem === 'loop' ? AWAIT_PEER_LOOP_REPORTS_MS : AWAIT_PEER_REPORTS_MS;
+    this.#transferAt ??= Math.max(now + reportWaitMs, this.#lastTryAt + TRANSFER_MS);
     if (replica.isLeader && now >= this.#transferAt) this.#transfer(now, effects);
   }
 

@@ -6,8 +6,8 @@ import type { Waiting } from '../../../model/node-view.ts';
 import { notify } from '../effects.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { KnownLeader } from '../replica/replica.ts';
-import { type NodeStateInput, roleOf, stateOf } from './node-state.ts';
-import { waitingOf } from './waiting.ts';
+import { type NodeStateInput, deriveNodeRole, deriveNodeState } from './node-state.ts';
+import { deriveWaiting } from './waiting.ts';
 
 /**
  * A member that has had no leader for this long, which is longer than an election takes, may have been removed while it
@@ -58,7 +58,7 @@ export class NodeStateTracker {
 
   onLeader({ leader, term }: KnownLeader, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#isLost = leader === undefined && leader === this.#leader && now - this.#leaderChangedAt >= LOST_MS;
-    if (leader === undefined && this.#isLessThanKnown(term, now)) return;
+    if (leader === undefined && this.#isLeaderGapExpected(term, now)) return;
     this.#leaderTerm = term;
     this.#leaderHeardAt = now;
     if (leader === this.#leader) return;
@@ -74,7 +74,7 @@ export class NodeStateTracker {
    * leader from a different source, which may not know it yet, and a stopping node gradually loses contact with the
    * others. Neither means that the leader is lost.
    */
-  #isLessThanKnown(term: Term, now: MonotonicMs): boolean {
+  #isLeaderGapExpected(term: Term, now: MonotonicMs): boolean {
     if (this.#leader === undefined) return false;
     return this.#state === 'Stopping' || (term < this.#leaderTerm && now - this.#leaderHeardAt < LOST_MS);
   }
@@ -82,17 +82,17 @@ export class NodeStateTracker {
   /** Reports any changes, and returns true if the role has changed. */
   evaluate(input: NodeStateInput, heardTerm: Term, effects: ClusterEffect[]): boolean {
     const term = this.#leader === undefined || heardTerm > this.#leaderTerm ? heardTerm : this.#leaderTerm;
-    const role = roleOf(input);
+    const role = deriveNodeRole(input);
     const isNewRole = role !== this.#role;
     if (isNewRole) notify({ kind: 'roleChanged', from: this.#role, to: role, term }, effects);
     this.#role = role;
-    const state = stateOf(input);
+    const state = deriveNodeState(input);
     if (state !== this.#state) {
       notify({ kind: 'stateChanged', from: this.#state, to: state }, effects);
       this.#state = state;
       this.#stateSince = input.now;
     }
-    const waiting = waitingOf(input);
+    const waiting = deriveWaiting(input);
     if (waiting !== undefined && waiting.reason !== this.#waitsFor)
       notify({ kind: 'waiting', text: waiting.advice }, effects);
     this.#waitsFor = waiting?.reason;

@@ -89,7 +89,7 @@ export interface NodeStateInput {
   readonly refusals: () => readonly string[];
 }
 
-export function inputOf(
+export function buildNodeStateInput(
   { config, ownMember, nodeState, gracefulLeave, clusterIdentity, clusterCreation, peers, shardHolds }: ClusterContext,
   { isStarted, holdsLease }: Pick<NodeStateInput, 'isStarted' | 'holdsLease'>,
   now: MonotonicMs,
@@ -154,7 +154,7 @@ function isLeftEmpty(self: NodeId, { sharding, boot }: ShardingDriver): boolean 
   return sharding.activeMap()?.owners.some((owner) => owner.node === self && owner.boot === boot) === true;
 }
 
-export function stateOf(input: NodeStateInput): NodeState {
+export function deriveNodeState(input: NodeStateInput): NodeState {
   if (input.leavePhase !== undefined) return input.leavePhase === 'draining' ? 'Draining' : 'Stopping';
   if (!input.isStarted) return 'Starting';
   if (input.isDraining) return 'Draining';
@@ -172,7 +172,7 @@ export function stateOf(input: NodeStateInput): NodeState {
   return input.holdsLease ? 'Operational' : 'Voting';
 }
 
-export function roleOf(input: NodeStateInput): NodeRole {
+export function deriveNodeRole(input: NodeStateInput): NodeRole {
   if (input.kind === 'non-member') return 'NonMember';
   if (input.isLeader) return 'Leader';
   const { voters, votersOutgoing } = input.configuration;

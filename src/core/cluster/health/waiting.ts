@@ -5,18 +5,18 @@ import { nodeIdOf } from '../../../model/ids.ts';
 import type { Waiting } from '../../../model/node-view.ts';
 import { removedText } from '../../../model/removal.ts';
 import { conflictAdvice } from '../identity/conflict-advice.ts';
-import { type EtcdStatus, type NodeStateInput, stateOf } from './node-state.ts';
+import { type EtcdStatus, type NodeStateInput, deriveNodeState } from './node-state.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
 /** A missing quorum is reported only after this delay, which the first election may take. */
-const QUORUM_PATIENCE_MS = 1_000;
+const QUORUM_TIMEOUT_MS = 1_000;
 /** A new member normally gets its shards within a second or two. */
-const SHARDS_PATIENCE_MS = 5_000;
+const SHARDS_TIMEOUT_MS = 5_000;
 /** The maximum number of causes that an advice message lists. The rest are only counted. */
 const CAUSES_MAX = 4;
 
 /** Returns undefined if the node is not waiting for anything. */
-export function waitingOf(input: NodeStateInput): Waiting | undefined {
+export function deriveWaiting(input: NodeStateInput): Waiting | undefined {
   if (!input.isStarted || input.leavePhase !== undefined || input.kind === 'non-member') return undefined;
   if (input.etcd !== undefined && !input.isExcluded) return waitingForEtcd(input, input.etcd);
   if (input.clusterId === undefined) return waitingForMembers(input);
@@ -30,9 +30,10 @@ export function waitingOf(input: NodeStateInput): Waiting | undefined {
       `install version ${input.lackingVersion} or newer on this node`;
     return { reason: 'members', nodes: [], since: input.stateSince, advice };
   }
-  if (input.conflict?.goesOn === 'theirs') return conflictOf(input);
-  if (input.leader !== undefined) return conflictOf(input) ?? isolated(input) ?? waitingForShards(input);
-  if (input.now - input.leaderLostAt < QUORUM_PATIENCE_MS) return conflictOf(input);
+  if (input.conflict?.goesOn === 'theirs') return waitingOnConflict(input);
+  if (input.leader !== undefined)
+    return waitingOnConflict(input) ?? waitingWhileIsolated(input) ?? waitingForShards(input);
+  if (input.now - input.leaderLostAt < QUORUM_TIMEOUT_MS) return waitingOnConflict(input);
   const alive = new Set(input.aliveOthers().map((other) => other.member));
   const { voters } = input.configuration;
   const missing = voters.filter(
@@ -43,7 +44,7 @@ export function waitingOf(input: NodeStateInput): Waiting | undefined {
   // Do not advise starting nodes that are already running as members of another cluster.
   const isElsewhere = (node: NodeId): boolean =>
     input.aliveOthers().some((other) => other.node === node && isOther(other.clusterId, input.clusterId));
-  if (nodes.length > 0 && nodes.every(isElsewhere)) return conflictOf(input);
+  if (nodes.length > 0 && nodes.every(isElsewhere)) return waitingOnConflict(input);
   const needed = Math.floor(voters.length / 2) + 1 - (voters.length - nodes.length);
   if (needed <= 0) return waitingForElection(input, nodes.length);
   return { reason: 'quorum', nodes, since: input.leaderLostAt, advice: quorumAdvice(input, nodes, needed) };
@@ -72,8 +73,8 @@ function waitingForElection({ configuration, leaderLostAt: since }: NodeStateInp
 /** Returns true if this node is a member that should own shards, but the leader has not assigned it any for a while. */
 export function isLeftOut(input: NodeStateInput): boolean {
   const { leader, stateSince, now, hasMap, isInMap, ownsShards } = input;
-  if (isInMap || !ownsShards || !hasMap || leader === undefined || now - stateSince < SHARDS_PATIENCE_MS) return false;
-  return stateOf(input) === 'Joining';
+  if (isInMap || !ownsShards || !hasMap || leader === undefined || now - stateSince < SHARDS_TIMEOUT_MS) return false;
+  return deriveNodeState(input) === 'Joining';
 }
 
 function waitingForShards(input: NodeStateInput): Waiting | undefined {
@@ -115,9 +116,9 @@ function waitingOutside({ aliveOthers, leaderLostAt: since, clusterId, refusals 
  * Describes the case in which Raft reaches this node but gossip does not, so the other nodes consider it dead and give
  * it no shards.
  */
-function isolated(input: NodeStateInput): Waiting | undefined {
+function waitingWhileIsolated(input: NodeStateInput): Waiting | undefined {
   const { isInMap, ownsShards, stateSince: since, now } = input;
-  if (isInMap || !ownsShards || now - since < QUORUM_PATIENCE_MS || input.aliveOthers().length > 0) return undefined;
+  if (isInMap || !ownsShards || now - since < QUORUM_TIMEOUT_MS || input.aliveOthers().length > 0) return undefined;
   const refusals = input.refusals();
   if (refusals.length === 0) return undefined;
   return { reason: 'members', nodes: [], since, advice: `no other node is gossiping with this one${causes(refusals)}` };
@@ -138,7 +139,7 @@ function waitingForEtcd(
     const advice = `etcd at ${where} is rejecting this node's requests, and nothing can be committed without it: ${refusal}`;
     return { reason: 'quorum', nodes: [], since, advice };
   }
-  if (input.now - since < QUORUM_PATIENCE_MS) return undefined;
+  if (input.now - since < QUORUM_TIMEOUT_MS) return undefined;
   if (input.leader !== undefined) return waitingForGossip(input, input.leader, since);
   if (!isReachable) {
     const effect = input.holdsLease ? '' : '; until then this node serves no shards';
@@ -157,7 +158,7 @@ function waitingForEtcd(
  */
 function waitingForGossip(input: NodeStateInput, leader: NodeId, since: MonotonicMs): Waiting | undefined {
   const isThere = input.isLeader || input.aliveOthers().some(({ node }) => node === leader);
-  if (isThere || input.now - since < 3 * QUORUM_PATIENCE_MS) return conflictOf(input);
+  if (isThere || input.now - since < 3 * QUORUM_TIMEOUT_MS) return waitingOnConflict(input);
   const advice =
     `the leader ${leader} is not a known gossip member: ` +
     'specify a node of the cluster with --join, or use --zeroconf';
@@ -174,14 +175,14 @@ function quorumAdvice(input: NodeStateInput, missing: readonly NodeId[], needed:
   // A node is already running at that address, so starting it again would not help.
   if (refusals.length > 0) return `${more}, and other nodes refuse to gossip with this one${causes(refusals)}`;
   const advice =
-    `start ${whichOf(missing, needed)} data: ${more}; if ` +
-    `${lostOf(missing, needed)} permanently lost, see funknode recover --help`;
+    `start ${formatNodesToStart(missing, needed)} data: ${more}; if ` +
+    `${formatFatalLosses(missing, needed)} permanently lost, see funknode recover --help`;
   if (input.mayCreate || input.aliveOthers().length > 0) return advice;
   return `${advice}; if they are running at new addresses, specify one with --join or use --zeroconf`;
 }
 
 /** Returns a phrase such as `n2 with its`, `n2 or n3 with its` or `2 of n2, n3, n4 with their`. */
-function whichOf(missing: readonly NodeId[], needed: number): string {
+function formatNodesToStart(missing: readonly NodeId[], needed: number): string {
   if (needed === 1) return `${missing.join(' or ')} with its`;
   return `${needed === missing.length ? missing.join(' and ') : `${needed} of ${missing.join(', ')}`} with their`;
 }
@@ -190,7 +191,7 @@ function whichOf(missing: readonly NodeId[], needed: number): string {
  * Returns a phrase for how many permanent losses would leave too few voters. This is all missing voters if one is
  * needed, and fewer if several are needed.
  */
-function lostOf(missing: readonly NodeId[], needed: number): string {
+function formatFatalLosses(missing: readonly NodeId[], needed: number): string {
   if (missing.length === 1) return 'it is';
   const losses = missing.length - needed + 1;
   if (losses === 1) return 'one is';
@@ -201,7 +202,7 @@ function isOther(theirs: ClusterId | undefined, ours: ClusterId | undefined): bo
   return theirs !== undefined && theirs !== ours;
 }
 
-function conflictOf({ conflict, clusterId, dataDir }: NodeStateInput): Waiting | undefined {
+function waitingOnConflict({ conflict, clusterId, dataDir }: NodeStateInput): Waiting | undefined {
   if (conflict === undefined || clusterId === undefined) return undefined;
   const { node, since } = conflict;
   const advice = conflictAdvice(conflict, { ours: clusterId, dataDir });
@@ -209,7 +210,7 @@ function conflictOf({ conflict, clusterId, dataDir }: NodeStateInput): Waiting |
 }
 
 function waitingForMembers(input: NodeStateInput): Waiting | undefined {
-  if (input.now - input.startedAt < QUORUM_PATIENCE_MS * 3) return undefined;
+  if (input.now - input.startedAt < QUORUM_TIMEOUT_MS * 3) return undefined;
   // The names of the missing nodes are unknown.
   return { reason: 'members', nodes: [], since: input.startedAt, advice: membersAdvice(input) };
 }

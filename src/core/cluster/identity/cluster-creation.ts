@@ -19,12 +19,12 @@ const FOUNDERS_MS = 1_500;
  * Each node waits this much longer than the node with the next smaller ID, which may not be allowed to create a
  * cluster.
  */
-const PATIENCE_PER_RANK_MS = 3_000;
+const DELAY_PER_RANK_MS = 3_000;
 /**
  * The delay per rank if the options specify which or how many nodes create the cluster. All of them are then allowed
  * to, so the first one is merely slow, and a second cluster would be worse than a late one.
  */
-const TOLD_PATIENCE_PER_RANK_MS = 10_000;
+const DECLARED_DELAY_PER_RANK_MS = 10_000;
 const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
 export interface CreationMode {
@@ -77,23 +77,23 @@ export class ClusterCreation {
   evaluate(input: CreationInput, now: MonotonicMs): boolean {
     if (this.#mode.isBootstrap) return true;
     const { founders } = this;
-    const mayBegin = (node: NodeId): boolean => founders.length === 0 || founders.includes(node);
-    const ranked = input.undecided.filter(mayBegin).sort();
+    const isEligible = (node: NodeId): boolean => founders.length === 0 || founders.includes(node);
+    const ranked = input.undecided.filter(isEligible).sort();
     const seen = ranked.join(' ');
     if (seen !== this.#seen) {
       this.#seen = seen;
       this.#stableSince = now;
     }
     const rank = ranked.indexOf(input.self);
-    const isTold = founders.length > 0 || this.#mode.expect > 0;
-    const patience = rank * (isTold ? TOLD_PATIENCE_PER_RANK_MS : PATIENCE_PER_RANK_MS);
+    const isDeclared = founders.length > 0 || this.#mode.expect > 0;
+    const delayMs = rank * (isDeclared ? DECLARED_DELAY_PER_RANK_MS : DELAY_PER_RANK_MS);
     if (founders.length > 0) {
       // Two disjoint groups cannot both be a majority, so a network partition cannot produce a second cluster.
       if (rank === -1 || ranked.length * 2 <= founders.length) return false;
-      return now - this.#stableSince >= patience + (ranked.length === founders.length ? 0 : FOUNDERS_MS);
+      return now - this.#stableSince >= delayMs + (ranked.length === founders.length ? 0 : FOUNDERS_MS);
     }
-    if (this.#mode.expect > 0) return ranked.length >= this.#mode.expect && now - this.#stableSince >= patience;
-    return this.#mode.isZeroconf && input.isSearchAnswered && now - this.#stableSince >= STABLE_MS + patience;
+    if (this.#mode.expect > 0) return ranked.length >= this.#mode.expect && now - this.#stableSince >= delayMs;
+    return this.#mode.isZeroconf && input.isSearchAnswered && now - this.#stableSince >= STABLE_MS + delayMs;
   }
 }
 

@@ -19,21 +19,21 @@ import { type ClaimRequest, type ClusterDescription, OtherClusters } from './oth
  * A second cluster must be visible for this long before anything is decided, because the tags of a node that switches
  * clusters arrive late.
  */
-const CONFLICT_PATIENCE_MS = 1_000;
+const CONFLICT_DELAY_MS = 1_000;
 /** A newly added member receives its first entries within this time if its leader is alive. */
-const EMPTY_LOG_PATIENCE_MS = 5_000;
+const EMPTY_LOG_TIMEOUT_MS = 5_000;
 /**
  * A follower waits longer than a leader, because its log may be outdated. It does not wait for the leader to decide,
  * because the leader may not see the other cluster.
  */
-const FOLLOWER_PATIENCE_MS = 3_000;
+const FOLLOWER_DELAY_MS = 3_000;
 /**
  * In a cluster with several voters, each one abandons the cluster independently after this delay, by which time all of
  * them have stopped writing.
  */
-const ABANDON_PATIENCE_MS = 4_000;
+const ABANDON_DELAY_MS = 4_000;
 /** The time allowed for the other cluster to raise its fencing tokens above this cluster's. */
-const EPOCH_PATIENCE_MS = 15_000;
+const EPOCH_TIMEOUT_MS = 15_000;
 const ASK_FORMER_MS = 500;
 const ASK_SILENT_MS = 5_000;
 /**
@@ -217,12 +217,12 @@ export class ClusterIdentity {
     const { peers, ownMember, config } = this.#context;
     const others = peers.alive().filter((peer) => peer.member !== ownMember.self);
     if (this.#clusterId === undefined) return this.#decide(others, now);
-    const strangers = this.#strangers(now);
-    const heard = this.#isBound ? this.#hearOfYielding(this.#clusterId, others) : undefined;
-    if (heard !== undefined) return heard;
+    const foreignPeers = this.#findForeignPeers(now);
+    const yieldStep = this.#isBound ? this.#checkYielded(this.#clusterId, others) : undefined;
+    if (yieldStep !== undefined) return yieldStep;
     const { voters } = ownMember.replica.configuration;
     const isDeserted = !this.#isBound && haveAllMoved(voters, peers, this.#clusterId);
-    if (strangers.length === 0 && !isDeserted) {
+    if (foreignPeers.length === 0 && !isDeserted) {
       this.#conflictSince = undefined;
       if (this.#others.yielded === undefined) this.#conflict = undefined;
       // There is nothing to monitor. The next membership change triggers an earlier evaluation.
@@ -231,17 +231,17 @@ export class ClusterIdentity {
     }
     if (isDeserted) this.#left = this.#clusterId;
     if (!this.#isBound) return this.#reconsider(others, isDeserted);
-    return this.#onConflict(strangers, now);
+    return this.#onConflict(foreignPeers, now);
   }
 
   /**
    * Returns the nodes of other clusters that are alive, either according to gossip or because their cluster has
    * responded recently despite a gossip partition.
    */
-  #strangers(now: MonotonicMs): Peer[] {
+  #findForeignPeers(now: MonotonicMs): Peer[] {
     return this.#context.peers
       .all()
-      .filter((peer) => isOfAnother(peer, this.#clusterId))
+      .filter((peer) => isInOtherCluster(peer, this.#clusterId))
       .filter(({ isAlive, clusterId }) => isAlive || this.#others.isHeard(clusterId, now));
   }
 
@@ -251,7 +251,7 @@ export class ClusterIdentity {
    */
   #askSilent(now: MonotonicMs): ClusterIdentityStep | undefined {
     const { peers } = this.#context;
-    const silent = peers.all().filter((peer) => isOfAnother(peer, this.#clusterId) && !peers.hasLeft(peer.member));
+    const silent = peers.all().filter((peer) => isInOtherCluster(peer, this.#clusterId) && !peers.hasLeft(peer.member));
     if (silent.length === 0) return undefined;
     this.#nextAt = now + ASK_SILENT_MS;
     if (now < this.#askSilentAt) return undefined;
@@ -260,8 +260,8 @@ export class ClusterIdentity {
     return { kind: 'ask', member, lacksClaims: false };
   }
 
-  #hearOfYielding(ours: ClusterId, others: readonly Peer[]): ClusterIdentityStep | undefined {
-    if (this.#others.mayGoOn(ours, others)) return { kind: 'resume' };
+  #checkYielded(ours: ClusterId, others: readonly Peer[]): ClusterIdentityStep | undefined {
+    if (this.#others.mayResume(ours, others)) return { kind: 'resume' };
     const yielded = this.#others.knownYield(ours, others);
     return yielded && { kind: 'yield', yielded };
   }
@@ -269,7 +269,7 @@ export class ClusterIdentity {
   /** Decides whether a node without a cluster should follow one or create one. */
   #decide(others: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
     const { config, clusterCreation, ownMember, peers } = this.#context;
-    const members = others.filter((peer) => isGoingOn(peer, others) && !this.#hasLeft(peer.clusterId));
+    const members = others.filter((peer) => isInActiveCluster(peer, others) && !this.#hasLeft(peer.clusterId));
     // Prefer clusters that have a voter. Non-voters keep the ID of a cluster whose voters are gone, and may outnumber
     // the voters of its successor.
     const served = members.filter(({ clusterId }) => hasVoter(clusterId, members));
@@ -299,12 +299,12 @@ export class ClusterIdentity {
   #reconsider(others: readonly Peer[], isDeserted: boolean): ClusterIdentityStep | undefined {
     // Nodes that cannot vote are ignored, or two of them would keep each other in the cluster.
     const isServed = hasVoter(this.#clusterId, others);
-    const hasChoice = others.some((peer) => peer.kind === 'voter' && isOfAnother(peer, this.#clusterId));
-    const isOver = hasYielded(this.#clusterId, others) && others.some((peer) => isGoingOn(peer, others));
+    const hasChoice = others.some((peer) => peer.kind === 'voter' && isInOtherCluster(peer, this.#clusterId));
+    const isOver = hasYielded(this.#clusterId, others) && others.some((peer) => isInActiveCluster(peer, others));
     return (isServed || !hasChoice) && !isDeserted && !isOver ? undefined : { kind: 'forget' };
   }
 
-  #onConflict(strangers: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
+  #onConflict(foreignPeers: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
     this.#conflictSince ??= now;
     const seenMs = now - this.#conflictSince;
     const { peers, ownMember } = this.#context;
@@ -312,11 +312,12 @@ export class ClusterIdentity {
     const { voters, votersOutgoing } = replica.configuration;
     // A newly added member that has no configuration yet cannot speak for its cluster.
     this.#claim = voters.length === 0 ? undefined : ownMember.claim(now);
-    const winner = this.#claim && this.#others.winnerOver(this.#claim, strangers, now);
+    const winner = this.#claim && this.#others.winnerOver(this.#claim, foreignPeers, now);
     const isReplaced = winner !== undefined && this.#claim !== undefined && replaces(winner, this.#claim);
-    if (seenMs < CONFLICT_PATIENCE_MS && !isReplaced) return this.#ask(strangers, now);
-    const stranger = strangers.find(({ clusterId }) => clusterId === winner?.clusterId) ?? (strangers[0] as Peer);
-    const theirs = stranger.clusterId as ClusterId;
+    if (seenMs < CONFLICT_DELAY_MS && !isReplaced) return this.#ask(foreignPeers, now);
+    const foreignPeer =
+      foreignPeers.find(({ clusterId }) => clusterId === winner?.clusterId) ?? (foreignPeers[0] as Peer);
+    const theirs = foreignPeer.clusterId as ClusterId;
     const named = [...voters, ...votersOutgoing];
     // An uncommitted configuration may list other nodes in addition to the only voter that the cluster ever had.
     if (this.#abandonedBy !== undefined && named.includes(this.#abandonedBy)) return { kind: 'abandon', into: theirs };
@@ -325,13 +326,13 @@ export class ClusterIdentity {
     // This member was added but never received an entry, so it has made no promises, and its leader may since have
     // abandoned the cluster.
     const isLogEmpty = replica.raft?.lastIndex === 0;
-    if (isLogEmpty && seenMs >= EMPTY_LOG_PATIENCE_MS) return { kind: 'abandon', into: theirs };
+    if (isLogEmpty && seenMs >= EMPTY_LOG_TIMEOUT_MS) return { kind: 'abandon', into: theirs };
     const isAlone = isOnlyVoter(replica.configuration, self);
-    const mayDecide = isReplaced || isAlone || replica.isLeader || seenMs >= FOLLOWER_PATIENCE_MS;
+    const mayDecide = isReplaced || isAlone || replica.isLeader || seenMs >= FOLLOWER_DELAY_MS;
     const step = winner !== undefined && mayDecide ? this.#giveWay(winner, { isAlone, seenMs, voters }) : undefined;
     if (step !== undefined) return step;
-    const request = this.#ask(strangers, now) ?? (isAlone ? undefined : this.#askFormer(named, now));
-    return request ?? this.#remind(theirs, stranger.node, now);
+    const request = this.#ask(foreignPeers, now) ?? (isAlone ? undefined : this.#askFormer(named, now));
+    return request ?? this.#remind(theirs, foreignPeer.node, now);
   }
 
   /**
@@ -348,10 +349,10 @@ export class ClusterIdentity {
     // can be elected anymore.
     const isCertain = ours.isLed || replaces(winner, ours) || hasLostQuorum(voters, peers, ours.clusterId);
     // After this delay, the other voters have applied all entries, and also know that there are no keys.
-    const isRipe = isAlone || (isCertain && seenMs >= ABANDON_PATIENCE_MS);
+    const isSafeToAbandon = isAlone || (isCertain && seenMs >= ABANDON_DELAY_MS);
     // A store that has seen this cluster's fencing tokens would reject lower ones.
-    const isAbove = winner.lowestEpoch > ours.highestEpoch || seenMs >= EPOCH_PATIENCE_MS;
-    if (isRipe && isAbove && !ours.hasKeys) return { kind: 'abandon', into: winner.clusterId };
+    const isAbove = winner.lowestEpoch > ours.highestEpoch || seenMs >= EPOCH_TIMEOUT_MS;
+    if (isSafeToAbandon && isAbove && !ours.hasKeys) return { kind: 'abandon', into: winner.clusterId };
     if (this.#others.yielded?.to === winner.clusterId) return undefined;
     const node = peers.all().find((peer) => peer.clusterId === winner.clusterId)?.node;
     if (node === undefined) return undefined;
@@ -359,10 +360,10 @@ export class ClusterIdentity {
     return { kind: 'yield', yielded };
   }
 
-  #ask(strangers: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
+  #ask(foreignPeers: readonly Peer[], now: MonotonicMs): ClusterIdentityStep | undefined {
     // Once this cluster has yielded, it needs prompt responses only if it may still be abandoned.
     const isWaiting = this.#others.yielded !== undefined && this.#claim?.hasKeys === false;
-    const request = this.#others.toAsk(strangers, isWaiting, now);
+    const request = this.#others.nextClaimRequest(foreignPeers, isWaiting, now);
     return request && { kind: 'ask', ...request };
   }
 
@@ -442,7 +443,7 @@ function hasMoved(peer: Peer, voter: MemberId, ours: ClusterId | undefined): boo
   return peer.member !== voter && peer.clusterId !== ours;
 }
 
-function isOfAnother({ clusterId }: Peer, ours: ClusterId | undefined): boolean {
+function isInOtherCluster({ clusterId }: Peer, ours: ClusterId | undefined): boolean {
   return clusterId !== undefined && clusterId !== ours;
 }
 
@@ -455,7 +456,7 @@ function hasYielded(clusterId: ClusterId | undefined, others: readonly Peer[]): 
   return others.some((peer) => peer.clusterId === clusterId && peer.yieldsTo !== undefined);
 }
 
-function isGoingOn({ clusterId }: Peer, others: readonly Peer[]): boolean {
+function isInActiveCluster({ clusterId }: Peer, others: readonly Peer[]): boolean {
   return clusterId !== undefined && !hasYielded(clusterId, others);
 }
 

@@ -15,7 +15,7 @@ import { TAG_EP_SERF } from '../../../model/tags.ts';
 import type { Yielded } from '../../../model/yielded-cluster.ts';
 import { encodeCommand } from '../../../wire/command/command.ts';
 import type { PeerResponse } from '../../../wire/peer/peer-message.ts';
-import { type EtcdPlace, ownTiming } from '../config.ts';
+import { type StandaloneEtcdConfig, ownTiming } from '../config.ts';
 import type { ClusterContext } from '../context.ts';
 import { notify } from '../effects.ts';
 import { OwnMember } from '../own-member.ts';
@@ -142,7 +142,7 @@ export class ClusterJoin {
     const ours = present(replica.clusterId, 'an abandoned cluster must have an id');
     // Stop all writes to the old log, because its files are about to be moved.
     shardingDriver.step({ kind: 'stopping' }, now, effects);
-    replica.fallSilent('this node abandons its cluster', now, effects);
+    replica.shutDownRaft('this node abandons its cluster', now, effects);
     notify({ kind: 'clusterDissolved', ours, into }, effects);
     this.#abandoned = isOnlyVoter(replica.configuration, self) ? { clusterId: ours, member: self } : undefined;
     this.startOver(effects);
@@ -235,7 +235,7 @@ export class ClusterJoin {
   /**
    * Opens the log in a standalone etcd, which also determines the cluster. No part of it is stored on the local disk.
    */
-  #openShared(etcd: EtcdPlace, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #openShared(etcd: StandaloneEtcdConfig, now: MonotonicMs, effects: ClusterEffect[]): void {
     const { config, peers, random, ownMember } = this.#context;
     const { self, replica } = ownMember;
     const newCluster = (): ReturnType<EtcdLogConfig['newCluster']> => ({

@@ -21,7 +21,7 @@ const HEARD_MS = 20_000;
 /** Beyond this many clusters, the one that was seen first is forgotten. */
 const CLUSTERS_MAX = 16;
 
-interface Other {
+interface OtherClusterState {
   claim: ClusterClaim | undefined;
   heardAt: MonotonicMs;
   askedAt: MonotonicMs;
@@ -33,7 +33,7 @@ interface Other {
 
 export interface ClaimRequest {
   readonly member: MemberId;
-  /** See {@link Other}. */
+  /** See {@link OtherClusterState}. */
   readonly lacksClaims: boolean;
 }
 
@@ -55,7 +55,7 @@ export function prevails(one: ClusterClaim, other: ClusterClaim): boolean {
 }
 
 export class OtherClusters {
-  readonly #others: Map<ClusterId, Other> = new Map();
+  readonly #others: Map<ClusterId, OtherClusterState> = new Map();
   #yielded: Yielded | undefined;
   /** The yield that an earlier run of this node recorded. */
   readonly #remembered: Yielded | undefined;
@@ -127,13 +127,13 @@ export class OtherClusters {
   }
 
   /** Returns the node to query now. The nodes of each cluster are queried in turn. */
-  toAsk(strangers: readonly Peer[], isWaiting: boolean, now: MonotonicMs): ClaimRequest | undefined {
-    for (const clusterId of new Set(strangers.map((peer) => peer.clusterId))) {
+  nextClaimRequest(foreignPeers: readonly Peer[], isWaiting: boolean, now: MonotonicMs): ClaimRequest | undefined {
+    for (const clusterId of new Set(foreignPeers.map((peer) => peer.clusterId))) {
       if (clusterId === undefined) continue;
       const other = this.#get(clusterId);
       const isSettled = !isWaiting && (this.#yielded?.to === clusterId || other.claim?.yieldsTo !== undefined);
       if (now < other.askedAt + (isSettled ? ASK_SETTLED_MS : ASK_MS)) continue;
-      const nodes = strangers.filter((peer) => peer.clusterId === clusterId);
+      const nodes = foreignPeers.filter((peer) => peer.clusterId === clusterId);
       other.askedAt = now;
       other.turn += 1;
       const member = nodes[other.turn % nodes.length]?.member;
@@ -143,9 +143,9 @@ export class OtherClusters {
   }
 
   /** Returns the claim of the cluster that prevails over this one, or undefined if no such cluster is known. */
-  winnerOver(ours: ClusterClaim, strangers: readonly Peer[], now: MonotonicMs): ClusterClaim | undefined {
+  winnerOver(ours: ClusterClaim, foreignPeers: readonly Peer[], now: MonotonicMs): ClusterClaim | undefined {
     let best = ours;
-    for (const { clusterId } of strangers) {
+    for (const { clusterId } of foreignPeers) {
       const other = clusterId === undefined ? undefined : this.#others.get(clusterId);
       const claim = other?.claim;
       if (other === undefined || claim === undefined || now - other.heardAt > FRESH_MS) continue;
@@ -170,11 +170,11 @@ export class OtherClusters {
   }
 
   /** Returns true if both clusters yielded at the same time and this one should resume. */
-  mayGoOn(ours: ClusterId, others: readonly Peer[]): boolean {
+  mayResume(ours: ClusterId, others: readonly Peer[]): boolean {
     return this.#yielded !== undefined && isMutual(ours, this.#yielded.to, others);
   }
 
-  #get(clusterId: ClusterId): Other {
+  #get(clusterId: ClusterId): OtherClusterState {
     const known = this.#others.get(clusterId);
     if (known !== undefined) return known;
     for (const oldest of this.#others.keys()) {

@@ -18,13 +18,13 @@ import type { Peer } from '../peers/peers.ts';
  * A running machine accepts or refuses a TCP connection within this time. Once it has accepted one, the node waits for
  * its response indefinitely.
  */
-const PATIENCE_MS = 750;
+const CONNECT_TIMEOUT_MS = 750;
 /** The time allowed for DNS to resolve the `--join` names. */
-const NAMES_MS = 2_000;
+const RESOLVE_TIMEOUT_MS = 2_000;
 const EVALUATE_MS = 50;
 
 /** The discovery mechanisms that will report other nodes to this one. */
-export interface Seekers {
+export interface DiscoveryMethods {
   /** Whether an mDNS search runs. It ends with a `discovered` input that has `searched` set. */
   readonly zeroconf: boolean;
   /** Whether `--join` is used. Its addresses arrive in the first `discovered` input that has `named`. */
@@ -106,7 +106,8 @@ export class StartCheck {
     const isOurs = ({ member, clusterId }: Peer): boolean => member !== self && clusterId === replica.clusterId;
     if (peers.hasJoined && peers.alive().some(isOurs)) return true;
     if (config.seekers?.zeroconf === true && !peers.isSearchOver) return false;
-    if (config.seekers?.join === true && !peers.isNamed && now < this.#startedAt + NAMES_MS) return false;
-    return !peers.isAwaiting(now - PATIENCE_MS);
+    if (config.seekers?.join === true && !peers.areJoinNamesResolved && now < this.#startedAt + RESOLVE_TIMEOUT_MS)
+      return false;
+    return !peers.isAwaiting(now - CONNECT_TIMEOUT_MS);
   }
 }

@@ -4,7 +4,7 @@
  */
 import { DecodeError } from '../../../base/errors.ts';
 import type { KvAnswer, StoreOperation } from '../../../model/kv.ts';
-import { problemOfAuthChange } from '../../../wire/kv/auth-checks.ts';
+import { validateAuthChange } from '../../../wire/kv/auth-checks.ts';
 import { decodeKvItem, isPlainPut, type KvItem } from '../../../wire/kv/batch.ts';
 import { KV_REQUEST_BYTES_MAX, KV_RESULT_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { Kv, ResultLimits } from '../../kv/kv.ts';
@@ -31,7 +31,7 @@ export function assessWrite(kv: Kv, encoded: Uint8Array, limits: ResultLimits): 
     return invalid(`the request is malformed: ${error.message}`);
   }
   if (item.kind === 'auth') {
-    const problem = problemOfAuthChange(item.change);
+    const problem = validateAuthChange(item.change);
     return problem === undefined ? 0 : invalid(problem);
   }
   if (item.kind === 'grantLease' && kv.leaseCount >= limits.keysMax)

@@ -16,7 +16,7 @@ import { Pace } from './pace.ts';
 import { committedWithoutResult, OLD_TOO_LARGE, type OpenRequest, type PendingRequests } from './pending-requests.ts';
 
 /** A leader that does not respond within this time has either not received the request or lost its leadership. */
-const SILENT_MS = 3_000;
+const RESPONSE_TIMEOUT_MS = 3_000;
 /** For this long, a former leader may still send responses for what it had committed. */
 const LAST_ANSWER_MS = 250;
 const FRAME_BYTES = 512 * 1024;
@@ -41,7 +41,7 @@ export class KvForwarding {
   readonly #pulled: PulledAnswers;
   readonly #pace: Pace = new Pace();
   /** The number of request messages sent, minus the number of response messages received. */
-  #underWay = 0;
+  #inFlight = 0;
   /** A lower bound on the earliest deadline of all requests. */
   #dueAt: MonotonicMs = Number.POSITIVE_INFINITY;
   count = 0;
@@ -54,7 +54,7 @@ export class KvForwarding {
 
   nextDeadline(): MonotonicMs {
     const dueAt = Math.min(this.#dueAt, this.#pulled.nextDeadline());
-    return this.#gathered.size === 0 ? dueAt : Math.min(dueAt, this.#pace.next(this.#underWay));
+    return this.#gathered.size === 0 ? dueAt : Math.min(dueAt, this.#pace.next(this.#inFlight));
   }
 
   forward(request: OpenRequest, to: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -62,7 +62,7 @@ export class KvForwarding {
     this.#nextId = id + 1;
     this.count += 1;
     // Do not wait longer than the caller does.
-    const deadline = Math.min(now + SILENT_MS, Math.max(request.deadline, now + LAST_ANSWER_MS));
+    const deadline = Math.min(now + RESPONSE_TIMEOUT_MS, Math.max(request.deadline, now + LAST_ANSWER_MS));
     this.#sent.set(id, { request, to, deadline });
     this.#dueAt = Math.min(this.#dueAt, deadline);
     const key = `${request.hops} ${to}`;
@@ -77,16 +77,16 @@ export class KvForwarding {
 
   /** Sends the batched requests at the end of a turn. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#gathered.size === 0 || now < this.#pace.next(this.#underWay)) return;
+    if (this.#gathered.size === 0 || now < this.#pace.next(this.#inFlight)) return;
     this.#pace.onSent(now);
-    this.#underWay += 1;
+    this.#inFlight += 1;
     for (const { to, hops, asks } of this.#gathered.values())
       this.#context.router.send(to, { kind: 'kvRequests', hops: hops + 1, asks }, effects);
     this.#gathered.clear();
   }
 
   onAnswers(from: MemberId, answers: readonly ForwardedAnswer[], now: MonotonicMs): void {
-    this.#underWay = Math.max(0, this.#underWay - 1);
+    this.#inFlight = Math.max(0, this.#inFlight - 1);
     for (const { id, answer } of answers) {
       const sent = this.#sent.get(id);
       if (sent === undefined || sent.to !== from) continue;
@@ -108,7 +108,7 @@ export class KvForwarding {
     const sent = this.#sent.get(id);
     if (sent?.to !== from) return this.#pulled.onPart(from, part, now, effects);
     this.#sent.delete(id);
-    this.#underWay = Math.max(0, this.#underWay - 1);
+    this.#inFlight = Math.max(0, this.#inFlight - 1);
     const { request } = sent;
     const done = (answer: CarriedAnswer | undefined, at: MonotonicMs): void => {
       if (answer !== undefined) this.#pending.answer(request.asker, answer);

@@ -14,7 +14,7 @@ import type { RaftOutcome } from '../../raft/messages.ts';
 import { encodeKvCommand } from '../../../wire/command/command.ts';
 import { encodeKvItem } from '../../../wire/kv/batch.ts';
 import { KV_BATCH_ITEMS_MAX } from '../../../wire/kv/limits.ts';
-import { isOfStore } from '../../../wire/kv/request.ts';
+import { isEtcdApiRequest } from '../../../wire/kv/request.ts';
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import { assessWrite } from './admission.ts';
@@ -46,7 +46,7 @@ export class KvProposals {
   readonly #proposed: InFlightMap<LogIndex, Batch> = new InFlightMap();
   readonly #indexOf: Map<RequestId, LogIndex> = new Map();
   /** Set while a proposal is being passed to Raft, which may reject it during that call. */
-  #taking: { readonly requestId: RequestId; readonly requests: readonly OpenRequest[] } | undefined;
+  #proposing: { readonly requestId: RequestId; readonly requests: readonly OpenRequest[] } | undefined;
   batches = 0;
   items = 0;
 
@@ -69,7 +69,7 @@ export class KvProposals {
 
   add(request: OpenRequest): void {
     this.#gathered.push(request);
-    this.#hasStoreRequests ||= isOfStore(request.request);
+    this.#hasStoreRequests ||= isEtcdApiRequest(request.request);
   }
 
   /** Proposes the gathered requests at the end of a turn. */
@@ -110,7 +110,7 @@ export class KvProposals {
       taken += 1;
     }
     this.#gathered = this.#gathered.slice(taken);
-    this.#hasStoreRequests = this.#gathered.some(({ request }) => isOfStore(request));
+    this.#hasStoreRequests = this.#gathered.some(({ request }) => isEtcdApiRequest(request));
     return { admitted, shares };
   }
 
@@ -132,10 +132,10 @@ export class KvProposals {
 
   /** Returns true if the reply belongs to one of this component's proposals. */
   onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs): boolean {
-    const taking = this.#taking?.requestId === requestId ? this.#taking.requests : undefined;
-    if (taking !== undefined) {
-      this.#taking = undefined;
-      if (outcome.kind === 'refused') this.#onRefused(taking, outcome, now);
+    const proposing = this.#proposing?.requestId === requestId ? this.#proposing.requests : undefined;
+    if (proposing !== undefined) {
+      this.#proposing = undefined;
+      if (outcome.kind === 'refused') this.#onRefused(proposing, outcome, now);
       return true;
     }
     const index = this.#indexOf.get(requestId);
@@ -188,8 +188,8 @@ export class KvProposals {
     const { features, replica } = this.#context.ownMember;
     const reason = features.enable('store', now, effects);
     if (reason !== undefined) {
-      const unreadable = this.#gathered.filter(({ request }) => isOfStore(request));
-      this.#gathered = this.#gathered.filter(({ request }) => !isOfStore(request));
+      const unreadable = this.#gathered.filter(({ request }) => isEtcdApiRequest(request));
+      this.#gathered = this.#gathered.filter(({ request }) => !isEtcdApiRequest(request));
       for (const { asker } of unreadable) this.#pending.answer(asker, { kind: 'refused', code: 'OLD_MEMBER', reason });
     } else if (!replica.state.kv.keepsHistory) {
       this.#pending.open += 1;
@@ -202,11 +202,11 @@ export class KvProposals {
     const { replica } = this.#context.ownMember;
     const items = requests.map(({ request }) => (request as Extract<typeof request, { kind: 'item' }>).item);
     const requestId = this.#context.nextRequestId();
-    this.#taking = { requestId, requests };
+    this.#proposing = { requestId, requests };
     const command = encodeKvCommand(Math.max(0, Math.floor(this.#context.wallMs(now))), items);
     replica.step({ kind: 'propose', requestId, items: [command] }, now, effects);
-    if (this.#taking?.requestId !== requestId) return;
-    this.#taking = undefined;
+    if (this.#proposing?.requestId !== requestId) return;
+    this.#proposing = undefined;
     const { raft } = replica;
     if (raft === undefined) {
       for (const request of requests) this.#pending.retry(request, now);

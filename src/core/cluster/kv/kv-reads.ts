@@ -30,7 +30,7 @@ export class KvReads {
   #gathered: OpenRequest[] = [];
   /** The reads that are ready to be served, but were deferred to the next turn. */
   #deferred: OpenRequest[] = [];
-  readonly #asked: Map<RequestId, readonly OpenRequest[]> = new Map();
+  readonly #awaitingIndex: Map<RequestId, readonly OpenRequest[]> = new Map();
   /** The reads whose read index is known but has not been applied yet. */
   #confirmed: { readonly index: LogIndex; readonly requests: readonly OpenRequest[] }[] = [];
   /** A lower bound on the earliest deadline of all reads. */
@@ -50,7 +50,7 @@ export class KvReads {
 
   nextDeadline(): MonotonicMs {
     if (this.#deferred.length > 0) return Number.NEGATIVE_INFINITY;
-    return this.#gathered.length === 0 ? this.#dueAt : Math.min(this.#dueAt, this.#pace.next(this.#asked.size));
+    return this.#gathered.length === 0 ? this.#dueAt : Math.min(this.#dueAt, this.#pace.next(this.#awaitingIndex.size));
   }
 
   /** Serves the deferred reads at the start of a turn. */
@@ -63,7 +63,8 @@ export class KvReads {
   tick(now: MonotonicMs): void {
     if (now < this.#dueAt) return;
     this.#dueAt = Number.POSITIVE_INFINITY;
-    for (const [requestId, requests] of this.#asked) this.#asked.set(requestId, this.#withoutLate(requests, now));
+    for (const [requestId, requests] of this.#awaitingIndex)
+      this.#awaitingIndex.set(requestId, this.#withoutLate(requests, now));
     this.#confirmed = this.#confirmed.map(({ index, requests }) => ({
       index,
       requests: this.#withoutLate(requests, now),
@@ -73,7 +74,7 @@ export class KvReads {
   #withoutLate(requests: readonly OpenRequest[], now: MonotonicMs): readonly OpenRequest[] {
     return requests.filter((request) => {
       const { asker } = request;
-      const dueAt = dueOf(request);
+      const dueAt = localDeadline(request);
       if (dueAt > now) {
         this.#dueAt = Math.min(this.#dueAt, dueAt);
         return true;
@@ -91,7 +92,7 @@ export class KvReads {
 
   /** Requests a read index for the gathered reads, or serves them under the lease, at the end of a turn. */
   flush(now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#gathered.length === 0 || now < this.#pace.next(this.#asked.size)) return;
+    if (this.#gathered.length === 0 || now < this.#pace.next(this.#awaitingIndex.size)) return;
     this.#pace.onSent(now);
     const requests = this.#gathered;
     this.#gathered = [];
@@ -106,15 +107,15 @@ export class KvReads {
       return;
     }
     const requestId = this.#context.nextRequestId();
-    this.#asked.set(requestId, requests);
-    for (const request of requests) this.#dueAt = Math.min(this.#dueAt, dueOf(request));
+    this.#awaitingIndex.set(requestId, requests);
+    for (const request of requests) this.#dueAt = Math.min(this.#dueAt, localDeadline(request));
     replica.step({ kind: 'readIndex', requestId }, now, effects);
   }
 
   onRaftReply(requestId: RequestId, outcome: RaftOutcome, now: MonotonicMs): boolean {
-    const requests = this.#asked.get(requestId);
+    const requests = this.#awaitingIndex.get(requestId);
     if (requests === undefined) return false;
-    this.#asked.delete(requestId);
+    this.#awaitingIndex.delete(requestId);
     if (outcome.kind === 'readReady') {
       this.counts.quorum += requests.length;
       if (outcome.index <= this.#context.ownMember.replica.state.appliedIndex)
@@ -142,12 +143,12 @@ export class KvReads {
     const all = [
       this.#gathered,
       this.#deferred.splice(0),
-      ...this.#asked.values(),
+      ...this.#awaitingIndex.values(),
       ...this.#confirmed.map(({ requests }) => requests),
     ];
     for (const { asker } of all.flat()) this.#pending.answer(asker, refused('NOT_A_MEMBER', reason));
     this.#gathered = [];
-    this.#asked.clear();
+    this.#awaitingIndex.clear();
     this.#confirmed = [];
   }
 
@@ -186,6 +187,6 @@ export class KvReads {
 }
 
 /** A forwarded read has no deadline here, because the node that forwarded it enforces the timeout. */
-function dueOf({ asker, deadline }: OpenRequest): MonotonicMs {
+function localDeadline({ asker, deadline }: OpenRequest): MonotonicMs {
   return asker.kind === 'peer' ? Number.POSITIVE_INFINITY : deadline;
 }

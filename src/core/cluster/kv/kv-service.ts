@@ -20,10 +20,15 @@ import type { RaftOutcome } from '../../raft/messages.ts';
 import { decodeKvItem, encodeKvItem, isAuthItem } from '../../../wire/kv/batch.ts';
 import { KV_BYTES_MAX, KV_REQUEST_BYTES_MAX } from '../../../wire/kv/limits.ts';
 import type { CarriedAnswer } from '../../../wire/kv/reply.ts';
-import { carried, type CarriedRequest, checkCarried, isOfStore } from '../../../wire/kv/request.ts';
+import {
+  toForwardedRequest,
+  type CarriedRequest,
+  checkForwardedRequest,
+  isEtcdApiRequest,
+} from '../../../wire/kv/request.ts';
 import type { KvMessage } from '../../../wire/peer/peer-message.ts';
 import type { ClusterContext } from '../context.ts';
-import { hasYieldedTo } from '../identity/conflict-advice.ts';
+import { yieldedMessage } from '../identity/conflict-advice.ts';
 import type { ClusterEffect, KvCall, StoreCall } from '../messages.ts';
 import { HISTORY } from './history.ts';
 import { KvForwarding } from './kv-forwarding.ts';
@@ -31,7 +36,7 @@ import { KvProposals } from './kv-proposals.ts';
 import { KvReads } from './kv-reads.ts';
 import { LeaseClock } from './lease-clock.ts';
 import {
-  type Asker,
+  type KvCaller,
   invalid,
   NODE_REMOVED,
   type OpenRequest,
@@ -39,14 +44,14 @@ import {
   refused,
   type WriteKind,
 } from './pending-requests.ts';
-import { type CarriedStoreRequest, carriedStoreRequest } from './store-requests.ts';
+import { type ForwardedStoreRequest, toForwardedStoreRequest } from './store-requests.ts';
 
 /** Beyond this many pending requests, new ones are rejected as BUSY (raft.md 6.3). */
 const WAITING_MAX = 5_000;
 /** The default time that a request waits for a leader, which is longer than two elections. */
-const PATIENCE_MS = 4_000;
+const LEADER_TIMEOUT_MS = 4_000;
 /** How long a forwarded request waits for a leader. The forwarding node retries until its own timeout expires. */
-const FORWARDED_PATIENCE_MS = 500;
+const FORWARDED_TIMEOUT_MS = 500;
 /** A request that has been forwarded this many times is not forwarded again. */
 const HOPS_MAX = 2;
 /** A session expires after this long without a request. */
@@ -55,7 +60,7 @@ const SESSION_SWEEP_MS = 30_000;
 
 export class KvService {
   readonly #context: ClusterContext;
-  readonly #patienceMs: number;
+  readonly #leaderTimeoutMs: number;
   readonly #pending: PendingRequests;
   readonly #proposals: KvProposals;
   readonly #leases: LeaseClock;
@@ -67,7 +72,7 @@ export class KvService {
 
   constructor(context: ClusterContext) {
     this.#context = context;
-    this.#patienceMs = context.config.requestPatienceMs ?? PATIENCE_MS;
+    this.#leaderTimeoutMs = context.config.requestPatienceMs ?? LEADER_TIMEOUT_MS;
     this.#pending = new PendingRequests(context);
     this.#proposals = new KvProposals(context, this.#pending);
     this.#leases = new LeaseClock(context, this.#pending, this.#proposals);
@@ -121,11 +126,18 @@ export class KvService {
   }
 
   onRequests(requests: readonly KvCall[], now: MonotonicMs, effects: ClusterEffect[]): void {
-    for (const { requestId, request, leaderWaitMs = this.#patienceMs } of requests) {
-      const asker: Asker = { kind: 'local', requestId };
+    for (const { requestId, request, leaderWaitMs = this.#leaderTimeoutMs } of requests) {
+      const asker: KvCaller = { kind: 'local', requestId };
       const read = readRequest(request);
       if (typeof read === 'string') this.#pending.answerUncounted(asker, invalid(read));
-      else this.#take(asker, read, { hops: 0, until: now + Math.min(this.#patienceMs, leaderWaitMs) }, now, effects);
+      else
+        this.#accept(
+          asker,
+          read,
+          { hops: 0, until: now + Math.min(this.#leaderTimeoutMs, leaderWaitMs) },
+          now,
+          effects,
+        );
     }
   }
 
@@ -139,10 +151,10 @@ export class KvService {
       const read = this.#readStoreRequest(request);
       if (typeof read === 'string') this.#pending.answerUncounted({ kind: 'store', requestId }, invalid(read));
       else
-        this.#take(
+        this.#accept(
           { kind: 'store', requestId, done: read.done },
           read.request,
-          { hops: 0, until: now + this.#patienceMs },
+          { hops: 0, until: now + this.#leaderTimeoutMs },
           now,
           effects,
         );
@@ -152,12 +164,12 @@ export class KvService {
   /** Starts keeping history, as the first write from an etcd client does. */
   beginHistory(now: MonotonicMs, effects: ClusterEffect[]): void {
     const request: CarriedRequest = { kind: 'item', item: encodeKvItem({ kind: 'keepHistory', limits: HISTORY }) };
-    this.#take({ kind: 'nobody' }, request, { hops: 0, until: now + this.#patienceMs }, now, effects);
+    this.#accept({ kind: 'nobody' }, request, { hops: 0, until: now + this.#leaderTimeoutMs }, now, effects);
   }
 
-  #readStoreRequest(request: Exclude<StoreRequest, { kind: 'hash' }>): CarriedStoreRequest | string {
+  #readStoreRequest(request: Exclude<StoreRequest, { kind: 'hash' }>): ForwardedStoreRequest | string {
     try {
-      return carriedStoreRequest(request, this.#leases.ttlMin, this.#context);
+      return toForwardedStoreRequest(request, this.#leases.ttlMin, this.#context);
     } catch (error) {
       return `failed to encode the request: ${errorMessage(error)}`;
     }
@@ -181,10 +193,10 @@ export class KvService {
     if (message.kind === 'kvAnswerPart') return this.#forwarding.onAnswerPart(from, message, now, effects);
     if (message.kind === 'kvAnswerPull') return this.#pending.kept.onPull(from, message, now, effects);
     for (const { id, request } of message.asks)
-      this.#take(
+      this.#accept(
         { kind: 'peer', from, id, write: writeKindOf(request), hidesPasswords: role === 'non-member' },
         request,
-        { hops: message.hops, until: now + FORWARDED_PATIENCE_MS },
+        { hops: message.hops, until: now + FORWARDED_TIMEOUT_MS },
         now,
         effects,
       );
@@ -241,8 +253,8 @@ export class KvService {
     this.#pending.flush(effects);
   }
 
-  #take(
-    asker: Asker,
+  #accept(
+    asker: KvCaller,
     request: CarriedRequest,
     { hops, until }: { readonly hops: number; readonly until: MonotonicMs },
     now: MonotonicMs,
@@ -267,7 +279,7 @@ export class KvService {
     const { self, replica, features } = this.#context.ownMember;
     const { request } = open;
     if ((request.kind === 'item' || request.kind === 'renewLease') && replica.yieldsTo !== undefined) {
-      this.#pending.answer(open.asker, refused('NOT_A_MEMBER', hasYieldedTo(replica.yieldsTo)));
+      this.#pending.answer(open.asker, refused('NOT_A_MEMBER', yieldedMessage(replica.yieldsTo)));
       return true;
     }
     if (replica.state.hasRemoved(self) && !concernsUsers(request)) {
@@ -295,7 +307,7 @@ export class KvService {
     }
     const to = isInGroup ? replica.raft?.leader : this.#outsideTarget(open, now);
     if (to === undefined || to === self) return false;
-    const reason = isOfStore(request) ? features.refusalBy(to, 'store') : undefined;
+    const reason = isEtcdApiRequest(request) ? features.refusalBy(to, 'store') : undefined;
     if (reason !== undefined) {
       this.#pending.answer(open.asker, { kind: 'refused', code: 'OLD_MEMBER', reason });
       return true;
@@ -317,7 +329,7 @@ export class KvService {
     if (peer?.isAlive === true && peer.clusterId === replica.clusterId) return peer.member;
     // A write without a response has an unknown outcome. Close to its deadline, it is better to reject it while it is
     // certainly not in any log.
-    if (isRetried === true && request.kind === 'item' && deadline - now < 2 * FORWARDED_PATIENCE_MS) return undefined;
+    if (isRetried === true && request.kind === 'item' && deadline - now < 2 * FORWARDED_TIMEOUT_MS) return undefined;
     const { known, possible } = peers.votersOf(replica.clusterId, replica.state.configuration.voters);
     const pool = known.length > 0 ? known : possible;
     return pool[randomBelow(random, Math.max(1, pool.length))];
@@ -367,8 +379,8 @@ export class KvService {
  */
 function readRequest(request: KvRequest): CarriedRequest | string {
   try {
-    const read = carried(request);
-    if (read.kind !== 'item') checkCarried(read);
+    const read = toForwardedRequest(request);
+    if (read.kind !== 'item') checkForwardedRequest(read);
     else if (read.item.length <= KV_REQUEST_BYTES_MAX) decodeKvItem(read.item);
     return read;
   } catch (error) {
@@ -379,7 +391,7 @@ function readRequest(request: KvRequest): CarriedRequest | string {
 
 function writeKindOf(request: CarriedRequest): WriteKind | undefined {
   if (request.kind !== 'item') return undefined;
-  return isOfStore(request) ? 'etcd' : 'kv';
+  return isEtcdApiRequest(request) ? 'etcd' : 'kv';
 }
 
 /** A removed node still authenticates callers, so that an operator can inspect it and add it again. */

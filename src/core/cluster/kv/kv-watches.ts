@@ -15,7 +15,7 @@ import { NODE_REMOVED } from './pending-requests.ts';
 /** The number of events that one step processes, which takes about half a millisecond. */
 const STEP_EVENTS = 1_000;
 /** The pause between steps, which limits their share of the CPU time. */
-const REST_MS = 1;
+const STEP_INTERVAL_MS = 1;
 /** Starting the history is retried at this interval, because members that run an older version can block it. */
 const HISTORY_RETRY_MS = 1_000;
 
@@ -71,7 +71,7 @@ export class KvWatches {
     if (watchers.size > 0 && replica.state.hasRemoved(self)) watchers.end(NODE_REMOVED);
     if (watchers.isBehind && now >= this.#stepAt) {
       watchers.catchUp(STEP_EVENTS);
-      this.#stepAt = now + REST_MS;
+      this.#stepAt = now + STEP_INTERVAL_MS;
     }
     if (watchers.size > 0 && now >= this.#historyAt) this.#beginHistory(now, effects);
     this.#flush(effects);

@@ -14,7 +14,7 @@ import type { LeaseId } from '../../../model/kv.ts';
 import { decodeKvItem, encodeKvItem, isLeaseItem, type LeaseCheckpoint } from '../../../wire/kv/batch.ts';
 import { LEASE_CHECKPOINTS_MAX } from '../../../wire/kv/limits.ts';
 import type { StoreOnlyResult } from '../../../wire/kv/reply.ts';
-import type { LeaseQuestion } from '../../../wire/kv/request.ts';
+import type { LeaderLeaseRequest } from '../../../wire/kv/request.ts';
 import { ownTiming } from '../config.ts';
 import type { ClusterContext } from '../context.ts';
 import type { KvProposals } from './kv-proposals.ts';
@@ -24,17 +24,17 @@ import type { OpenRequest, PendingRequests } from './pending-requests.ts';
  * The maximum number of leases that expire in one step of `STEP_MS`. This allows about 1,000 per second, so that
  * expirations do not delay other requests.
  */
-const ENDS_AT_ONCE = 100;
+const EXPIRIES_PER_STEP = 100;
 const STEP_MS = 100;
 /** The interval at which this node reads the clock while there are leases. */
-const LOOK_MS = 500;
+const CLOCK_READ_INTERVAL_MS = 500;
 /** Any time beyond this between two clock readings counts as time during which this process was not running. */
 const GAP_MS = 1_000;
 const CHECKPOINT_MS = 60_000;
 /** How long a renewal that arrived in time may wait for confirmation that this node is the leader. */
 const CONFIRMATION_MS = 1_000;
 /** The entry that revokes a lease may be rejected, so it is proposed again after this delay. */
-const REPEAT_MS = 2_000;
+const REVOKE_RETRY_MS = 2_000;
 /**
  * etcd's minimum TTL is one and a half election timeouts, rounded up to whole seconds. With its defaults that is 2 s,
  * which clients expect.
@@ -61,7 +61,7 @@ export class LeaseClock {
   #term: Term | undefined;
   readonly #held: Map<LeaseId, HeldLease> = new Map();
   /** The time at which each lease is next checked, either to expire it or to checkpoint it. */
-  readonly #looks: DeadlineHeap<LeaseId> = new DeadlineHeap();
+  readonly #checks: DeadlineHeap<LeaseId> = new DeadlineHeap();
   #seenAt: MonotonicMs = 0;
   #skippedMs = 0;
   /** The time at which expirations resume after the limit for one step was reached. */
@@ -75,8 +75,8 @@ export class LeaseClock {
 
   nextDeadline(): MonotonicMs {
     if (this.#held.size === 0) return Number.POSITIVE_INFINITY;
-    const next = Math.max(this.#looks.next(), this.#resumesAt) + this.#skippedMs;
-    return Math.min(next, this.#seenAt + LOOK_MS);
+    const next = Math.max(this.#checks.next(), this.#resumesAt) + this.#skippedMs;
+    return Math.min(next, this.#seenAt + CLOCK_READ_INTERVAL_MS);
   }
 
   /** Called in every turn. */
@@ -85,7 +85,7 @@ export class LeaseClock {
     const leads = raft?.isReady === true && state.appliedTerm === raft.term && yieldsTo === undefined;
     if (!leads) return this.#stop();
     if (this.#term !== raft.term) this.#start(raft.term, now);
-    if (this.#held.size > 0) this.#look(this.#time(now), raft.term);
+    if (this.#held.size > 0) this.#checkDueLeases(this.#time(now), raft.term);
   }
 
   /** Called when a request that this leader proposed has been applied. */
@@ -99,7 +99,7 @@ export class LeaseClock {
       this.#hold(applied.id, { ttlMs, leftMs: ttlMs, writtenMs: ttlMs }, this.#time(now));
     } else if (applied.kind === 'revokeLease') {
       this.#held.delete(applied.id);
-      this.#looks.delete(applied.id);
+      this.#checks.delete(applied.id);
     } else if (applied.kind === 'checkpointLeases') {
       for (const { id, remainingMs } of applied.leases) {
         const lease = this.#held.get(id);
@@ -109,13 +109,13 @@ export class LeaseClock {
   }
 
   /** Records the arrival of a request, which then waits for confirmation that this node is the leader. */
-  onAsked(question: LeaseQuestion, now: MonotonicMs): void {
+  onAsked(question: LeaderLeaseRequest, now: MonotonicMs): void {
     const lease = question.kind === 'renewLease' ? this.#held.get(question.id) : undefined;
     if (lease !== undefined) lease.askedAt = this.#time(now);
   }
 
   /** Responds to a request once it is confirmed that no other node was the leader when the request arrived. */
-  answer(open: OpenRequest, question: LeaseQuestion, now: MonotonicMs): void {
+  answer(open: OpenRequest, question: LeaderLeaseRequest, now: MonotonicMs): void {
     const { raft, state } = this.#context.ownMember.replica;
     if (this.#term === undefined || raft?.term !== this.#term || raft.role !== 'leader')
       return this.#pending.retry(open, now);
@@ -151,8 +151,8 @@ export class LeaseClock {
       leases: [{ id, remainingMs: lease.ttlMs }],
     });
     const { asker } = open;
-    const told = asker.kind === 'nobody' || asker.kind === 'local' ? asker : { ...asker, done: renewed };
-    this.#proposals.add({ ...open, asker: told, request: { kind: 'item', item } });
+    const renewalCaller = asker.kind === 'nobody' || asker.kind === 'local' ? asker : { ...asker, done: renewed };
+    this.#proposals.add({ ...open, asker: renewalCaller, request: { kind: 'item', item } });
   }
 
   /** The minimum TTL of a lease, in whole seconds. */
@@ -182,7 +182,7 @@ export class LeaseClock {
     if (this.#term === undefined) return;
     this.#term = undefined;
     this.#held.clear();
-    this.#looks.clear();
+    this.#checks.clear();
     this.#resumesAt = 0;
   }
 
@@ -190,11 +190,11 @@ export class LeaseClock {
     id: LeaseId,
     { ttlMs, leftMs, writtenMs }: { readonly ttlMs: number; readonly leftMs: number; readonly writtenMs: number },
     time: number,
-    firstLookMs = CHECKPOINT_MS,
+    firstCheckMs = CHECKPOINT_MS,
   ): void {
     const endsAt = time + leftMs;
     this.#held.set(id, { ttlMs, endsAt, writtenMs, askedAt: Number.NEGATIVE_INFINITY, isEnding: false });
-    this.#looks.set(id, Math.min(endsAt, time + firstLookMs));
+    this.#checks.set(id, Math.min(endsAt, time + firstCheckMs));
   }
 
   #time(now: MonotonicMs): number {
@@ -203,12 +203,12 @@ export class LeaseClock {
     return now - this.#skippedMs;
   }
 
-  #look(time: number, term: Term): void {
+  #checkDueLeases(time: number, term: Term): void {
     if (time < this.#resumesAt) return;
     const checkpoints: LeaseCheckpoint[] = [];
     let ended = 0;
-    while (ended < ENDS_AT_ONCE && checkpoints.length < LEASE_CHECKPOINTS_MAX) {
-      const id = this.#looks.popDue(time);
+    while (ended < EXPIRIES_PER_STEP && checkpoints.length < LEASE_CHECKPOINTS_MAX) {
+      const id = this.#checks.popDue(time);
       if (id === undefined) break;
       const lease = this.#held.get(id);
       if (lease === undefined) continue;
@@ -218,17 +218,17 @@ export class LeaseClock {
           lease.writtenMs = Math.ceil(leftMs);
           checkpoints.push({ id, remainingMs: lease.writtenMs });
         }
-        this.#looks.set(id, time + Math.min(leftMs, CHECKPOINT_MS));
+        this.#checks.set(id, time + Math.min(leftMs, CHECKPOINT_MS));
       } else if (time - lease.askedAt < CONFIRMATION_MS) {
-        this.#looks.set(id, lease.askedAt + CONFIRMATION_MS);
+        this.#checks.set(id, lease.askedAt + CONFIRMATION_MS);
       } else {
         ended += 1;
         lease.isEnding = true;
-        this.#looks.set(id, time + REPEAT_MS);
+        this.#checks.set(id, time + REVOKE_RETRY_MS);
         this.#propose(encodeKvItem({ kind: 'revokeLease', id, term }));
       }
     }
-    if (ended === ENDS_AT_ONCE) this.#resumesAt = time + STEP_MS;
+    if (ended === EXPIRIES_PER_STEP) this.#resumesAt = time + STEP_MS;
     if (checkpoints.length > 0) this.#propose(encodeKvItem({ kind: 'checkpointLeases', term, leases: checkpoints }));
   }
 

@@ -4,7 +4,7 @@ import type { MonotonicMs } from '../../../base/machine.ts';
  * More in-flight messages would not increase throughput. The nodes would only process more and smaller entries and
  * messages.
  */
-const UNDER_WAY_MAX = 2;
+const IN_FLIGHT_MAX = 2;
 /** The maximum time that a request is held back for earlier ones when responses are slow. */
 const HOLD_MS = 5;
 
@@ -19,8 +19,8 @@ export class Pace {
    * Returns the earliest time at which the next requests may be sent, given the number of earlier messages that await a
    * response.
    */
-  next(underWay: number): MonotonicMs {
-    return underWay < UNDER_WAY_MAX ? Number.NEGATIVE_INFINITY : this.#lastAt + HOLD_MS;
+  next(inFlight: number): MonotonicMs {
+    return inFlight < IN_FLIGHT_MAX ? Number.NEGATIVE_INFINITY : this.#lastAt + HOLD_MS;
   }
 
   onSent(now: MonotonicMs): void {

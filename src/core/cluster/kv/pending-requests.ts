@@ -24,7 +24,7 @@ const SMALL_ANSWER_BYTES = 1_024;
 /** A frame is sent when it reaches this size. */
 const FRAME_BYTES = 256 * 1024;
 /** The interval at which requests that are waiting for a leader are retried. */
-const LOOK_MS = 20;
+const RETRY_INTERVAL_MS = 20;
 
 export const NODE_REMOVED = 'this node was removed from the cluster and no longer serves keys: use another node';
 
@@ -34,7 +34,7 @@ interface PeerAnswer extends ForwardedAnswer {
   readonly write: WriteKind | undefined;
 }
 
-export type Asker =
+export type KvCaller =
   | { readonly kind: 'local'; readonly requestId: RequestId }
   /** An etcd client. If `done` is set, it is returned instead of the store's reply when the request succeeds. */
   | { readonly kind: 'store'; readonly requestId: RequestId; readonly done?: StoreResult | undefined }
@@ -54,7 +54,7 @@ export type Asker =
 
 /** A request that has been accepted and awaits a response. */
 export interface OpenRequest {
-  readonly asker: Asker;
+  readonly asker: KvCaller;
   readonly request: CarriedRequest;
   /** The number of times the request was forwarded before it reached this node. */
   readonly hops: number;
@@ -95,7 +95,7 @@ export class PendingRequests {
 
   hold(request: OpenRequest, now: MonotonicMs): void {
     this.#held.push(request);
-    this.#retryAt = Math.min(this.#retryAt, now + LOOK_MS);
+    this.#retryAt = Math.min(this.#retryAt, now + RETRY_INTERVAL_MS);
   }
 
   /** Holds a request for a retry. The earlier attempt must certainly not be in any log. */
@@ -119,24 +119,24 @@ export class PendingRequests {
   }
 
   /** Responds to a request that is counted in `open`. */
-  answer(asker: Asker, answer: CarriedAnswer): void {
+  answer(asker: KvCaller, answer: CarriedAnswer): void {
     this.open -= 1;
     this.answerUncounted(asker, answer);
   }
 
-  answerUncounted(asker: Asker, answer: CarriedAnswer): void {
+  answerUncounted(asker: KvCaller, answer: CarriedAnswer): void {
     if (answer.kind === 'refused') this.counts.refused += 1;
     else if (answer.kind === 'unknown') this.counts.unknown += 1;
     if (asker.kind === 'store') {
-      this.#store.push({ requestId: asker.requestId, answer: storeAnswerOf(answer, asker.done) });
+      this.#store.push({ requestId: asker.requestId, answer: toStoreAnswer(answer, asker.done) });
     } else if (asker.kind === 'local') {
-      this.#local.push({ requestId: asker.requestId, answer: kvAnswerOf(answer) });
+      this.#local.push({ requestId: asker.requestId, answer: toKvAnswer(answer) });
     } else if (asker.kind === 'peer') {
       const given = asker.hidesPasswords === true ? withoutPasswords(answer) : answer;
       const forwarded = {
         id: asker.id,
         write: asker.write,
-        answer: asker.done === undefined ? given : told(given, asker.done),
+        answer: asker.done === undefined ? given : withStoreResult(given, asker.done),
       };
       const answers = this.#peers.get(asker.from);
       if (answers === undefined) this.#peers.set(asker.from, [forwarded]);
@@ -219,12 +219,12 @@ function forOldNode(answer: CarriedAnswer, write: WriteKind | undefined): Carrie
   return answer.reply.code === 'REPLY_GONE' ? { kind: 'unknown', reason: answer.reply.reason } : answer;
 }
 
-function kvAnswerOf(answer: CarriedAnswer): KvAnswer {
+function toKvAnswer(answer: CarriedAnswer): KvAnswer {
   const isForStore = answer.kind === 'store' || (answer.kind === 'refused' && answer.code === 'OLD_MEMBER');
   return isForStore ? { kind: 'unknown', reason: 'the response does not match the request' } : (answer as KvAnswer);
 }
 
-function storeAnswerOf(answer: CarriedAnswer, done: StoreResult | undefined): StoreAnswer {
+function toStoreAnswer(answer: CarriedAnswer, done: StoreResult | undefined): StoreAnswer {
   if (answer.kind === 'store') return { kind: 'done', revision: answer.revision, result: answer.result };
   if (answer.kind !== 'reply') return answer;
   const { reply } = answer;
@@ -235,7 +235,7 @@ function storeAnswerOf(answer: CarriedAnswer, done: StoreResult | undefined): St
   return reply as Extract<StoreAnswer, { kind: 'refused' }>;
 }
 
-function told(answer: CarriedAnswer, result: StoreOnlyResult): CarriedAnswer {
+function withStoreResult(answer: CarriedAnswer, result: StoreOnlyResult): CarriedAnswer {
   const isDone = answer.kind === 'reply' && answer.reply.kind === 'done';
   return isDone ? { kind: 'store', revision: answer.reply.revision, result } : answer;
 }

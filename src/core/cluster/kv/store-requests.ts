@@ -4,16 +4,16 @@ import type { BytePool } from '../../../base/byte-pool.ts';
 import type { Random } from '../../../base/random.ts';
 import { type LeaseId, NO_LEASE, type Revision } from '../../../model/kv.ts';
 import type { StoreRequest, StoreResult } from '../../../model/store-request.ts';
-import { problemOfAuthChange } from '../../../wire/kv/auth-checks.ts';
+import { validateAuthChange } from '../../../wire/kv/auth-checks.ts';
 import { encodeKvItem, type KvItem } from '../../../wire/kv/batch.ts';
 import { leaseOfWords } from '../../../wire/kv/lease.ts';
 import { LEASE_SECONDS_MAX } from '../../../wire/kv/limits.ts';
 import type { CarriedRequest } from '../../../wire/kv/request.ts';
-import { isReadOnly, problemOfRequest } from '../../../wire/kv/store-checks.ts';
+import { isReadOnly, validateStoreRequest } from '../../../wire/kv/store-checks.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
 import type { ClusterContext } from '../context.ts';
 
-export interface CarriedStoreRequest {
+export interface ForwardedStoreRequest {
   readonly request: CarriedRequest;
   /**
    * The result to return to the client once the request has been applied. If undefined, the store's reply is returned.
@@ -27,32 +27,35 @@ const DONE: StoreResult = { kind: 'done' };
  * Converts a request, or returns etcd's error message if it is invalid. Throws if the request contains something that
  * no etcd client could send.
  */
-export function carriedStoreRequest(
+export function toForwardedStoreRequest(
   request: Exclude<StoreRequest, { kind: 'hash' }>,
   ttlMin: number,
   { random, pool }: Pick<ClusterContext, 'random' | 'pool'>,
-): CarriedStoreRequest | string {
+): ForwardedStoreRequest | string {
   switch (request.kind) {
     case 'store': {
       const { operation } = request;
-      const problem = problemOfRequest(operation);
+      const problem = validateStoreRequest(operation);
       if (problem !== undefined) return problem;
-      return { request: isReadOnly(operation) ? request : itemOf({ kind: 'store', operation }, pool) };
+      return { request: isReadOnly(operation) ? request : toItemRequest({ kind: 'store', operation }, pool) };
     }
     case 'compact':
-      return { request: itemOf({ kind: 'compact', revision: asRevision(request.revision) }), done: DONE };
+      return { request: toItemRequest({ kind: 'compact', revision: asRevision(request.revision) }), done: DONE };
     case 'grantLease': {
       if (request.ttlSeconds > LEASE_SECONDS_MAX) return STORE_ERRORS.leaseTooLong;
       const id = request.id === NO_LEASE ? mintLease(random) : request.id;
       const ttlSeconds = Math.max(ttlMin, request.ttlSeconds);
       const done: StoreResult = { kind: 'lease', id, ttlSeconds, remainingSeconds: ttlSeconds, keys: [] };
-      return { request: itemOf({ kind: 'grantLease', id, ttlSeconds }), done };
+      return { request: toItemRequest({ kind: 'grantLease', id, ttlSeconds }), done };
     }
     case 'revokeLease':
-      return { request: itemOf({ kind: 'revokeLease', id: request.id, term: undefined }), done: DONE };
+      return { request: toItemRequest({ kind: 'revokeLease', id: request.id, term: undefined }), done: DONE };
     case 'changeAuth':
       return (
-        problemOfAuthChange(request.change) ?? { request: itemOf({ kind: 'auth', change: request.change }), done: DONE }
+        validateAuthChange(request.change) ?? {
+          request: toItemRequest({ kind: 'auth', change: request.change }),
+          done: DONE,
+        }
       );
     case 'renewLease':
     case 'readLease':
@@ -64,7 +67,7 @@ export function carriedStoreRequest(
   }
 }
 
-function itemOf(item: KvItem, pool?: BytePool): CarriedRequest {
+function toItemRequest(item: KvItem, pool?: BytePool): CarriedRequest {
   return { kind: 'item', item: encodeKvItem(item, pool) };
 }
 

@@ -18,8 +18,8 @@ import { RemovedMembers } from './removed-members.ts';
 
 /** Membership changes are batched for this long before the members' addresses are written to disk. */
 const REMEMBER_EVERY_MS = 2_000;
-const NAME_CURE = 'give this node a different --node-id';
-const COPY_CURE =
+const NAME_CONFLICT_ADVICE = 'give this node a different --node-id';
+const COPIED_DATA_ADVICE =
   "one of the two was started from a copy of the other's data. To run this one as a new node, " +
   "start it with an empty data directory and without the other's --node-id";
 
@@ -174,7 +174,7 @@ export class Gossip {
       reply(requestId, joinOutcome(outcome), effects);
       return;
     }
-    this.#context.peers.onJoinEnded(endpoint, failureOf(outcome), now);
+    this.#context.peers.onJoinEnded(endpoint, toJoinFailure(outcome), now);
     this.#context.clusterIdentity.hasten(now);
   }
 
@@ -183,10 +183,10 @@ export class Gossip {
     const { peers, ownMember } = this.#context;
     const own = ownMember.tags().get(TAG_REMOVED);
     if (own !== peers.tags.get(TAG_REMOVED)) this.changeTags(new Map([[TAG_REMOVED, own]]), now, effects);
-    for (const event of this.removed.changes()) this.#tell(event, effects);
+    for (const event of this.removed.changes()) this.#notifyMemberEvent(event, effects);
   }
 
-  #tell(event: ReturnType<RemovedMembers['told']>, effects: ClusterEffect[]): void {
+  #notifyMemberEvent(event: ReturnType<RemovedMembers['told']>, effects: ClusterEffect[]): void {
     if (event === undefined) return;
     notify(event, effects);
     for (const change of this.#endpoints.onMember(event.member)) notify(change, effects);
@@ -196,7 +196,7 @@ export class Gossip {
     const { peers, clusterIdentity, ownMember, livenessWatch } = this.#context;
     peers.membersChanged();
     clusterIdentity.hasten(now);
-    ownMember.autopilot.hasten(now);
+    ownMember.autopilot.evaluateSoon(now);
     livenessWatch.refreshSoon();
     if (this.#rememberAt === Number.POSITIVE_INFINITY) this.#rememberAt = now + REMEMBER_EVERY_MS;
   }
@@ -209,13 +209,13 @@ export class Gossip {
       case 'memberUpdated':
       case 'memberReaped':
         this.#onMembers(now);
-        this.#tell(this.removed.told(event), effects);
+        this.#notifyMemberEvent(this.removed.told(event), effects);
         return;
       case 'nameConflict':
         warn(`two processes have the node id ${event.name}: give one of them a different --node-id`, effects);
         return;
       case 'nameLost': {
-        const reason = `${event.reason}: ${event.isCopy ? COPY_CURE : NAME_CURE}`;
+        const reason = `${event.reason}: ${event.isCopy ? COPIED_DATA_ADVICE : NAME_CONFLICT_ADVICE}`;
         effects.push({ kind: 'stop', reason, exitCode: 78 });
         return;
       }
@@ -255,7 +255,7 @@ export class Gossip {
   }
 }
 
-function failureOf(outcome: SerfOutcome): JoinFailure | undefined {
+function toJoinFailure(outcome: SerfOutcome): JoinFailure | undefined {
   if (outcome.kind !== 'joined' || outcome.errors[0] === undefined) return undefined;
   return { text: outcome.errors[0], hasAnswered: outcome.isRefused === true };
 }

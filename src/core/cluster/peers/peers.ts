@@ -37,7 +37,7 @@ import type { ClusterInput } from '../messages.ts';
 import type { Deployment, NodeTraits } from '../../sharding/messages.ts';
 
 /** The maximum number of discovered addresses that are not members yet. */
-const FOUND_MAX = 256;
+const DISCOVERED_MAX = 256;
 /** The delay before retrying an address that did not respond. It doubles after each attempt, up to the maximum. */
 const RETRY_MIN_MS = 500;
 const RETRY_MAX_MS = 15_000;
@@ -81,7 +81,7 @@ export interface JoinFailure {
   readonly hasAnswered: boolean;
 }
 
-interface Found {
+interface DiscoveredAddress {
   readonly endpoint: Endpoint;
   isTrying: boolean;
   retryMs: number;
@@ -94,9 +94,9 @@ export class Peers {
   readonly #self: NodeId;
   readonly #clusterName: string;
   readonly #tags: Map<string, string> = new Map();
-  readonly #found: Map<string, Found> = new Map();
+  readonly #found: Map<string, DiscoveredAddress> = new Map();
   /** The result of the last join through each address: the failure, or undefined if it succeeded. */
-  readonly #answers: Map<string, JoinFailure | undefined> = new Map();
+  readonly #joinResults: Map<string, JoinFailure | undefined> = new Map();
   #named: readonly JoinName[] | undefined;
   /** This node's endpoints, keyed by tag name. */
   endpoints: ReadonlyMap<string, Endpoint> = new Map();
@@ -108,7 +108,7 @@ export class Peers {
   #traits: ReadonlyMap<NodeId, NodeTraits> | undefined;
   #isSearchOver = false;
   #rejoinAt: MonotonicMs = 0;
-  #isTableOld = false;
+  #isTableStale = false;
   #compareAt: MonotonicMs = 0;
 
   constructor({ serf, random, config }: ClusterContext) {
@@ -129,7 +129,7 @@ export class Peers {
   all(): readonly Peer[] {
     this.#peers ??= this.#serf
       .members()
-      .map((member) => this.#peerOf(member))
+      .map((member) => this.#toPeer(member))
       .filter((peer) => peer !== undefined)
       .sort((a, b) => (a.node < b.node ? -1 : 1));
     return this.#peers;
@@ -208,7 +208,7 @@ export class Peers {
         const weight = published >= NODE_WEIGHT_MIN && published <= NODE_WEIGHT_MAX ? published : 1;
         const application = APPLICATION_STATES.find((state) => state === tags?.get(TAG_APPLICATION));
         const zone = tags?.get(TAG_ZONE) ?? '';
-        return [node, { weight, zone, application, deployment: deploymentIn(tags), tags }];
+        return [node, { weight, zone, application, deployment: parseDeploymentTag(tags), tags }];
       }),
     );
     return this.#traits;
@@ -296,14 +296,14 @@ export class Peers {
     for (const endpoint of gossip) {
       const key = formatEndpoint(endpoint);
       if (this.#found.has(key)) continue;
-      if (this.#found.size >= FOUND_MAX) this.#forgetLeastLikely();
+      if (this.#found.size >= DISCOVERED_MAX) this.#forgetLeastLikely();
       this.#found.set(key, { endpoint, isTrying: false, retryMs: RETRY_MIN_MS, nextAt: now });
     }
   }
 
   /** Whether the mDNS search has finished, and every address that it found has either responded or failed. */
   get isSearchAnswered(): boolean {
-    return this.#isSearchOver && !this.isAsking;
+    return this.#isSearchOver && !this.hasPendingJoins;
   }
 
   /** Whether the mDNS search has finished. */
@@ -312,25 +312,25 @@ export class Peers {
   }
 
   /** Whether the `--join` names are known, and each has either been resolved or failed to resolve. */
-  get isNamed(): boolean {
+  get areJoinNamesResolved(): boolean {
     return this.#named?.every(({ addresses, problem }) => addresses.length > 0 || problem !== undefined) ?? false;
   }
 
   /** Whether at least one join has succeeded, which means that another node has sent its full member list. */
   get hasJoined(): boolean {
-    for (const failure of this.#answers.values()) if (failure === undefined) return true;
+    for (const failure of this.#joinResults.values()) if (failure === undefined) return true;
     return false;
   }
 
   /** Whether any discovered address has neither responded nor failed yet. */
-  get isAsking(): boolean {
+  get hasPendingJoins(): boolean {
     for (const found of this.#found.values())
       if (found.retryMs === RETRY_MIN_MS && !this.#isMember(found.endpoint)) return true;
     return false;
   }
 
   /**
-   * Like `isAsking`, but ignores addresses whose join started before `since` and that have not yet accepted a TCP
+   * Like `hasPendingJoins`, but ignores addresses whose join started before `since` and that have not yet accepted a TCP
    * connection.
    */
   isAwaiting(since: MonotonicMs): boolean {
@@ -362,8 +362,8 @@ export class Peers {
    */
   onHeardFrom(member: MemberId, now: MonotonicMs): void {
     if (this.peer(member)?.isAlive === true) return;
-    if (this.#isTableOld) return;
-    this.#isTableOld = true;
+    if (this.#isTableStale) return;
+    this.#isTableStale = true;
     this.#compareAt = Math.max(this.#compareAt, now);
   }
 
@@ -377,7 +377,7 @@ export class Peers {
       const keys = addresses.map(formatEndpoint);
       const isIn = addresses.some((at) => this.#isMember(at)) || keys.some((key) => this.#hasJoined(key));
       if (isIn) return [];
-      const failure = keys.map((key) => this.#answers.get(key)).find((answer) => answer !== undefined);
+      const failure = keys.map((key) => this.#joinResults.get(key)).find((answer) => answer !== undefined);
       if (failure === undefined) return [`${name}: no response yet`];
       return [keys.includes(name) ? failure.text : `${name}: ${failure.text}`];
     });
@@ -385,17 +385,17 @@ export class Peers {
 
   /** Returns the addresses that refused to gossip with this node, each with the reason. */
   refusals(): string[] {
-    return [...this.#answers.values()].flatMap((answer) => (answer?.hasAnswered === true ? [answer.text] : []));
+    return [...this.#joinResults.values()].flatMap((answer) => (answer?.hasAnswered === true ? [answer.text] : []));
   }
 
   #hasJoined(key: string): boolean {
-    return this.#answers.has(key) && this.#answers.get(key) === undefined;
+    return this.#joinResults.has(key) && this.#joinResults.get(key) === undefined;
   }
 
   onJoinEnded(endpoint: Endpoint, failure: JoinFailure | undefined, now: MonotonicMs): void {
     const key = formatEndpoint(endpoint);
-    if (this.#answers.size >= FOUND_MAX && !this.#answers.has(key)) this.#answers.clear();
-    this.#answers.set(key, failure);
+    if (this.#joinResults.size >= DISCOVERED_MAX && !this.#joinResults.has(key)) this.#joinResults.clear();
+    this.#joinResults.set(key, failure);
     const found = this.#found.get(key);
     if (found === undefined) return;
     found.isTrying = false;
@@ -405,14 +405,14 @@ export class Peers {
 
   nextDeadline(): MonotonicMs {
     let next = this.#hasFailed() ? this.#rejoinAt : Number.POSITIVE_INFINITY;
-    if (this.#isTableOld) next = Math.min(next, this.#compareAt);
+    if (this.#isTableStale) next = Math.min(next, this.#compareAt);
     for (const found of this.#found.values()) if (!found.isTrying) next = Math.min(next, found.nextAt);
     return next;
   }
 
   #nextCompare(now: MonotonicMs): Endpoint | undefined {
-    if (!this.#isTableOld || now < this.#compareAt) return undefined;
-    this.#isTableOld = false;
+    if (!this.#isTableStale || now < this.#compareAt) return undefined;
+    this.#isTableStale = false;
     this.#compareAt = now + COMPARE_MS;
     const addresses = this.addressesToRemember();
     return addresses[randomBelow(this.#random, addresses.length)];
@@ -422,7 +422,7 @@ export class Peers {
     if (now < this.#rejoinAt || !this.#hasFailed()) return undefined;
     const failed = this.#serf
       .members()
-      .filter((member) => member.status === 'failed' && this.#peerOf(member) !== undefined);
+      .filter((member) => member.status === 'failed' && this.#toPeer(member) !== undefined);
     if (failed.length === 0) return undefined;
     this.#rejoinAt = now + REJOIN_MS * (0.75 + this.#random.next() / 2);
     return failed[randomBelow(this.#random, failed.length)]?.address;
@@ -443,24 +443,24 @@ export class Peers {
     return this.#serf.members().some((member) => isPresent(member) && sameEndpoint(member.address, endpoint));
   }
 
-  #peerOf(member: Member): Peer | undefined {
+  #toPeer(member: Member): Peer | undefined {
     if (!isNodeId(member.name) || member.tags.get(TAG_SERVICE_NAME) !== this.#clusterName) return undefined;
     const raft = parseEndpoint(member.tags.get(TAG_EP_RAFT) ?? '');
     const dataId = member.tags.get(TAG_DATA_ID) ?? '';
-    const kind = kindOf(member.tags.get(TAG_ROLE));
+    const kind = parseRoleTag(member.tags.get(TAG_ROLE));
     if (raft === undefined || !isDataId(dataId) || kind === undefined) return undefined;
     return {
       node: member.name,
       member: memberId(member.name, dataId),
       kind,
-      clusterId: clusterIdOf(member.tags.get(TAG_CLUSTER_ID)),
-      yieldsTo: clusterIdOf(member.tags.get(TAG_YIELDS)),
+      clusterId: parseClusterIdTag(member.tags.get(TAG_CLUSTER_ID)),
+      yieldsTo: parseClusterIdTag(member.tags.get(TAG_YIELDS)),
       raft,
       liveness: parseEndpoint(member.tags.get(TAG_EP_LIVENESS) ?? ''),
       isAlive: isPresent(member) || member.name === this.#self,
       isUnfit: member.tags.has(TAG_STORAGE) || member.tags.has(TAG_HEALTH_PROBLEM),
-      reads: featuresOf(member.tags.get(TAG_FEATURES)),
-      priority: priorityOf(member.tags.get(TAG_PRIORITY)),
+      reads: parseFeaturesTag(member.tags.get(TAG_FEATURES)),
+      priority: parsePriorityTag(member.tags.get(TAG_PRIORITY)),
       votersMin: Number(/^[1-7]$/.exec(member.tags.get(TAG_MIN_VOTERS) ?? '')?.[0] ?? 0),
     };
   }
@@ -482,26 +482,26 @@ function isPresent(member: Member): boolean {
   return member.status === 'alive' || member.status === 'leaving';
 }
 
-function clusterIdOf(text: string | undefined): ClusterId | undefined {
+function parseClusterIdTag(text: string | undefined): ClusterId | undefined {
   return text !== undefined && isClusterId(text) ? text : undefined;
 }
 
-function featuresOf(text: string | undefined): number {
+function parseFeaturesTag(text: string | undefined): number {
   return /^\d{1,4}$/.test(text ?? '') ? Number(text) : 0;
 }
 
 /** Returns 0 for a malformed tag, which any node could publish. */
-function priorityOf(text: string | undefined): number {
+function parsePriorityTag(text: string | undefined): number {
   const priority = /^-?\d{1,3}$/.test(text ?? '') ? Number(text) : 0;
   return Math.abs(priority) <= LEADER_PRIORITY_MAX ? priority : 0;
 }
 
-function kindOf(text: string | undefined): NodeKind | undefined {
+function parseRoleTag(text: string | undefined): NodeKind | undefined {
   return text === 'voter' || text === 'non-voter' || text === 'non-member' ? text : undefined;
 }
 
 /** Parses the {@link TAG_DEPLOYMENT} tag, which has the form `name@start`. */
-function deploymentIn(tags: ReadonlyMap<string, string> | undefined): Deployment | undefined {
+function parseDeploymentTag(tags: ReadonlyMap<string, string> | undefined): Deployment | undefined {
   const [, name, startedMs] = /^([^@]+)@(\d{1,15})$/.exec(tags?.get(TAG_DEPLOYMENT) ?? '') ?? [];
   return name === undefined ? undefined : { name, startedMs: Number(startedMs) };
 }

@@ -13,7 +13,7 @@ type MemberEvent = Extract<NodeEvent, { readonly member: Member }>;
 export class RemovedMembers {
   readonly #context: ClusterContext;
   /** The members that have been reported as having left. */
-  readonly #told: Set<string> = new Set();
+  readonly #reportedAsLeft: Set<string> = new Set();
 
   constructor(context: ClusterContext) {
     this.#context = context;
@@ -35,18 +35,18 @@ export class RemovedMembers {
   told(event: MemberEvent): MemberEvent | undefined {
     const { member } = event;
     if (!this.has(member)) {
-      const isBack = this.#told.delete(member.name) && event.kind === 'memberUpdated';
+      const isBack = this.#reportedAsLeft.delete(member.name) && event.kind === 'memberUpdated';
       return isBack ? { kind: 'memberJoined', member } : event;
     }
-    if (this.#told.has(member.name)) return undefined;
-    this.#told.add(member.name);
+    if (this.#reportedAsLeft.has(member.name)) return undefined;
+    this.#reportedAsLeft.add(member.name);
     return { kind: 'memberLeft', member: { ...member, status: 'left' } };
   }
 
   /** Returns the events to report after the log has removed a member or added one again. */
   changes(): MemberEvent[] {
     return this.#context.serf.members().flatMap((member) => {
-      if (this.has(member) === this.#told.has(member.name)) return [];
+      if (this.has(member) === this.#reportedAsLeft.has(member.name)) return [];
       return this.told({ kind: 'memberUpdated', member }) ?? [];
     });
   }

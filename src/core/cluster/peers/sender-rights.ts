@@ -2,7 +2,7 @@
  * Determines which messages a node may send, based on the role in its certificate. A non-voter cannot vote or lead. A
  * non-member also cannot own shards, or read or write keys.
  */
-import { mayBe, type NodeProof } from '../../../model/identity.ts';
+import { allowsRole, type NodeProof } from '../../../model/identity.ts';
 import { nodeIdOf } from '../../../model/ids.ts';
 import type { NodeKind } from '../../../model/node-state.ts';
 import { isAuthItem } from '../../../wire/kv/batch.ts';
@@ -45,7 +45,7 @@ function readsUsers({ asks }: KvRequests): boolean {
   return asks.every(({ request }) => request.kind === 'readAuth');
 }
 
-function neededFor(message: PeerMessage): NodeKind {
+function requiredRole(message: PeerMessage): NodeKind {
   // Only voters relay messages for other nodes.
   if ('relayFor' in message && message.relayFor !== undefined) return 'voter';
   if (message.kind !== 'kvRequests') return SENDERS[message.kind];
@@ -56,5 +56,5 @@ function neededFor(message: PeerMessage): NodeKind {
 /** Returns the reason to drop the frame, or undefined if its sender is allowed to send it. */
 export function wrongSender({ from, message }: PeerFrame, { nodeId, role }: NodeProof): string | undefined {
   if (nodeId !== undefined && nodeIdOf(from) !== nodeId) return "the sender presented another node's certificate";
-  return mayBe(role, neededFor(message)) ? undefined : "the sender's certificate is for a less privileged role";
+  return allowsRole(role, requiredRole(message)) ? undefined : "the sender's certificate is for a less privileged role";
 }

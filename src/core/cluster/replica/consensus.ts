@@ -3,11 +3,11 @@ import type { MonotonicMs } from '../../../base/machine.ts';
 import type { MemberId } from '../../../model/ids.ts';
 import type { RaftStats } from '../../../model/node-stats.ts';
 import type { EtcdLogEffect } from '../../etcd-backend/messages.ts';
-import type { RaftEffect, RaftInput, RaftReadings } from '../../raft/messages.ts';
+import type { RaftEffect, RaftInput, RaftStatusView } from '../../raft/messages.ts';
 
 export type ConsensusEffect = RaftEffect | EtcdLogEffect;
 
-export interface Consensus extends RaftReadings {
+export interface Consensus extends RaftStatusView {
   readonly isConfigurationDurable: boolean;
   readonly unsyncedSince: MonotonicMs | undefined;
   readonly compactFloor: number;

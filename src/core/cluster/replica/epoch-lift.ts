@@ -20,10 +20,10 @@ const ENTRIES_MAX = 100_000;
 /** The period over which nodes spread the reacquisition of their shards, so that they do not all do it at once. */
 const SPREAD_MS = 2_000;
 /** The delay before retrying if no new map has been committed. */
-const AGAIN_MS = 5_000;
+const RETRY_MS = 5_000;
 
 /** A no-op command that every version can read: it includes a member that was never excluded. */
-const WITHOUT_EFFECT: Uint8Array = encodeCommand({
+const NO_OP_COMMAND: Uint8Array = encodeCommand({
   kind: 'include',
   member: memberId('-' as NodeId, '0'.repeat(16) as DataId),
 });
@@ -54,7 +54,7 @@ export class EpochLift {
     if (replica.state.appliedIndex <= this.#above || shardingDriver.sharding.isDraining) return;
     this.#renewAt ??= now + randomBetween(random, 0, SPREAD_MS);
     if (now < this.#renewAt) return;
-    this.#renewAt = now + AGAIN_MS;
+    this.#renewAt = now + RETRY_MS;
     ownMember.renewOwnership(mintBoot(random), now, effects);
   }
 
@@ -76,7 +76,7 @@ export class EpochLift {
       return false;
     }
     if (raft.commitIndex < raft.lastIndex) return false;
-    const items = Array.from({ length: Math.min(BATCH, missing) }, () => WITHOUT_EFFECT);
+    const items = Array.from({ length: Math.min(BATCH, missing) }, () => NO_OP_COMMAND);
     replica.propose(items, now, effects);
     return false;
   }

@@ -100,15 +100,15 @@ export class Features {
   }
 
   /** Returns true if the log may contain entries that the member cannot read. */
-  isKeptOut(member: MemberId): boolean {
+  isLockedOut(member: MemberId): boolean {
     const { needed } = this;
     return needed > 0 && (this.#context.peers.peer(nodeIdOf(member))?.reads ?? needed) < needed;
   }
 
   /** Returns a message that tells operators why the member is locked out, or undefined if it is not. */
   problemOf(member: MemberId): string | undefined {
-    if (!this.isKeptOut(member)) return undefined;
-    const since = this.#sinceOf(this.needed);
+    if (!this.isLockedOut(member)) return undefined;
+    const since = this.#firstVersionWith(this.needed);
     return (
       `node ${nodeIdOf(member)} runs a version of funknode that cannot read this cluster's log, ` +
       `so it cannot participate: install version ${since} or newer on that node`
@@ -123,7 +123,7 @@ export class Features {
       effect.kind === 'send' &&
       effect.message.kind === 'appendReq' &&
       effect.message.entries.length > 0 &&
-      this.isKeptOut(effect.to)
+      this.isLockedOut(effect.to)
     );
   }
 
@@ -142,8 +142,8 @@ export class Features {
   mayFollow(member: MemberId, reads: number, effects: ClusterEffect[]): boolean {
     if (reads >= this.needed) return true;
     // Gossip may not know yet that the node has been upgraded or downgraded.
-    if (this.isKeptOut(member)) this.#report(member, effects);
-    const answer = { kind: 'tooOld', since: this.#sinceOf(this.needed) } as const;
+    if (this.isLockedOut(member)) this.#report(member, effects);
+    const answer = { kind: 'tooOld', since: this.#firstVersionWith(this.needed) } as const;
     if (reads > 0) this.#context.router.send(member, { kind: 'response', id: 0, answer }, effects);
     return false;
   }
@@ -170,7 +170,7 @@ export class Features {
     const seen = this.#seen;
     if (seen?.peers === all && seen.needed === needed && seen.isLeader === isLeader) return;
     this.#seen = { peers: all, needed, isLeader };
-    for (const member of this.#reported) if (!this.isKeptOut(member)) this.#reported.delete(member);
+    for (const member of this.#reported) if (!this.isLockedOut(member)) this.#reported.delete(member);
     if (!isLeader) return;
     for (const peer of all)
       if (peer.isAlive && this.#isOurs(peer) && peer.reads < needed) this.#report(peer.member, effects);
@@ -204,7 +204,7 @@ export class Features {
     }));
   }
 
-  #sinceOf(number: number): string {
+  #firstVersionWith(number: number): string {
     return this.#known[number - 1]?.since ?? '';
   }
 
@@ -248,12 +248,12 @@ export class Features {
 }
 
 function refusalText({ since }: Feature, laggards: readonly Laggard[]): string {
-  const named = laggards.slice(0, NAMED_MAX).map(({ node, condition }) => `${node} ${CURES[condition](node)}`);
+  const named = laggards.slice(0, NAMED_MAX).map(({ node, condition }) => `${node} ${REMEDIES[condition](node)}`);
   const more = laggards.length > NAMED_MAX ? [`and ${laggards.length - NAMED_MAX} more (funkctl status)`] : [];
   return `this operation requires version ${since} or newer on every node: ${[...named, ...more].join('; ')}`;
 }
 
-const CURES: Readonly<Record<Laggard['condition'], (node: NodeId) => string>> = {
+const REMEDIES: Readonly<Record<Laggard['condition'], (node: NodeId) => string>> = {
   alive: () => 'runs an older version: upgrade it',
   down: (node) =>
     `ran an older version and is down: upgrade it, or remove it with "funkctl node rm ${shellOperand(node)}"`,

@@ -25,10 +25,10 @@ const SEEK_INTERVAL_MS = 30;
 const FOLLOWERS_MAX = 2_048;
 const RECENT_ENTRIES_MAX = 2_000;
 const RECENT_BYTES_MAX = 8 * 1024 * 1024;
-const FORGOTTEN_TOGETHER = 100;
+const EVICTION_BATCH = 100;
 /** The higher limits that apply to entries that a follower still needs. */
-const LACKED_ENTRIES_MAX = 16_000;
-const LACKED_BYTES_MAX = 64 * 1024 * 1024;
+const NEEDED_ENTRIES_MAX = 16_000;
+const NEEDED_BYTES_MAX = 64 * 1024 * 1024;
 const PUSH_ENTRIES_MAX = 512;
 const PUSH_BYTES_MAX = 512 * 1024;
 
@@ -53,7 +53,7 @@ export class FollowServer {
   remember(entry: Entry): void {
     this.#recent.push(entry);
     this.#recentBytes += entry.data.length;
-    if (this.#recent.length > RECENT_ENTRIES_MAX + FORGOTTEN_TOGETHER || this.#recentBytes > RECENT_BYTES_MAX)
+    if (this.#recent.length > RECENT_ENTRIES_MAX + EVICTION_BATCH || this.#recentBytes > RECENT_BYTES_MAX)
       this.#forgetOldest();
   }
 
@@ -68,7 +68,7 @@ export class FollowServer {
     for (const { index, data } of this.#recent) {
       const [entries, bytes] = [this.#recent.length - count, this.#recentBytes];
       const isOver = entries > RECENT_ENTRIES_MAX || bytes > RECENT_BYTES_MAX;
-      const isFarOver = entries > LACKED_ENTRIES_MAX || bytes > LACKED_BYTES_MAX;
+      const isFarOver = entries > NEEDED_ENTRIES_MAX || bytes > NEEDED_BYTES_MAX;
       if (!isFarOver && (!isOver || index >= lacked)) break;
       count += 1;
       this.#recentBytes -= data.length;
@@ -187,7 +187,7 @@ export class FollowClient {
   }
 
   /** Makes the next poll due immediately, because more entries are available. */
-  hasten(now: MonotonicMs): void {
+  pollNow(now: MonotonicMs): void {
     this.#nextAskAt = now;
   }
 
@@ -223,7 +223,7 @@ export class FollowClient {
 }
 
 /** Returns the entries after `appliedIndex`, or none if there is a gap. */
-export function continuing(entries: readonly Entry[], appliedIndex: LogIndex): readonly Entry[] {
+export function entriesAfterApplied(entries: readonly Entry[], appliedIndex: LogIndex): readonly Entry[] {
   const start = entries.findIndex((entry) => entry.index === appliedIndex + 1);
   return start < 0 ? [] : entries.slice(start);
 }

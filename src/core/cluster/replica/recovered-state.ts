@@ -40,7 +40,7 @@ export interface ForcedState extends RecoveredState {
 }
 
 export function recoveredState(log: RecoveredLog): RecoveredState {
-  return readings(log, replay(log));
+  return summarizeReplay(log, replay(log));
 }
 
 /**
@@ -51,7 +51,7 @@ export function recoveredState(log: RecoveredLog): RecoveredState {
  */
 export function forcedState(log: RecoveredLog, replaced?: ClusterId, floorMs?: number): ForcedState {
   const { state, map } = replay(log);
-  const found = readings(log, { state, map });
+  const found = summarizeReplay(log, { state, map });
   const { voters, votersOutgoing, learners } = found.configuration;
   const floors = floorsAt(floorMs ?? 0);
   const floorNeededMs = firstTimeAbove(found.last.index, state.kv.revision);
@@ -83,7 +83,7 @@ export function copyOfLog(log: RecoveredLog, clusterId: ClusterId | undefined): 
   const { state, map } = replay(log);
   const { creation, configuration, configurationIndex } = state;
   if (clusterId === undefined || creation === undefined) return undefined;
-  const { last, uncertain, shardMapVersion: mapVersion } = readings(log, { state, map });
+  const { last, uncertain, shardMapVersion: mapVersion } = summarizeReplay(log, { state, map });
   const meta = { clusterId, lastLog: last, configuration, configurationIndex };
   const image = state.image(map.image());
   return { meta, image, term: log.hardState.term, ledBy: '', uncertain, mapVersion, ...creation };
@@ -115,7 +115,7 @@ function replay({ snapshot, entries }: RecoveredLog): Replayed {
   return { state, map };
 }
 
-function readings({ commitHint, snapshot }: RecoveredLog, { state, map }: Replayed): RecoveredState {
+function summarizeReplay({ commitHint, snapshot }: RecoveredLog, { state, map }: Replayed): RecoveredState {
   const { appliedIndex: index, appliedTerm: term, creation, configuration } = state;
   const known = Math.max(commitHint, snapshot?.meta.lastLog.index ?? NO_INDEX);
   const uncertain = Math.max(0, index - known);

@@ -21,8 +21,8 @@ import { decodeRaftMessage, encodeRaftMessage } from '../../../wire/raft/rpc.ts'
 import type { ClusterContext } from '../context.ts';
 import type { ClusterEffect } from '../messages.ts';
 import type { Consensus, ConsensusEffect } from './consensus.ts';
-import { continuing, type FollowChoice, FollowClient, FollowServer } from './following.ts';
-import { creationIn, readImage, type ReadImage, ReplicatedState } from './replicated-state.ts';
+import { entriesAfterApplied, type FollowChoice, FollowClient, FollowServer } from './following.ts';
+import { findCreationRecord, readImage, type ReadImage, ReplicatedState } from './replicated-state.ts';
 import { Snapshots } from './snapshots.ts';
 import { ChecksumExchange } from './state-checksums.ts';
 import { applyEntry, unreadableSnapshot } from './unreadable-state.ts';
@@ -57,10 +57,10 @@ export class Replica {
   #sharedLog: EtcdLog | undefined;
   #followedLeader: KnownLeader = { leader: undefined, term: NO_TERM };
   #diskSpace: DiskSpace = 'enough';
-  #isSilent = false;
+  #isRaftShutDown = false;
   #leaderHeardAt: MonotonicMs = Number.NEGATIVE_INFINITY;
   /** Whether, as of the last tick, this node is the leader or is receiving messages from one. */
-  #isLed = false;
+  #hasLiveLeader = false;
   /** The cluster that this node belongs to. It is set by {@link OwnMember}. */
   clusterId: ClusterId | undefined;
   /** The cluster that this cluster has yielded to. While it is set, nothing new is written. */
@@ -116,18 +116,18 @@ export class Replica {
   /** The latest configuration that this node knows: the one in its log, or otherwise the applied one. */
   get configuration(): Configuration {
     const own = this.#consensus?.configuration;
-    return own === undefined || own.voters.length === 0 || this.#isOutrun ? this.state.configuration : own;
+    return own === undefined || own.voters.length === 0 || this.#isStateAheadOfLog ? this.state.configuration : own;
   }
 
   /** Returns true if this node reads the log itself instead of following a voter. */
   isInGroup(self: MemberId): boolean {
-    return this.#consensus !== undefined && (!this.hasVoters || isNamed(this.configuration, self));
+    return this.#consensus !== undefined && (!this.hasVoters || isInConfiguration(this.configuration, self));
   }
 
   /** Returns true if this node would consider itself a member of the group after restarting from its own disk. */
   wouldReturnToGroup(self: MemberId): boolean {
     const raft = this.#consensus;
-    return raft !== undefined && (isNamed(raft.configuration, self) || !raft.isConfigurationDurable);
+    return raft !== undefined && (isInConfiguration(raft.configuration, self) || !raft.isConfigurationDurable);
   }
 
   /**
@@ -135,9 +135,10 @@ export class Replica {
    * is replaced with the state received from a voter, provided that the state covers the whole log.
    */
   forgetMembership(self: MemberId, now: MonotonicMs, effects: ClusterEffect[]): void {
-    const isDropped = this.#isOutrun && !isNamed(this.state.configuration, self) && this.wouldReturnToGroup(self);
+    const isDropped =
+      this.#isStateAheadOfLog && !isInConfiguration(this.state.configuration, self) && this.wouldReturnToGroup(self);
     if (!isDropped || (this.#consensus?.lastIndex ?? 0) > this.state.appliedIndex) return;
-    this.fallSilent('this member was removed from the Raft group', now, effects);
+    this.shutDownRaft('this member was removed from the Raft group', now, effects);
     this.snapshots.installOwn(effects);
   }
 
@@ -145,16 +146,16 @@ export class Replica {
    * Whether the state came from a voter and is ahead of the log, while no leader is sending messages. If so, the group
    * may have removed this member.
    */
-  get #isOutrun(): boolean {
+  get #isStateAheadOfLog(): boolean {
     const raft = this.#consensus;
-    return raft !== undefined && !this.#isLed && this.state.appliedIndex > raft.commitIndex;
+    return raft !== undefined && !this.#hasLiveLeader && this.state.appliedIndex > raft.commitIndex;
   }
 
   /**
    * Raft's own state is not enough to decide this, because learners have no election timer and keep reporting a dead
    * leader.
    */
-  #isLedAt(now: MonotonicMs): boolean {
+  #hasLiveLeaderAt(now: MonotonicMs): boolean {
     if (this.#consensus?.leader === undefined) return false;
     return this.isLeader || !this.hasVoters || now - this.#leaderHeardAt <= LEADER_SILENT_MS;
   }
@@ -169,7 +170,7 @@ export class Replica {
       const isFresh = now - this.#client.heardAt <= LEADER_SILENT_MS;
       return isFresh ? this.#followedLeader : { leader: undefined, term: this.#followedLeader.term };
     }
-    return { leader: this.#isLedAt(now) && raft.leader ? nodeIdOf(raft.leader) : undefined, term: raft.term };
+    return { leader: this.#hasLiveLeaderAt(now) && raft.leader ? nodeIdOf(raft.leader) : undefined, term: raft.term };
   }
 
   /** Opens this member's own log. Its entries are applied as Raft commits them. */
@@ -179,7 +180,7 @@ export class Replica {
       this.snapshots.index = snapshot.meta.lastLog.index;
       this.#replaceBy(snapshot.meta, inOneTurn(readImage(snapshot.bytes)), now, effects);
     }
-    this.timing = creationIn(recovered)?.timing;
+    this.timing = findCreationRecord(recovered)?.timing;
     const { config, random } = this.#context;
     const raft = new Raft(config.raft, self, recovered, random, now);
     raft.step({ kind: 'diskSpace', space: this.#diskSpace }, now, []);
@@ -200,7 +201,7 @@ export class Replica {
   }
 
   onEtcd(input: EtcdInput, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#sharedLog === undefined || this.#isSilent) return;
+    if (this.#sharedLog === undefined || this.#isRaftShutDown) return;
     const out: ConsensusEffect[] = [];
     this.#sharedLog.onEtcd(input, now, out);
     this.#perform(out, now, effects);
@@ -210,17 +211,17 @@ export class Replica {
    * Shuts down Raft after this member has left the group. The member steps down if it is the leader, rejects pending
    * requests, and ignores further Raft messages.
    */
-  fallSilent(reason: string, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#isSilent) return;
+  shutDownRaft(reason: string, now: MonotonicMs, effects: ClusterEffect[]): void {
+    if (this.#isRaftShutDown) return;
     const out: ConsensusEffect[] = [];
     this.#consensus?.step({ kind: 'persistFailed', reason }, now, out);
-    this.#isSilent = true;
+    this.#isRaftShutDown = true;
     const last = out.filter((effect) => effect.kind !== 'stop');
     this.#perform(last, now, effects);
   }
 
   step(input: RaftInput, now: MonotonicMs, effects: ClusterEffect[]): void {
-    if (this.#consensus === undefined || (this.#isSilent && !('requestId' in input))) return;
+    if (this.#consensus === undefined || (this.#isRaftShutDown && !('requestId' in input))) return;
     const out: ConsensusEffect[] = [];
     this.#consensus.step(input, now, out);
     this.#perform(out, now, effects);
@@ -232,8 +233,8 @@ export class Replica {
   }
 
   tick(now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.#isLed = this.#isLedAt(now);
-    if (this.#consensus !== undefined && !this.#isSilent) {
+    this.#hasLiveLeader = this.#hasLiveLeaderAt(now);
+    if (this.#consensus !== undefined && !this.#isRaftShutDown) {
       const out: ConsensusEffect[] = [];
       this.#consensus.tick(now, out);
       this.#perform(out, now, effects);
@@ -242,7 +243,7 @@ export class Replica {
   }
 
   nextDeadline(): MonotonicMs {
-    const raft = this.#isSilent ? undefined : this.#consensus;
+    const raft = this.#isRaftShutDown ? undefined : this.#consensus;
     return Math.min(raft?.nextDeadline() ?? Number.POSITIVE_INFINITY, this.snapshots.nextDeadline());
   }
 
@@ -308,7 +309,7 @@ export class Replica {
     this.snapshots.onInstallRefused();
     this.step({ kind: 'installRefused' }, now, effects);
     // The log that the snapshot would replace may be using the space that the snapshot needs.
-    this.snapshots.hasten(now, effects);
+    this.snapshots.takeUrgently(now, effects);
   }
 
   /** Called when the installation requested by `installSnapshot` is durable. */
@@ -324,7 +325,7 @@ export class Replica {
     if (this.#diskSpace === diskSpace) return;
     this.#diskSpace = diskSpace;
     this.step({ kind: 'diskSpace', space: diskSpace }, now, effects);
-    if (diskSpace !== 'enough' && this.#consensus !== undefined) this.snapshots.hasten(now, effects);
+    if (diskSpace !== 'enough' && this.#consensus !== undefined) this.snapshots.takeUrgently(now, effects);
   }
 
   get isShortOfDiskSpace(): boolean {
@@ -454,7 +455,7 @@ export class Replica {
    * only from its log, so that a late response cannot change the state on which a leader has based its plans.
    */
   #isFollowAnswer(from: MemberId, now: MonotonicMs): boolean {
-    return !this.#isLedAt(now) && this.#client.onHeard(from, now);
+    return !this.#hasLiveLeaderAt(now) && this.#client.onHeard(from, now);
   }
 
   #onFollowEntries(
@@ -465,13 +466,13 @@ export class Replica {
   ): void {
     if (!this.#isFollowAnswer(from, now)) return;
     this.#followedLeader = { leader: message.leader, term: message.term };
-    const entries = continuing(message.entries, this.state.appliedIndex);
+    const entries = entriesAfterApplied(message.entries, this.state.appliedIndex);
     if (entries.length > 0) {
       for (const entry of entries) if (!this.#applyOne(entry, now, effects)) return;
       this.#context.ownMember.onApplied(this.state.appliedIndex, now, effects);
-      if (this.state.appliedIndex < message.commitIndex) this.#client.hasten(now);
+      if (this.state.appliedIndex < message.commitIndex) this.#client.pollNow(now);
     } else if (message.entries.length > 0 && (message.entries[0]?.index ?? 0) > this.state.appliedIndex + 1) {
-      this.#client.hasten(now);
+      this.#client.pollNow(now);
     }
   }
 
@@ -482,9 +483,9 @@ export class Replica {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    if (this.#isLedAt(now) || meta.lastLog.index <= this.state.appliedIndex) return;
+    if (this.#hasLiveLeaderAt(now) || meta.lastLog.index <= this.state.appliedIndex) return;
     this.#replaceBy(meta, image, now, effects);
-    this.#client.hasten(now);
+    this.#client.pollNow(now);
   }
 
   #replaceBy(meta: SnapshotMeta, image: ReadImage | DecodeError, now: MonotonicMs, effects: ClusterEffect[]): void {
@@ -513,6 +514,6 @@ export class Replica {
 }
 
 /** Returns true if the member is a learner, or a voter in either half of a joint configuration. */
-function isNamed({ voters, votersOutgoing, learners }: Configuration, member: MemberId): boolean {
+function isInConfiguration({ voters, votersOutgoing, learners }: Configuration, member: MemberId): boolean {
   return voters.includes(member) || votersOutgoing.includes(member) || learners.includes(member);
 }

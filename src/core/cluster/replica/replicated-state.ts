@@ -160,7 +160,7 @@ export class ReplicatedState {
   /** Applies the next entry. The state and the applied index change atomically. */
   apply(entry: Entry, wanted: WantedResults = 'none'): Applied {
     assert(entry.index === this.#appliedIndex + 1, 'entries must be applied in order, without gaps');
-    const result = this.#effectOf(entry, wanted);
+    const result = this.#applyEntry(entry, wanted);
     this.#appliedIndex = entry.index;
     this.#appliedTerm = entry.term;
     return result;
@@ -266,23 +266,23 @@ export class ReplicatedState {
     return shardImage;
   }
 
-  #effectOf(entry: Entry, wanted: WantedResults): Applied {
+  #applyEntry(entry: Entry, wanted: WantedResults): Applied {
     if (entry.kind === 'noop') return { kind: 'nothing' };
     if (entry.kind === 'config') {
       this.#configuration = decodeConfiguration(entry.data);
       this.#configurationIndex = entry.index;
       return { kind: 'configured' };
     }
-    return this.#effectOfCommand(entry, decodeCommand(entry.data), wanted);
+    return this.#applyCommand(entry, decodeCommand(entry.data), wanted);
   }
 
-  #effectOfCommand(entry: Entry, command: Command, wanted: WantedResults): Applied {
+  #applyCommand(entry: Entry, command: Command, wanted: WantedResults): Applied {
     // The first key changes the image format.
     if (command.kind !== 'kv' || this.kv.isUntouched) this.#baseDigest = undefined;
     switch (command.kind) {
       case 'create':
         // Only the first record counts, because nodes already rely on it.
-        this.#creation ??= creationOf(command);
+        this.#creation ??= toCreationRecord(command);
         return { kind: 'created' };
       case 'shard':
         return { kind: 'shard', bytes: command.bytes };
@@ -437,7 +437,7 @@ function readPermit(bytes: Uint8Array): RestartPermit {
   return permit;
 }
 
-function creationOf({
+function toCreationRecord({
   clusterName,
   createdMs,
   shardCount,
@@ -474,12 +474,12 @@ function readCreation(reader: ByteReader): CreationRecord | undefined {
  * Returns the creation record from a log's snapshot or second entry. It also returns undefined if the record cannot be
  * decoded, because that error is reported when the state is restored.
  */
-export function creationIn({ snapshot, entries }: RecoveredLog): CreationRecord | undefined {
+export function findCreationRecord({ snapshot, entries }: RecoveredLog): CreationRecord | undefined {
   try {
     if (snapshot !== undefined) return decodeImage(snapshot.bytes).creation;
     const second = entries[1];
     const command = second?.kind === 'command' ? decodeCommand(second.data) : undefined;
-    return command?.kind === 'create' ? creationOf(command) : undefined;
+    return command?.kind === 'create' ? toCreationRecord(command) : undefined;
   } catch (error) {
     if (error instanceof DecodeError) return undefined;
     throw error;

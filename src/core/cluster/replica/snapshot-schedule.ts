@@ -31,14 +31,14 @@ const LARGE_STATE_BYTES: number = 160 * 1024 * 1024;
  * The maximum factor by which the interval grows. It is limited because the entries since the last snapshot are kept in
  * memory and replayed at startup.
  */
-const RARER_MAX = 4;
+const INTERVAL_FACTOR_MAX = 4;
 /**
  * The multiplier for the random jitter of the byte threshold. A busy cluster writes a tenth of that threshold in less
  * time than a snapshot takes.
  */
 const BYTES_SPREAD = 5;
 /** The granularity with which the log is compacted by size, as a fraction of `bytes`. */
-const MARK_PART: number = 1 / 16;
+const MARK_FRACTION: number = 1 / 16;
 
 /** An entry's index, and the total size of all entries applied before it. */
 interface Mark {
@@ -63,7 +63,7 @@ export class SnapshotSchedule {
   constructor(policy: SnapshotPolicy, random: Random) {
     this.#policy = policy;
     this.#random = random;
-    [this.#after, this.#bytesAfter] = this.#draw();
+    [this.#after, this.#bytesAfter] = this.#randomThresholds();
   }
 
   /** The last index in the latest snapshot. */
@@ -80,13 +80,13 @@ export class SnapshotSchedule {
     const bytesBefore = this.#bytesApplied;
     this.#bytesSince += bytes;
     this.#bytesApplied += bytes;
-    if (bytesBefore - (marks.at(-1)?.bytesBefore ?? 0) < this.#policy.bytes * MARK_PART) return;
+    if (bytesBefore - (marks.at(-1)?.bytesBefore ?? 0) < this.#policy.bytes * MARK_FRACTION) return;
     marks.push({ index, bytesBefore });
-    if (marks.length > 1 + RARER_MAX / MARK_PART) marks.shift();
+    if (marks.length > 1 + INTERVAL_FACTOR_MAX / MARK_FRACTION) marks.shift();
   }
 
   /** Makes a snapshot due immediately, because the disk is nearly full. */
-  hasten(): void {
+  markUrgent(): void {
     this.#isUrgent = true;
   }
 
@@ -94,9 +94,9 @@ export class SnapshotSchedule {
   isDue(applied: LogIndex, stateBytes: number): boolean {
     if (this.#isPending) return false;
     const entries = applied - this.#index;
-    const times = rarerBy(stateBytes);
-    const isLongAgo = entries >= this.#after * times || this.#bytesSince >= this.#bytesAfter * times;
-    return isLongAgo || (this.#isUrgent && entries > 0);
+    const times = intervalFactor(stateBytes);
+    const isOverThreshold = entries >= this.#after * times || this.#bytesSince >= this.#bytesAfter * times;
+    return isOverThreshold || (this.#isUrgent && entries > 0);
   }
 
   /** Records that a snapshot at `applied` is being written. Returns the index of the first entry to retain. */
@@ -105,8 +105,8 @@ export class SnapshotSchedule {
     this.#isPending = true;
     this.#isUrgent = false;
     this.#bytesSince = 0;
-    [this.#after, this.#bytesAfter] = this.#draw();
-    const keptBytes = this.#policy.bytes * rarerBy(stateBytes);
+    [this.#after, this.#bytesAfter] = this.#randomThresholds();
+    const keptBytes = this.#policy.bytes * intervalFactor(stateBytes);
     const enough = this.#marks.findLast(({ bytesBefore }) => this.#bytesApplied - bytesBefore >= keptBytes);
     return Math.max(applied - trailing, enough?.index ?? Number.NEGATIVE_INFINITY);
   }
@@ -126,13 +126,13 @@ export class SnapshotSchedule {
     this.#after = applied - this.#index + Math.ceil(this.#policy.entries / 10);
   }
 
-  #draw(): [entries: number, bytes: number] {
+  #randomThresholds(): [entries: number, bytes: number] {
     const { entries, bytes } = this.#policy;
     const more = randomBelow(this.#random, Math.ceil(entries / 10));
     return [entries + more, bytes * (1 + (BYTES_SPREAD * more) / entries)];
   }
 }
 
-function rarerBy(stateBytes: number): number {
-  return Math.min(RARER_MAX, Math.max(1, stateBytes / LARGE_STATE_BYTES));
+function intervalFactor(stateBytes: number): number {
+  return Math.min(INTERVAL_FACTOR_MAX, Math.max(1, stateBytes / LARGE_STATE_BYTES));
 }

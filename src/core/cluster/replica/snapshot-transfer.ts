@@ -49,7 +49,7 @@ export class SnapshotSender {
     if (!this.#outgoing.has(stream.to) && this.#outgoing.size >= OUTGOING_MAX) return false;
     const outgoing: Outgoing = { ...stream, offset: 0, sentAt: now, progressAt: now };
     this.#outgoing.set(stream.to, outgoing);
-    events.push({ kind: 'send', to: outgoing.to, message: chunkOf(outgoing) });
+    events.push({ kind: 'send', to: outgoing.to, message: currentChunk(outgoing) });
     return true;
   }
 
@@ -65,7 +65,7 @@ export class SnapshotSender {
     outgoing.offset = ack.offset;
     outgoing.progressAt = now;
     outgoing.sentAt = now;
-    events.push({ kind: 'send', to: outgoing.to, message: chunkOf(outgoing) });
+    events.push({ kind: 'send', to: outgoing.to, message: currentChunk(outgoing) });
   }
 
   tick(now: MonotonicMs, events: TransferEvent[]): void {
@@ -73,7 +73,7 @@ export class SnapshotSender {
       if (now - outgoing.progressAt >= NO_PROGRESS_MS) this.#end(outgoing, false, events);
       else if (now - outgoing.sentAt >= RESEND_MS) {
         outgoing.sentAt = now;
-        events.push({ kind: 'send', to: outgoing.to, message: chunkOf(outgoing) });
+        events.push({ kind: 'send', to: outgoing.to, message: currentChunk(outgoing) });
       }
     }
   }
@@ -126,7 +126,7 @@ export class SnapshotReceiver {
   }
 }
 
-function chunkOf(outgoing: Outgoing): PeerMessage {
+function currentChunk(outgoing: Outgoing): PeerMessage {
   return {
     kind: 'snapshotChunk',
     forRaft: outgoing.forRaft,

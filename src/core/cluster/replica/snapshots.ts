@@ -98,8 +98,8 @@ export class Snapshots {
   }
 
   /** Takes a snapshot early because the disk is nearly full, so that the log can release as much space as possible. */
-  hasten(now: MonotonicMs, effects: ClusterEffect[]): void {
-    this.#schedule.hasten();
+  takeUrgently(now: MonotonicMs, effects: ClusterEffect[]): void {
+    this.#schedule.markUrgent();
     this.#takeIfDue(now, effects);
   }
 
@@ -117,8 +117,12 @@ export class Snapshots {
     const { appliedIndex } = state;
     // A node that followed a voter before it became a member is ahead of its log, and a snapshot that is being
     // installed is newer than the state.
-    const isBesideLog = this.#committedIndex !== appliedIndex || this.#isInstalling;
-    if (isBesideLog || !this.#schedule.isDue(appliedIndex, state.kv.imageBytes) || sharedLog?.takesImage === false)
+    const isOutOfSyncWithLog = this.#committedIndex !== appliedIndex || this.#isInstalling;
+    if (
+      isOutOfSyncWithLog ||
+      !this.#schedule.isDue(appliedIndex, state.kv.imageBytes) ||
+      sharedLog?.takesImage === false
+    )
       return;
     const image = this.#replica.image();
     if (image === undefined) return;

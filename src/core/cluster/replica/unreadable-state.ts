@@ -21,15 +21,15 @@ export function applyEntry(state: ReplicatedState, entry: Entry, wanted?: Wanted
 }
 
 export function unreadableEntry(index: LogIndex, problem: DecodeError): string {
-  return `log entry ${index} cannot be read by this version of funknode (${problem.message}): ${cure(problem)}`;
+  return `log entry ${index} cannot be read by this version of funknode (${problem.message}): ${remedy(problem)}`;
 }
 
 export function unreadableSnapshot({ lastLog }: SnapshotMeta, problem: DecodeError): string {
-  return `a snapshot at index ${lastLog.index} cannot be read by this version of funknode (${problem.message}): ${cure(problem)}`;
+  return `a snapshot at index ${lastLog.index} cannot be read by this version of funknode (${problem.message}): ${remedy(problem)}`;
 }
 
 /** Returns the advice for the operator. */
-function cure(problem: DecodeError): string {
+function remedy(problem: DecodeError): string {
   const since = problem instanceof NewerVersionError ? problem.since : undefined;
   const version = since === undefined ? 'the version that the other nodes run' : `version ${since} or newer`;
   return `install ${version} on this node and start it again; its data is not damaged`;

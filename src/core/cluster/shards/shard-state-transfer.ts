@@ -28,7 +28,7 @@ const MESSAGE_BYTES = 256 * 1024;
 const PIECE_HEAD_BYTES = 16;
 const RESEND_MS = 50;
 /** The margin before the deadline, which ensures that the release is acknowledged to the leader in time. */
-const SPARE_MS = 25;
+const DEADLINE_MARGIN_MS = 25;
 /** The maximum total size of the state buffered for shards that this node does not own yet. */
 const INCOMING_BYTES_MAX = 2 * HANDED_OVER_BYTES_MAX;
 /** The largest possible number of shards. */
@@ -129,7 +129,7 @@ export class ShardStateTransfer {
     const releasing = this.#releasing;
     if (releasing === undefined || releasing.version !== version || this.#until !== Number.POSITIVE_INFINITY)
       return false;
-    const until = releasing.deadline - SPARE_MS;
+    const until = releasing.deadline - DEADLINE_MARGIN_MS;
     if (states.length === 0 || now >= until) return false;
     this.#pack(releasing, states);
     for (const outgoing of this.#outgoing.values()) this.#send(outgoing, now, effects);

@@ -150,11 +150,11 @@ export class ShardingDriver {
       this.#election = event;
       this.#routes.clear();
       // O-13 needs the voters, and no event is emitted for a configuration that was loaded from a snapshot on disk.
-      this.#tellVoters(this.#context.ownMember.replica.configuration, now, effects);
-      this.#tellLeadership(false, now, effects);
+      this.#reportVoters(this.#context.ownMember.replica.configuration, now, effects);
+      this.#reportLeadership(false, now, effects);
     } else if (event.kind === 'steppedDown') {
       this.#election = undefined;
-      this.#tellLeadership(false, now, effects);
+      this.#reportLeadership(false, now, effects);
     } else if (
       event.kind === 'leaderChanged' &&
       event.leader !== undefined &&
@@ -162,7 +162,7 @@ export class ShardingDriver {
     ) {
       this.#predecessor = nodeIdOf(event.leader);
     } else if (event.kind === 'configurationChanged') {
-      this.#tellVoters(event.configuration, now, effects);
+      this.#reportVoters(event.configuration, now, effects);
     }
   }
 
@@ -183,7 +183,7 @@ export class ShardingDriver {
     const election = this.#election;
     if (election !== undefined && !this.#last.isReady && index >= election.noopIndex) {
       this.#last.isReady = true;
-      this.#tellLeadership(true, now, effects);
+      this.#reportLeadership(true, now, effects);
     }
   }
 
@@ -425,11 +425,11 @@ export class ShardingDriver {
     }
   }
 
-  #tellVoters({ voters }: Configuration, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #reportVoters({ voters }: Configuration, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.step({ kind: 'votersChanged', nodes: voters.map(nodeIdOf) }, now, effects);
   }
 
-  #tellLeadership(isReady: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #reportLeadership(isReady: boolean, now: MonotonicMs, effects: ClusterEffect[]): void {
     const election = this.#election;
     // A new leader's shards switch from its shard lease to its leader lease in one step (O-3), so the leader lease's
     // expiry must be known first.

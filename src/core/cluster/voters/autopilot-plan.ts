@@ -15,15 +15,15 @@ import type { MembershipChange } from '../../raft/messages.ts';
  */
 const REPLACE_AFTER_MS = 120_000;
 /** A learner that has been down for this long is removed. It is added again when it returns. */
-const LEARNER_FORGOTTEN_MS = 30_000;
+const LEARNER_TIMEOUT_MS = 30_000;
 /**
  * How long a learner must have been alive before it is promoted. This does not apply during a cluster's first minute.
  */
-const PROVEN_MS = 10_000;
+const STABILIZATION_MS = 10_000;
 /** The minimum interval between changes. This does not apply during a cluster's first minute. */
 const BETWEEN_CHANGES_MS = 30_000;
 /** If the number of voters has been even for this long and no node can join to make it odd, one voter is demoted. */
-const EVEN_PATIENCE_MS = 2_000;
+const EVEN_VOTERS_TIMEOUT_MS = 2_000;
 const LEARNERS_MAX = 4;
 
 export interface VoterCandidate {
@@ -184,7 +184,7 @@ function grow(input: AutopilotInput): MembershipChange | undefined {
   const wantedCount = target(input);
   const isHurried = input.isNewCluster || voters.length < 3;
   const mayChange = isHurried || input.now - input.lastChangeAt >= BETWEEN_CHANGES_MS;
-  const promotable = readyLearners(input).filter((member) => isHurried || aliveFor(input, member) >= PROVEN_MS);
+  const promotable = readyLearners(input).filter((member) => isHurried || aliveFor(input, member) >= STABILIZATION_MS);
   const missing = wantedCount - voters.length;
   if (missing > 0 && mayChange) {
     // Go from one odd number to the next in a single step. An even number in between would need a larger quorum without
@@ -214,7 +214,7 @@ function addLearner(input: AutopilotInput): MembershipChange | undefined {
 function makeOdd(input: AutopilotInput): MembershipChange | undefined {
   const { voters } = input.configuration;
   if (voters.length % 2 === 1 || input.evenSince === undefined || !mayShrink(input)) return undefined;
-  if (input.now - input.evenSince < EVEN_PATIENCE_MS || target(input) > voters.length) return undefined;
+  if (input.now - input.evenSince < EVEN_VOTERS_TIMEOUT_MS || target(input) > voters.length) return undefined;
   if (!voters.every((voter) => isHealthy(input, voter))) return undefined;
   // Demote the voter with the shortest uptime. A leader never demotes itself.
   const order = input.candidates.map(({ member }) => member).filter((member) => member !== input.self);
@@ -241,13 +241,13 @@ function replaceDead(input: AutopilotInput): MembershipChange | undefined {
     const rest = voters.filter((voter) => voter !== dead);
     return isViable(input, rest) ? { kind: 'remove', member: dead } : undefined;
   }
-  const substitute = readyLearners(input).find((member) => aliveFor(input, member) >= PROVEN_MS);
+  const substitute = readyLearners(input).find((member) => aliveFor(input, member) >= STABILIZATION_MS);
   return substitute === undefined ? addLearner(input) : { kind: 'exchange', promote: [substitute], remove: [dead] };
 }
 
 function dropLearners(input: AutopilotInput): MembershipChange | undefined {
   const gone = input.configuration.learners.find(
-    (learner) => input.hasLeft(learner) || input.absentForMs(learner) >= LEARNER_FORGOTTEN_MS,
+    (learner) => input.hasLeft(learner) || input.absentForMs(learner) >= LEARNER_TIMEOUT_MS,
   );
   return gone === undefined ? undefined : { kind: 'remove', member: gone };
 }

@@ -25,9 +25,9 @@ const REQUESTS_MAX = 256;
 /** A voter that is more entries behind than this could not immediately help form a quorum. */
 const LAG_MAX = 1_000;
 /** How long a stopping leader waits for stop requests from other nodes, each of which retries every 250 ms. */
-const HEAR_OTHERS_MS = 350;
+const COLLECT_STOPS_MS = 350;
 
-type Wait =
+type PendingRequest =
   | { readonly kind: 'add'; readonly node: NodeId; readonly deadline: MonotonicMs; readonly done: Done }
   | { readonly kind: 'remove'; readonly member: MemberId; readonly deadline: MonotonicMs; readonly done: Done };
 
@@ -40,7 +40,7 @@ export class Autopilot {
   readonly #absentSince: Map<MemberId, MonotonicMs> = new Map();
   readonly #aliveSince: Map<MemberId, MonotonicMs> = new Map();
   readonly #stops: StopRequests = new StopRequests();
-  #waits: Wait[] = [];
+  #waits: PendingRequest[] = [];
   #changing: RequestId | undefined;
   /** Outcomes that are valid only if this node is still the leader. Each is waiting for a read index. */
   readonly #confirming: Map<RequestId, { readonly outcome: ClusterOutcome; readonly done: Done }> = new Map();
@@ -60,13 +60,13 @@ export class Autopilot {
   }
 
   /** Schedules an evaluation in this turn, because the members, the configuration or a learner have changed. */
-  hasten(now: MonotonicMs): void {
+  evaluateSoon(now: MonotonicMs): void {
     if (this.#context.ownMember.replica.isLeader) this.#nextAt = Math.min(this.#nextAt, now);
   }
 
   onLearnerCaughtUp(member: MemberId, now: MonotonicMs): void {
     this.#caughtUp.add(member);
-    this.hasten(now);
+    this.evaluateSoon(now);
   }
 
   onConfiguration(
@@ -74,7 +74,7 @@ export class Autopilot {
     now: MonotonicMs,
     effects: ClusterEffect[],
   ): void {
-    this.hasten(now);
+    this.evaluateSoon(now);
     const { voters, votersOutgoing, learners } = configuration;
     // A joint configuration is reported only after it has been left.
     if (!committed || votersOutgoing.length > 0) return;
@@ -163,7 +163,7 @@ export class Autopilot {
   handOverToStop(now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#stoppingSince ??= now;
     this.#nextAt = now;
-    if (now < this.#stoppingSince + HEAR_OTHERS_MS) return;
+    if (now < this.#stoppingSince + COLLECT_STOPS_MS) return;
     const { peers, ownMember } = this.#context;
     const { replica, self } = ownMember;
     const requestId = this.#context.nextRequestId();
@@ -189,7 +189,7 @@ export class Autopilot {
 
   /** The time at which {@link handOverToStop} starts the transfer, or undefined if it has not been called yet. */
   get handOverAt(): MonotonicMs | undefined {
-    return this.#stoppingSince === undefined ? undefined : this.#stoppingSince + HEAR_OTHERS_MS;
+    return this.#stoppingSince === undefined ? undefined : this.#stoppingSince + COLLECT_STOPS_MS;
   }
 
   /** Returns true if no other node could become the leader. */
@@ -296,7 +296,7 @@ export class Autopilot {
     this.#context.ownMember.replica.step({ kind: 'changeMembers', requestId: this.#changing, change }, now, effects);
   }
 
-  #wait(wait: Wait, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #wait(wait: PendingRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#waits.length >= REQUESTS_MAX) {
       wait.done(refusal('REFUSED', 'too many concurrent membership requests'), now, effects);
       return;
@@ -313,7 +313,7 @@ export class Autopilot {
     const isCommitted = this.#changing === undefined;
     for (const { member } of isCommitted ? this.#stops.waiting(now) : [])
       if (!members.includes(member)) this.#stops.respond(member, 'removed', effects);
-    const left: Wait[] = [];
+    const left: PendingRequest[] = [];
     for (const wait of this.#waits) {
       const isDone =
         wait.kind === 'add'
@@ -379,7 +379,7 @@ export class Autopilot {
     const { clusterId } = replica;
     // Once a stopping leader knows which other nodes are stopping, it may transfer leadership to a node that has just
     // restarted.
-    const hasHeardOthers = this.#stoppingSince !== undefined && now >= this.#stoppingSince + HEAR_OTHERS_MS;
+    const hasHeardOthers = this.#stoppingSince !== undefined && now >= this.#stoppingSince + COLLECT_STOPS_MS;
     const { voters } = replica.configuration;
     const stopping = this.#stops
       .members()
@@ -393,7 +393,7 @@ export class Autopilot {
       .alive()
       .filter((peer) => peer.kind === 'voter' && (peer.clusterId === undefined || peer.clusterId === clusterId))
       .filter((peer) => !replica.state.isExcluded(peer.member) && !peers.isLeaving(peer.node))
-      .filter((peer) => !features.isKeptOut(peer.member))
+      .filter((peer) => !features.isLockedOut(peer.member))
       .filter((peer) => founders.length === 0 || founders.includes(peer.node))
       .map((peer) => ({ member: peer.member, aliveSince: this.#aliveSince.get(peer.member) ?? now }))
       .sort((a, b) => a.aliveSince - b.aliveSince || (a.member < b.member ? -1 : 1));
@@ -408,7 +408,7 @@ export class Autopilot {
       candidates,
       isCaughtUp: (member) => this.#caughtUp.has(member),
       absentForMs: (member) => this.#absentFor(member, now),
-      hasLeft: (member) => peers.hasLeft(member) && !this.#hears(member),
+      hasLeft: (member) => peers.hasLeft(member) && !this.#isInContactWith(member),
       presence: (member) => this.#presence(member),
       retiring,
       excluded,
@@ -429,11 +429,11 @@ export class Autopilot {
     if (member === ownMember.self) return gracefulLeave.phase === undefined ? 'running' : 'stopped';
     const peer = peers.peer(member);
     if (peer !== undefined && peers.isLeaving(peer.node)) return 'stopped';
-    if (!this.#hears(member)) return peer?.isAlive === true ? 'unknown' : 'stopped';
+    if (!this.#isInContactWith(member)) return peer?.isAlive === true ? 'unknown' : 'stopped';
     return this.#stops.members().includes(member) || peers.hasLeft(member) ? 'unknown' : 'running';
   }
 
-  #hears(member: MemberId): boolean {
+  #isInContactWith(member: MemberId): boolean {
     return this.#context.ownMember.replica.raft?.hears?.(member) === true;
   }
 }

@@ -122,7 +122,7 @@ export class GracefulLeave {
     const { replica, self } = this.#context.ownMember;
     if (replica.wouldReturnToGroup(self) && now - this.#removedAt < OWN_LOG_MS) return;
     this.#isRetired = true;
-    replica.fallSilent('this node is no longer a voter', now, effects);
+    replica.shutDownRaft('this node is no longer a voter', now, effects);
   }
 
   /** Continues a drain after the node has switched to another cluster. */

@@ -17,7 +17,7 @@ import {
 import { type Command, encodeCommand } from '../../../wire/command/command.ts';
 import type { RaftOutcome } from '../../raft/messages.ts';
 import type { ClusterContext } from '../context.ts';
-import { failureOf, refusal } from '../effects.ts';
+import { toFailedOutcome, refusal } from '../effects.ts';
 import type { ClusterEffect, ClusterRequest } from '../messages.ts';
 import type { Done } from './autopilot.ts';
 
@@ -63,7 +63,7 @@ export class Pauses {
     effects: ClusterEffect[],
   ): void {
     const { replica, features } = this.#context.ownMember;
-    const problem = this.#problemOf(request, now) ?? features.enable('pause', now, effects);
+    const problem = this.#validate(request, now) ?? features.enable('pause', now, effects);
     if (problem !== undefined) {
       done(refusal('REFUSED', problem), now, effects);
       return;
@@ -93,7 +93,7 @@ export class Pauses {
     if (outcome.kind === 'committed') this.#waits.set(requestId, { ...wait, index: outcome.indexes[0] });
     else {
       this.#waits.delete(requestId);
-      wait.done(failureOf(outcome), now, effects);
+      wait.done(toFailedOutcome(outcome), now, effects);
     }
     return true;
   }
@@ -119,7 +119,7 @@ export class Pauses {
     shardingDriver.step({ kind: 'paused', active: this.#isActive }, now, effects);
   }
 
-  #problemOf(request: Extract<ClusterRequest, { kind: 'pause' | 'resume' }>, now: MonotonicMs): string | undefined {
+  #validate(request: Extract<ClusterRequest, { kind: 'pause' | 'resume' }>, now: MonotonicMs): string | undefined {
     const { holder } = request;
     const size = utf8(holder).length;
     if (size === 0 || size > PAUSE_HOLDER_BYTES_MAX)

@@ -23,12 +23,12 @@ import type { Done } from './autopilot.ts';
 import { formatExactDuration } from '../../../model/text/durations.ts';
 
 /** The interval at which the leader checks whether the node is back. */
-const LOOK_MS = 250;
+const CHECK_INTERVAL_MS = 250;
 /** A request that has not been committed within this time has an unknown outcome. */
 const REQUEST_MS = 5_000;
 const WAITS_MAX = 64;
 
-interface Wait {
+interface PendingRequest {
   readonly deadline: MonotonicMs;
   /** Derives the outcome from the current permit. Returns undefined while the request is undecided. */
   readonly outcome: (permit: RestartPermit | undefined) => 'done' | 'lost' | undefined;
@@ -37,7 +37,7 @@ interface Wait {
 
 export class RestartPermits {
   readonly #context: ClusterContext;
-  #waits: Wait[] = [];
+  #waits: PendingRequest[] = [];
   /** The permit that this leader is monitoring, and the time at which it expires. */
   #watched: { readonly index: LogIndex; readonly until: MonotonicMs } | undefined;
   #isEnding = false;
@@ -69,7 +69,7 @@ export class RestartPermits {
     effects: ClusterEffect[],
   ): void {
     const { holder, node, leaseMs } = request;
-    const problem = problemOf(request) ?? this.#whyNot(holder, now);
+    const problem = validateRequest(request) ?? this.#rejectionReason(holder, now);
     if (problem !== undefined) {
       done(refusal('REFUSED', problem), now, effects);
       return;
@@ -79,7 +79,7 @@ export class RestartPermits {
     const after = replica.state.permit?.index ?? 0;
     const command = encodeCommand({ kind: 'takePermit', holder, node, boot: boot as RestartPermit['boot'], leaseMs });
     replica.propose([command], now, effects);
-    const outcome = (permit: RestartPermit | undefined): ReturnType<Wait['outcome']> => {
+    const outcome = (permit: RestartPermit | undefined): ReturnType<PendingRequest['outcome']> => {
       if (permit === undefined || permit.index === after) return undefined;
       return permit.holder === holder ? 'done' : 'lost';
     };
@@ -98,7 +98,7 @@ export class RestartPermits {
       return;
     }
     this.#end(held, now, effects);
-    const outcome = (permit: RestartPermit | undefined): ReturnType<Wait['outcome']> =>
+    const outcome = (permit: RestartPermit | undefined): ReturnType<PendingRequest['outcome']> =>
       permit?.index === held.index ? undefined : 'done';
     this.#wait({ deadline: now + REQUEST_MS, outcome, done }, now, effects);
   }
@@ -117,7 +117,7 @@ export class RestartPermits {
     const { replica } = this.#context.ownMember;
     const { permit } = replica.state;
     this.#answerDone(now, effects);
-    this.#nextAt = now + LOOK_MS;
+    this.#nextAt = now + CHECK_INTERVAL_MS;
     if (!replica.isLeader || replica.raft?.isReady !== true) return;
     if (permit === undefined) {
       this.#watched = undefined;
@@ -136,7 +136,7 @@ export class RestartPermits {
     return boot !== 0 && present !== undefined && present !== boot && this.#unsettled(now) === undefined;
   }
 
-  #whyNot(holder: string, now: MonotonicMs): string | undefined {
+  #rejectionReason(holder: string, now: MonotonicMs): string | undefined {
     const { permit } = this.#context.ownMember.replica.state;
     if (permit !== undefined && permit.holder !== holder) {
       const leftMs = (this.#watched?.index === permit.index ? this.#watched.until : now + permit.leaseMs) - now;
@@ -159,7 +159,7 @@ export class RestartPermits {
     this.#context.ownMember.replica.propose([command], now, effects);
   }
 
-  #wait(wait: Wait, now: MonotonicMs, effects: ClusterEffect[]): void {
+  #wait(wait: PendingRequest, now: MonotonicMs, effects: ClusterEffect[]): void {
     this.#waits.push(wait);
     this.#nextAt = now;
     this.#answerDone(now, effects);
@@ -168,7 +168,7 @@ export class RestartPermits {
   #answerDone(now: MonotonicMs, effects: ClusterEffect[]): void {
     if (this.#waits.length === 0) return;
     const { permit } = this.#context.ownMember.replica.state;
-    const left: Wait[] = [];
+    const left: PendingRequest[] = [];
     for (const wait of this.#waits) {
       const outcome = wait.outcome(permit);
       if (outcome === 'done') wait.done({ kind: 'done', count: 1 }, now, effects);
@@ -186,13 +186,19 @@ export class RestartPermits {
   }
 }
 
-function problemOf({ holder, leaseMs }: { readonly holder: string; readonly leaseMs: number }): string | undefined {
+function validateRequest({
+  holder,
+  leaseMs,
+}: {
+  readonly holder: string;
+  readonly leaseMs: number;
+}): string | undefined {
   const size = utf8(holder).length;
   if (size === 0 || size > PERMIT_HOLDER_BYTES_MAX)
     return `the holder's name must be 1 to ${PERMIT_HOLDER_BYTES_MAX} bytes long`;
   if (startsWithByteOrderMark(holder)) return "the holder's name must not start with a byte order mark (U+FEFF)";
-  const isFit = Number.isInteger(leaseMs) && leaseMs >= PERMIT_LEASE_MS_MIN && leaseMs <= PERMIT_LEASE_MS_MAX;
-  return isFit
+  const isValid = Number.isInteger(leaseMs) && leaseMs >= PERMIT_LEASE_MS_MIN && leaseMs <= PERMIT_LEASE_MS_MAX;
+  return isValid
     ? undefined
     : `the lease must be a whole number of milliseconds from ${PERMIT_LEASE_MS_MIN} to ${PERMIT_LEASE_MS_MAX}`;
 }

@@ -29,10 +29,10 @@ export class FrameReader {
       this.#emit(bytes, at, end);
       at = end;
     }
-    if (at < bytes.length) this.#begin(bytes, at);
+    if (at < bytes.length) this.#startPartial(bytes, at);
   }
 
-  #begin(bytes: Buffer, at: number): void {
+  #startPartial(bytes: Buffer, at: number): void {
     const isHeaderWhole = bytes.length - at >= FRAME_HEADER_BYTES;
     this.#partial = Buffer.allocUnsafe(FRAME_HEADER_BYTES + (isHeaderWhole ? payloadBytes(bytes, at) : 0));
     this.#filled = bytes.copy(this.#partial, 0, at);

@@ -73,7 +73,7 @@ export class HpackDecoder {
     while (this.#at < to) {
       const first = bytes[this.#at] as number;
       if ((first & 0xe0) === 0x20) {
-        if (fields.length > 0) throw broken('table size update after the first field');
+        if (fields.length > 0) throw compressionError('table size update after the first field');
         this.#resize(this.#integer(5));
         continue;
       }
@@ -88,12 +88,12 @@ export class HpackDecoder {
 
   #field(first: number): HeaderField {
     if (first >= 0x80) return this.#entry(this.#integer(7));
-    const isKept = first >= 0x40;
-    const index = this.#integer(isKept ? 6 : 4);
+    const isIndexed = first >= 0x40;
+    const index = this.#integer(isIndexed ? 6 : 4);
     const name = index === 0 ? this.#text() : this.#entry(index).name;
     const value = this.#text();
     const field = { name, value, isValid: NAME.test(name) && !FORBIDDEN_IN_VALUE.test(value) };
-    if (isKept) this.#insert(field);
+    if (isIndexed) this.#insert(field);
     return field;
   }
 
@@ -102,7 +102,7 @@ export class HpackDecoder {
       index <= STATIC_TABLE.length
         ? STATIC_TABLE[index - 1]
         : this.#table[this.#table.length + STATIC_TABLE.length - index];
-    if (field === undefined) throw broken('index out of range');
+    if (field === undefined) throw compressionError('index out of range');
     return field;
   }
 
@@ -116,7 +116,7 @@ export class HpackDecoder {
   }
 
   #resize(bytesMax: number): void {
-    if (bytesMax > TABLE_BYTES_MAX) throw broken('table size exceeds the limit');
+    if (bytesMax > TABLE_BYTES_MAX) throw compressionError('table size exceeds the limit');
     if (bytesMax !== this.#tableBytesMax) this.version += 1;
     this.#tableBytesMax = bytesMax;
     this.#evict(bytesMax);
@@ -138,20 +138,20 @@ export class HpackDecoder {
       value += (byte & 0x7f) * 2 ** (7 * count);
       if (byte < 0x80) return value;
     }
-    throw broken('integer is truncated or too large');
+    throw compressionError('integer is truncated or too large');
   }
 
   #text(): string {
-    if (this.#at >= this.#end) throw broken('a string is missing');
+    if (this.#at >= this.#end) throw compressionError('a string is missing');
     const isHuffman = (this.#bytes[this.#at] as number) >= 0x80;
     const size = this.#integer(7);
     const from = this.#at;
-    if (size > this.#end - from) throw broken('a string is truncated');
+    if (size > this.#end - from) throw compressionError('a string is truncated');
     this.#at += size;
     const text = isHuffman
       ? decodeHuffman(this.#bytes, from, this.#at)
       : this.#bytes.toString('latin1', from, this.#at);
-    if (text === undefined) throw broken('invalid Huffman encoding');
+    if (text === undefined) throw compressionError('invalid Huffman encoding');
     return text;
   }
 }
@@ -160,6 +160,6 @@ function sizeOf({ name, value }: HeaderField): number {
   return name.length + value.length + FIELD_OVERHEAD;
 }
 
-function broken(what: string): Http2Fault {
+function compressionError(what: string): Http2Fault {
   return new Http2Fault(ERROR.compression, `header block: ${what}`);
 }

@@ -4,13 +4,13 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ManagementRight } from '../../../model/access.ts';
 import type { Action } from '../view/actions.ts';
 import { countText } from '../view/times.ts';
-import { useAsked } from './asked.ts';
-import { ask } from './calls.ts';
-import { useKnown, useParts } from './hooks.ts';
+import { usePolled } from './asked.ts';
+import { callNode } from './calls.ts';
+import { usePageState, usePageContext } from './hooks.ts';
 
 /** Returns true if the user has the permission and is viewing the current state. */
-export function useMay(right: ManagementRight): boolean {
-  const { caller, lookingAt } = useKnown();
+export function useHasPermission(right: ManagementRight): boolean {
+  const { caller, lookingAt } = usePageState();
   return caller?.rights.includes(right) === true && lookingAt === undefined;
 }
 
@@ -21,9 +21,9 @@ interface ActionButtonProps {
 }
 
 export function ActionButton({ action, isDisabled = false }: ActionButtonProps): JSX.Element | null {
-  const { store } = useParts();
-  const { broken } = useKnown();
-  if (!useMay(action.right)) return null;
+  const { store } = usePageContext();
+  const { broken } = usePageState();
+  if (!useHasPermission(action.right)) return null;
   return (
     <button
       type="button"
@@ -38,7 +38,7 @@ export function ActionButton({ action, isDisabled = false }: ActionButtonProps):
 
 /** A table cell with an action button. The column exists only for users who may perform the action. */
 export function ActionCell({ action }: { readonly action: Action | undefined }): JSX.Element | null {
-  const may = useMay(action?.right ?? 'operate');
+  const may = useHasPermission(action?.right ?? 'operate');
   return may ? <td class="acts">{action !== undefined && <ActionButton action={action} />}</td> : null;
 }
 
@@ -49,13 +49,13 @@ type Progress = { readonly kind: 'asked' | 'working' | 'done' } | { readonly kin
  * opened it.
  */
 export function ProposedAction(): JSX.Element | null {
-  const { store } = useParts();
-  const { action } = useKnown();
+  const { store } = usePageContext();
+  const { action } = usePageState();
   return action === undefined ? null : <ActionDialog action={action} onClose={() => store.propose(undefined)} />;
 }
 
 function ActionDialog({ action, onClose }: { readonly action: Action; readonly onClose: () => void }): JSX.Element {
-  const { store } = useParts();
+  const { store } = usePageContext();
   const dialog = useRef<HTMLDialogElement>(null);
   const closer = useRef<HTMLButtonElement>(null);
   const [typed, setTyped] = useState('');
@@ -65,7 +65,7 @@ function ActionDialog({ action, onClose }: { readonly action: Action; readonly o
     // Move the focus, because the pressed button is about to disappear.
     closer.current?.focus();
     setProgress({ kind: 'working' });
-    const asked = ask<{ readonly succeeded?: boolean }>(action.method, action.request);
+    const asked = callNode<{ readonly succeeded?: boolean }>(action.method, action.request);
     asked
       .finally(() => store.notePerformed())
       .then(
@@ -134,8 +134,8 @@ const PLAN_MS = 4_000;
 const NODES_MAX = 12;
 
 function Plan({ question }: { readonly question: object }): JSX.Element {
-  const { picture } = useKnown();
-  const { answer, problem } = useAsked<PlanAnswer>(() => ask('funk.v1.Node/PlanShards', question), {
+  const { picture } = usePageState();
+  const { answer, problem } = usePolled<PlanAnswer>(() => callNode('funk.v1.Node/PlanShards', question), {
     inputs: [JSON.stringify(question)],
     everyMs: PLAN_MS,
   });

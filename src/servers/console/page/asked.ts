@@ -1,43 +1,43 @@
 /** A hook that fetches data for a view from the node, and polls while the page is visible. */
 import { useEffect, useState } from 'preact/hooks';
 
-export interface Asked<Answer> {
+export interface PolledResult<Answer> {
   readonly answer: Answer | undefined;
   readonly problem: string | undefined;
   readonly again: () => void;
 }
 
-interface AskedOptions {
+interface PollOptions {
   /** The request is repeated whenever one of these values changes. */
   readonly inputs: readonly unknown[];
   /** The polling interval. 0 disables polling. */
   readonly everyMs: number;
 }
 
-export function useAsked<Answer>(question: () => Promise<Answer>, { inputs, everyMs }: AskedOptions): Asked<Answer> {
+export function usePolled<Answer>(load: () => Promise<Answer>, { inputs, everyMs }: PollOptions): PolledResult<Answer> {
   const [answer, setAnswer] = useState<Answer>();
   const [problem, setProblem] = useState<string>();
   const [round, setRound] = useState(0);
   useEffect(() => {
-    let isOver = false;
-    const askNow = (): void => {
+    let isCancelled = false;
+    const poll = (): void => {
       if (document.hidden) return;
-      question().then(
+      load().then(
         (found) => {
-          if (isOver) return;
+          if (isCancelled) return;
           setAnswer(() => found);
           setProblem(undefined);
         },
-        (error: Error) => isOver || setProblem(error.message),
+        (error: Error) => isCancelled || setProblem(error.message),
       );
     };
-    askNow();
-    const timer = everyMs === 0 ? undefined : setInterval(askNow, everyMs);
-    document.addEventListener('visibilitychange', askNow);
+    poll();
+    const timer = everyMs === 0 ? undefined : setInterval(poll, everyMs);
+    document.addEventListener('visibilitychange', poll);
     return () => {
-      isOver = true;
+      isCancelled = true;
       clearInterval(timer);
-      document.removeEventListener('visibilitychange', askNow);
+      document.removeEventListener('visibilitychange', poll);
     };
   }, [...inputs, round, everyMs]);
   return { answer, problem, again: () => setRound((old) => old + 1) };

@@ -5,8 +5,8 @@ import type { Finding } from '../../../model/verdict.ts';
 import { isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { clockText } from '../view/times.ts';
 import { Advice } from './finding.tsx';
-import { useKnown, useParts, useSinceHeard } from './hooks.ts';
-import { type Known, othersOf } from './store.ts';
+import { usePageState, usePageContext, useElapsedSince } from './hooks.ts';
+import { type PageState, otherConsoleNodes } from './store.ts';
 
 const INDICATORS = {
   old: 'Disconnected',
@@ -16,7 +16,10 @@ const INDICATORS = {
   live: 'Live',
 } as const;
 
-function indicatorState({ picture, broken, lookingAt }: Known, outage: Finding | undefined): keyof typeof INDICATORS {
+function indicatorState(
+  { picture, broken, lookingAt }: PageState,
+  outage: Finding | undefined,
+): keyof typeof INDICATORS {
   if (broken !== undefined) return 'old';
   if (lookingAt !== undefined) return 'past';
   if (outage !== undefined) return 'outage';
@@ -24,7 +27,7 @@ function indicatorState({ picture, broken, lookingAt }: Known, outage: Finding |
 }
 
 export function Freshness({ outage }: { readonly outage: Finding | undefined }): JSX.Element {
-  const known = useKnown();
+  const known = usePageState();
   const { picture, broken, caller } = known;
   if (picture === undefined || broken?.needsLogin === true) return <span class="fresh" />;
   const state = indicatorState(known, outage);
@@ -50,9 +53,9 @@ export function OutageBanner({ outage }: { readonly outage: Finding }): JSX.Elem
  * Shows a banner with the age of the data if updates have stopped, or a banner that says that a past state is shown.
  */
 export function LinkState(): JSX.Element | null {
-  const { store } = useParts();
-  const { picture, broken, heardAt, lookingAt } = useKnown();
-  const age = useSinceHeard(heardAt);
+  const { store } = usePageContext();
+  const { picture, broken, heardAt, lookingAt } = usePageState();
+  const age = useElapsedSince(heardAt);
   if (broken?.needsLogin === true)
     return (
       <div class="strip old" role="alert">
@@ -63,7 +66,7 @@ export function LinkState(): JSX.Element | null {
       </div>
     );
   if (broken !== undefined) {
-    const others = othersOf(picture);
+    const others = otherConsoleNodes(picture);
     return (
       <div class="strip old" role="alert">
         <b>Not connected: {broken.reason}.</b>

@@ -14,7 +14,7 @@ export interface PageCaller {
  * Calls a gRPC method, such as `funk.v1.Node/Drain`, on `node`, which defaults to the node that serves the page.
  * Rejects with an error that has a human-readable message.
  */
-export async function ask<Response>(method: string, request: object, node?: string): Promise<Response> {
+export async function callNode<Response>(method: string, request: object, node?: string): Promise<Response> {
   const answer = await fetch('console/ask', {
     method: 'POST',
     headers: { 'Content-Type': 'application/json' },
@@ -25,20 +25,20 @@ export async function ask<Response>(method: string, request: object, node?: stri
   const text = await answer.text();
   // Errors from the HTTP server itself are plain text.
   if (!text.startsWith('{')) throw new Error(text.trim());
-  const told = JSON.parse(text) as { readonly response?: Response; readonly problem?: string };
-  if (told.response === undefined) throw new Error(told.problem ?? 'the node returned an empty response');
-  return told.response;
+  const parsed = JSON.parse(text) as { readonly response?: Response; readonly problem?: string };
+  if (parsed.response === undefined) throw new Error(parsed.problem ?? 'the node returned an empty response');
+  return parsed.response;
 }
 
 /** Fetches a JSON response. Rejects with an error that has a human-readable message. */
-export async function readTold<Response extends object>(path: string, signal?: AbortSignal): Promise<Response> {
+export async function fetchFromNode<Response extends object>(path: string, signal?: AbortSignal): Promise<Response> {
   const answer = await fetch(path, { cache: 'no-store', signal: signal ?? null }).catch(() => undefined);
   if (answer === undefined) throw new Error('the node is not responding');
   const text = await answer.text();
   if (!text.startsWith('{')) throw new Error(text.trim());
-  const told = JSON.parse(text) as Response & { readonly problem?: string };
-  if (told.problem !== undefined) throw new Error(told.problem);
-  return told;
+  const parsed = JSON.parse(text) as Response & { readonly problem?: string };
+  if (parsed.problem !== undefined) throw new Error(parsed.problem);
+  return parsed;
 }
 
 export async function readJson<Response>(path: string): Promise<Response | undefined> {
@@ -47,7 +47,7 @@ export async function readJson<Response>(path: string): Promise<Response | undef
 }
 
 /** Decodes base64 to text. Returns undefined for binary data. */
-export function textOf(base64: string): string | undefined {
+export function decodeBase64Text(base64: string): string | undefined {
   const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
   try {
     const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);

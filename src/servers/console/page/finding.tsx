@@ -2,15 +2,15 @@
 import type { JSX } from 'preact';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import type { Finding } from '../../../model/verdict.ts';
-import { useKnown, useSinceHeard } from './hooks.ts';
+import { usePageState, useElapsedSince } from './hooks.ts';
 
 export function Advice({
   finding: { advice, forMs },
 }: {
   readonly finding: Pick<Finding, 'advice' | 'forMs'>;
 }): JSX.Element {
-  const { heardAt } = useKnown();
-  const age = useSinceHeard(heardAt);
+  const { heardAt } = usePageState();
+  const age = useElapsedSince(heardAt);
   // A name in the command may also contain the separator.
   const [text, command] = advice.split(/: (funkctl .*)/s);
   return (

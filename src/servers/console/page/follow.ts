@@ -1,14 +1,14 @@
 /** Reads a node's change stream. After a disconnect, it reports the cause and reconnects. */
-import type { PictureMessage } from '../view/messages.ts';
+import type { ClusterStateMessage } from '../view/messages.ts';
 
 /** The stream counts as broken after this much silence. The node sends a message every two seconds. */
 const SILENCE_MS_MAX = 6_000;
 /** The first reconnect is almost immediate, and later attempts are one second apart. */
-const AGAIN_MS = 1_000;
-const AT_ONCE_MS = 100;
+const RECONNECT_MS = 1_000;
+const FIRST_RECONNECT_MS = 100;
 
 export interface Follower {
-  onMessage(message: PictureMessage): void;
+  onMessage(message: ClusterStateMessage): void;
   /** Called when the stream ends. `isRefused` is true if the node responded but denied access to the cluster. */
   onBreak(reason: string, how: { readonly isRefused: boolean; readonly needsLogin: boolean }): void;
 }
@@ -19,18 +19,18 @@ export async function followNode(follower: Follower): Promise<void> {
     follower.onBreak(text, { isRefused, needsLogin });
     // Retries would only fill the audit log.
     if (needsLogin) return;
-    await new Promise((resolve) => setTimeout(resolve, hadNews ? AT_ONCE_MS : AGAIN_MS));
+    await new Promise((resolve) => setTimeout(resolve, hadNews ? FIRST_RECONNECT_MS : RECONNECT_MS));
   }
 }
 
-interface Break {
+interface Disconnect {
   readonly text: string;
   readonly isRefused: boolean;
   readonly needsLogin?: boolean;
   readonly hadNews: boolean;
 }
 
-async function readOnce(follower: Follower): Promise<Break> {
+async function readOnce(follower: Follower): Promise<Disconnect> {
   const aborter = new AbortController();
   let hadNews = false;
   let watchdog = setTimeout(() => aborter.abort(), SILENCE_MS_MAX);
@@ -51,7 +51,7 @@ async function readOnce(follower: Follower): Promise<Break> {
       const parts = (unread + value).split('\n\n');
       unread = parts.pop() ?? '';
       for (const part of parts)
-        if (part.startsWith('data: ')) follower.onMessage(JSON.parse(part.slice(6)) as PictureMessage);
+        if (part.startsWith('data: ')) follower.onMessage(JSON.parse(part.slice(6)) as ClusterStateMessage);
     }
   } catch {
     // Browsers do not reveal the cause of a network error.
@@ -65,7 +65,7 @@ async function readOnce(follower: Follower): Promise<Break> {
  * Returns the first origin that responds, or undefined if none does. Whether it is really a node becomes clear only
  * when the page is opened there.
  */
-export async function firstAnswering(origins: readonly string[]): Promise<string | undefined> {
+export async function firstResponding(origins: readonly string[]): Promise<string | undefined> {
   const signal = AbortSignal.timeout(2_000);
   const tries = origins.map(async (origin) => {
     await fetch(`${origin}/healthz`, { mode: 'no-cors', cache: 'no-store', signal });

@@ -1,24 +1,26 @@
 /** Hooks that give the views access to the page's state. */
 import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
-import type { Colours } from '../view/colours.ts';
-import type { Known, Store } from './store.ts';
+import type { OwnerColors } from '../view/colours.ts';
+import type { PageState, Store } from './store.ts';
 
-export interface PageParts {
+export interface PageDependencies {
   readonly store: Store;
-  readonly colours: Colours;
+  readonly colours: OwnerColors;
 }
 
-export const Parts: preact.Context<PageParts | undefined> = createContext<PageParts | undefined>(undefined);
+export const PageContext: preact.Context<PageDependencies | undefined> = createContext<PageDependencies | undefined>(
+  undefined,
+);
 
-export function useParts(): PageParts {
-  const parts = useContext(Parts);
+export function usePageContext(): PageDependencies {
+  const parts = useContext(PageContext);
   if (parts === undefined) throw new Error('useParts must be called inside Parts.Provider');
   return parts;
 }
 
-export function useKnown(): Known {
-  const { store } = useParts();
+export function usePageState(): PageState {
+  const { store } = usePageContext();
   const [known, setKnown] = useState(store.known);
   useEffect(() => {
     setKnown(store.known);
@@ -31,7 +33,7 @@ export function useKnown(): Known {
  * Returns the milliseconds since `heardAt`, and re-renders periodically so that displayed ages keep advancing while
  * nothing changes.
  */
-export function useSinceHeard(heardAt: number, everyMs: number = 1_000): number {
+export function useElapsedSince(heardAt: number, everyMs: number = 1_000): number {
   const [now, setNow] = useState(performance.now());
   useEffect(() => {
     const timer = setInterval(() => setNow(performance.now()), everyMs);
@@ -40,7 +42,7 @@ export function useSinceHeard(heardAt: number, everyMs: number = 1_000): number 
   return Math.max(0, now - heardAt);
 }
 
-export interface Place {
+export interface PageRoute {
   /** The view, such as `members` in `#/members?find=web`. */
   readonly view: string;
   /** The name, such as `n1` in `#/member/n1`. */
@@ -48,7 +50,7 @@ export interface Place {
   readonly query: URLSearchParams;
 }
 
-export function placeOf(hash: string): Place {
+export function parseRoute(hash: string): PageRoute {
   const [path = '', query = ''] = hash.replace(/^#\/?/, '').split('?');
   const [view = '', name = ''] = path.split('/');
   return { view, name: decoded(name), query: new URLSearchParams(query) };
@@ -62,10 +64,10 @@ function decoded(text: string): string {
   }
 }
 
-export function usePlace(): Place {
-  const [place, setPlace] = useState(placeOf(location.hash));
+export function useRoute(): PageRoute {
+  const [place, setPlace] = useState(parseRoute(location.hash));
   useEffect(() => {
-    const follow = (): void => setPlace(placeOf(location.hash));
+    const follow = (): void => setPlace(parseRoute(location.hash));
     addEventListener('hashchange', follow);
     return () => removeEventListener('hashchange', follow);
   }, []);

@@ -9,29 +9,29 @@ export function keepFocus(page: HTMLElement): void {
    * previous position when one closes.
    */
   let trail: readonly HTMLElement[] = [];
-  let isTaken = false;
+  let isFocusLost = false;
   page.addEventListener('focusin', ({ target }) => {
     if (!(target instanceof HTMLElement) || target.closest('dialog') !== null) return;
     trail = trailOf(target, page);
-    isTaken = false;
+    isFocusLost = false;
   });
   // A pointer user moves the focus away deliberately.
   page.addEventListener('pointerdown', () => {
     trail = [];
-    isTaken = false;
+    isFocusLost = false;
   });
   new MutationObserver((records) => {
-    isTaken ||= records.some(({ type, target, removedNodes }) =>
+    isFocusLost ||= records.some(({ type, target, removedNodes }) =>
       type === 'attributes' ? target === trail[0] : trail.some((one) => [...removedNodes].includes(one)),
     );
-    if (!isTaken || page.querySelector('dialog[open]') !== null) return;
-    isTaken = false;
+    if (!isFocusLost || page.querySelector('dialog[open]') !== null) return;
+    isFocusLost = false;
     const { activeElement } = document;
     if (activeElement !== document.body && activeElement?.matches(':disabled') === false) return;
-    const heir = trail.find((one) => one.isConnected && !one.matches(':disabled')) ?? page.querySelector('main');
-    if (heir === null) return;
-    if (heir.tabIndex < 0) heir.tabIndex = -1;
-    heir.focus({ preventScroll: true });
+    const nextFocus = trail.find((one) => one.isConnected && !one.matches(':disabled')) ?? page.querySelector('main');
+    if (nextFocus === null) return;
+    if (nextFocus.tabIndex < 0) nextFocus.tabIndex = -1;
+    nextFocus.focus({ preventScroll: true });
   }).observe(page, { subtree: true, childList: true, attributeFilter: ['disabled'] });
 }
 

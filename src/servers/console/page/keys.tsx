@@ -1,29 +1,29 @@
 /** Lists the store's keys by prefix. Values are loaded on demand. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { type KeyPair, levelOf } from '../view/keys.ts';
+import { type KeyPair, groupByFolder } from '../view/keys.ts';
 import { countText } from '../view/times.ts';
-import { useAsked } from './asked.ts';
-import { readTold } from './calls.ts';
-import { usePlace } from './hooks.ts';
+import { usePolled } from './asked.ts';
+import { fetchFromNode } from './calls.ts';
+import { useRoute } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
-import { PresentAlone } from './present-alone.tsx';
-import { keysUnder, valueOf } from './store-keys.ts';
+import { CurrentOnlyNotice } from './present-alone.tsx';
+import { keysUnder, fetchValue } from './store-keys.ts';
 
 const KEYS_MAX = 1_000;
 /** The polling interval, which is a fallback for when the node cannot report key changes. */
-const ASK_MS = 30_000;
+const POLL_INTERVAL_MS = 30_000;
 /** The minimum interval between refreshes, for keys that change constantly. */
-const REST_MS = 1_000;
+const REFRESH_THROTTLE_MS = 1_000;
 
 export function KeysView(): JSX.Element {
-  const prefix = usePlace().query.get('under') ?? '';
-  const { answer, problem, again } = useAsked(() => keysUnder(prefix, KEYS_MAX), {
+  const prefix = useRoute().query.get('under') ?? '';
+  const { answer, problem, again } = usePolled(() => keysUnder(prefix, KEYS_MAX), {
     inputs: [prefix],
-    everyMs: ASK_MS,
+    everyMs: POLL_INTERVAL_MS,
   });
   useChanges(prefix, answer?.revision, again);
-  const { folders, keys } = levelOf(answer?.pairs ?? [], prefix);
+  const { folders, keys } = groupByFolder(answer?.pairs ?? [], prefix);
   return (
     <section class="panel keys" aria-labelledby="keys">
       <div class="head">
@@ -33,7 +33,7 @@ export function KeysView(): JSX.Element {
             `${countText(answer.count)} ${answer.count === 1 ? 'key' : 'keys'} at revision ${answer.revision}`}
         </p>
       </div>
-      <PresentAlone what="Keys" />
+      <CurrentOnlyNotice what="Keys" />
       <div class="lookup">
         <label for="under">Prefix</label>
         <input
@@ -83,8 +83,8 @@ function useChanges(prefix: string, revision: number | undefined, onChange: () =
     const path = `console/changed?under=${encodeURIComponent(prefix)}&after=${revision}`;
     const follow = async (): Promise<void> => {
       while (!over.signal.aborted) {
-        const { changed } = await readTold<{ changed: boolean }>(path, over.signal);
-        await new Promise((resolve) => setTimeout(resolve, REST_MS));
+        const { changed } = await fetchFromNode<{ changed: boolean }>(path, over.signal);
+        await new Promise((resolve) => setTimeout(resolve, REFRESH_THROTTLE_MS));
         if (changed && !over.signal.aborted) return onChange();
       }
     };
@@ -125,7 +125,7 @@ function KeyRow({ pair: { key, modRevision, version, lease } }: { readonly pair:
 
 /** Shows a key's value, and reloads it whenever the key is written. */
 function Value({ name, revision }: { readonly name: string; readonly revision: KeyPair['modRevision'] }): JSX.Element {
-  const { answer, problem } = useAsked(async () => (await valueOf(name)) ?? 'The key has been deleted.', {
+  const { answer, problem } = usePolled(async () => (await fetchValue(name)) ?? 'The key has been deleted.', {
     inputs: [revision],
     everyMs: 0,
   });

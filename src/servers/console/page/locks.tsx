@@ -1,16 +1,16 @@
 /** Shows locks, elections and jobs, with their holders, remaining time and waiters. */
 import type { JSX } from 'preact';
-import type { RoomsMessage, ToldPlace, ToldRoom } from '../view/places.ts';
+import type { ResourcesMessage, ReportedWaiter, ReportedResource } from '../view/places.ts';
 import { releaseAction } from '../view/placement-actions.ts';
 import { clockText, countText } from '../view/times.ts';
-import { ActionCell, useMay } from './action-button.tsx';
-import { useAsked } from './asked.ts';
-import { readTold } from './calls.ts';
-import { useKnown, useSinceHeard } from './hooks.ts';
+import { ActionCell, useHasPermission } from './action-button.tsx';
+import { usePolled } from './asked.ts';
+import { fetchFromNode } from './calls.ts';
+import { usePageState, useElapsedSince } from './hooks.ts';
 import { GroupedTable } from './plain-table.tsx';
-import { PresentAlone } from './present-alone.tsx';
+import { CurrentOnlyNotice } from './present-alone.tsx';
 
-const ASK_MS = 5_000;
+const POLL_INTERVAL_MS = 5_000;
 
 const KINDS: Readonly<Record<string, readonly [title: string, word: string]>> = {
   lock: ['Lock', 'lock'],
@@ -23,19 +23,19 @@ const KINDS: Readonly<Record<string, readonly [title: string, word: string]>> = 
   etcd: ['etcd lock or election', 'lock'],
 };
 
-interface Told extends RoomsMessage {
+interface LocksSnapshot extends ResourcesMessage {
   readonly at: number;
 }
 
-async function askRooms(): Promise<Told> {
-  return { ...(await readTold<RoomsMessage>('console/rooms')), at: performance.now() };
+async function fetchLocks(): Promise<LocksSnapshot> {
+  return { ...(await fetchFromNode<ResourcesMessage>('console/rooms')), at: performance.now() };
 }
 
 export function LocksView(): JSX.Element {
-  const { performed } = useKnown();
-  const { answer, problem } = useAsked(askRooms, { inputs: [performed], everyMs: ASK_MS });
-  const age = useSinceHeard(answer?.at ?? 0);
-  const mayRelease = useMay('operate');
+  const { performed } = usePageState();
+  const { answer, problem } = usePolled(fetchLocks, { inputs: [performed], everyMs: POLL_INTERVAL_MS });
+  const age = useElapsedSince(answer?.at ?? 0);
+  const mayRelease = useHasPermission('operate');
   return (
     <section class="panel" aria-labelledby="locks">
       <div class="head">
@@ -44,7 +44,7 @@ export function LocksView(): JSX.Element {
           <p class="quiet">Only the first {countText(answer.firstKeys)} keys in the store were searched.</p>
         )}
       </div>
-      <PresentAlone what="Locks" />
+      <CurrentOnlyNotice what="Locks" />
       {problem !== undefined && <p role="alert">{problem}</p>}
       {answer === undefined && problem === undefined && <p class="quiet">Loading…</p>}
       {answer?.rooms.length === 0 && <p class="quiet">There are no active locks, elections or jobs.</p>}
@@ -53,7 +53,7 @@ export function LocksView(): JSX.Element {
           heads={['Name', 'Holder', 'Fencing token', 'Lease remaining', 'Waiters', ...(mayRelease ? ['Action'] : [])]}
         >
           {answer.rooms.map((room) => (
-            <RoomRows key={`${room.kind} ${room.namespace}/${room.name}`} room={room} age={age} />
+            <ResourceRows key={`${room.kind} ${room.namespace}/${room.name}`} room={room} age={age} />
           ))}
         </GroupedTable>
       )}
@@ -67,19 +67,19 @@ export function LocksView(): JSX.Element {
   );
 }
 
-interface RoomProps {
-  readonly room: ToldRoom;
+interface ResourceProps {
+  readonly room: ReportedResource;
   /** The milliseconds since the data was fetched. */
   readonly age: number;
 }
 
 /** Renders one row for each holder. */
-function RoomRows({ room, age }: RoomProps): JSX.Element {
+function ResourceRows({ room, age }: ResourceProps): JSX.Element {
   const { kind, namespace, name, places, more, lastRun } = room;
   const [title, word] = KINDS[kind] ?? [kind, kind];
-  const having = places.filter(({ standing }) => standing !== 'waits');
+  const holders = places.filter(({ standing }) => standing !== 'waits');
   const waiting = places.filter(({ standing }) => standing === 'waits').map(({ by }) => by || 'unnamed process');
-  const rows = having.length === 0 ? [undefined] : having;
+  const rows = holders.length === 0 ? [undefined] : holders;
   return (
     <tbody class="group">
       {rows.map((place, at) => (
@@ -101,7 +101,7 @@ function RoomRows({ room, age }: RoomProps): JSX.Element {
             {lastRun !== '' && <span class="kind">{lastRunText(lastRun, place !== undefined)}</span>}
           </td>
           <td>{place?.token}</td>
-          <td class="rate">{place !== undefined && leftOf(place, age)}</td>
+          <td class="rate">{place !== undefined && formatTimeLeft(place, age)}</td>
           {at === 0 && (
             <td rowSpan={rows.length}>
               {waiting.length + more === 0 ? 'none' : waiting.join(', ')}
@@ -115,7 +115,7 @@ function RoomRows({ room, age }: RoomProps): JSX.Element {
   );
 }
 
-function leftOf({ leftSeconds, ttlSeconds }: ToldPlace, age: number): string {
+function formatTimeLeft({ leftSeconds, ttlSeconds }: ReportedWaiter, age: number): string {
   if (leftSeconds === undefined) return 'unknown';
   return `${Math.max(0, Math.round(leftSeconds - age / 1_000))}s of ${ttlSeconds}s`;
 }

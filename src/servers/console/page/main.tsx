@@ -1,11 +1,11 @@
 /** The entry point of the web console, which every node serves on its HTTP port. */
 import { type JSX, render } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { Colours } from '../view/colours.ts';
+import { OwnerColors } from '../view/colours.ts';
 import { findOutage } from '../view/outage.ts';
 import { ProposedAction } from './action-button.tsx';
 import { Freshness, LinkState, OutageBanner } from './banners.tsx';
-import { Parts, useKnown, usePlace } from './hooks.ts';
+import { PageContext, usePageState, useRoute } from './hooks.ts';
 import { keepFocus } from './keep-focus.ts';
 import { KeysView } from './keys.tsx';
 import { LocksView } from './locks.tsx';
@@ -30,8 +30,8 @@ const VIEWS: readonly (readonly [view: string, title: string])[] = [
 ];
 
 function Page(): JSX.Element {
-  const place = usePlace();
-  const { picture, broken } = useKnown();
+  const place = useRoute();
+  const { picture, broken } = usePageState();
   const outage = useMemo(() => picture && findOutage(picture), [picture]);
   const shown = place.view === 'member' ? 'members' : place.view;
   const title = VIEWS.find(([view]) => view === shown)?.[1] ?? 'Overview';
@@ -88,7 +88,7 @@ function View({ view }: { readonly view: string }): JSX.Element {
 }
 
 function Waiting(): JSX.Element | null {
-  const { broken } = useKnown();
+  const { broken } = usePageState();
   return broken === undefined ? <p class="quiet pad">Connecting…</p> : null;
 }
 
@@ -99,9 +99,9 @@ if (place !== null) {
   place.replaceChildren();
   keepFocus(place);
   render(
-    <Parts.Provider value={{ store, colours: new Colours() }}>
+    <PageContext.Provider value={{ store, colours: new OwnerColors() }}>
       <Page />
-    </Parts.Provider>,
+    </PageContext.Provider>,
     place,
   );
 }

@@ -2,20 +2,20 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { actionsFor, weightAction } from '../view/actions.ts';
-import { displayedStatus, type MemberRow, rowsOf } from '../view/member-rows.ts';
-import type { Picture } from '../view/picture.ts';
+import { displayedStatus, type MemberRow, toMemberRows } from '../view/member-rows.ts';
+import type { ClusterState } from '../view/picture.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { countText } from '../view/times.ts';
 import { ActionButton } from './action-button.tsx';
-import { useKnown, usePlace } from './hooks.ts';
-import { PresentAlone } from './present-alone.tsx';
-import { OthersWords, OwnWords } from './sayings.tsx';
+import { usePageState, useRoute } from './hooks.ts';
+import { CurrentOnlyNotice } from './present-alone.tsx';
+import { PeerReports, SelfReport } from './sayings.tsx';
 
 export function MemberView(): JSX.Element | null {
-  const { picture } = useKnown();
-  const { name } = usePlace();
+  const { picture } = usePageState();
+  const { name } = useRoute();
   if (picture === undefined) return null;
-  const row = rowsOf(picture).find((one) => one.name === name);
+  const row = toMemberRows(picture).find((one) => one.name === name);
   if (row === undefined)
     return (
       <section class="panel">
@@ -64,10 +64,10 @@ export function MemberView(): JSX.Element | null {
           <dd class="note">{row.service === '' ? 'no service' : `service ${row.service}`}</dd>
         </div>
       </dl>
-      <PresentAlone what="The status reports below" />
+      <CurrentOnlyNotice what="The status reports below" />
       <div class="columns even">
-        <OwnWords name={row.name} />
-        <OthersWords name={row.name} picture={picture} />
+        <SelfReport name={row.name} />
+        <PeerReports name={row.name} picture={picture} />
         <Pairs title="Endpoints" pairs={endpoints.map(([tag, value]) => [tag.slice('ep.'.length), value])} />
         <Pairs title="Tags" pairs={others} />
       </div>
@@ -75,9 +75,9 @@ export function MemberView(): JSX.Element | null {
   );
 }
 
-function Actions({ row, picture }: { readonly row: MemberRow; readonly picture: Picture }): JSX.Element {
+function Actions({ row, picture }: { readonly row: MemberRow; readonly picture: ClusterState }): JSX.Element {
   const [weight, setWeight] = useState('');
-  const { caller } = useKnown();
+  const { caller } = usePageState();
   const { permit } = picture.node;
   const mayOperate = caller?.rights.includes('operate') === true;
   return (

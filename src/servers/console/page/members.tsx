@@ -1,25 +1,25 @@
 /** Lists all members. The filter is stored in the URL, so that it can be shared. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { factsOfTags } from '../../../model/verdict.ts';
+import { factsFromTags } from '../../../model/verdict.ts';
 import {
   type Column,
   displayedStatus,
-  filtered,
-  isOfVitals,
+  filterMemberRows,
+  isVitalsColumn,
   type MemberRow,
-  rowsOf,
-  sorted,
+  toMemberRows,
+  sortMemberRows,
 } from '../view/member-rows.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { countText, msText } from '../view/times.ts';
 import { bytesText, DASH, leaseText, type Vitals, VITALS_NAMES_MAX } from '../view/vitals.ts';
-import { useKnown, usePlace } from './hooks.ts';
-import { PresentAlone } from './present-alone.tsx';
+import { usePageState, useRoute } from './hooks.ts';
+import { CurrentOnlyNotice } from './present-alone.tsx';
 import { Rows } from './rows.tsx';
 import { useVitals } from './use-vitals.ts';
 
-const ASK_MS = 5_000;
+const POLL_INTERVAL_MS = 5_000;
 
 const TITLES: readonly (readonly [column: Column, title: string])[] = [
   ['name', 'Name'],
@@ -37,20 +37,23 @@ const TITLES: readonly (readonly [column: Column, title: string])[] = [
 ];
 
 export function MembersView(): JSX.Element | null {
-  const { picture } = useKnown();
-  const { query } = usePlace();
+  const { picture } = usePageState();
+  const { query } = useRoute();
   const [find, by] = [query.get('find') ?? '', query.get('by') ?? 'name'];
   const column = TITLES.find(([name]) => name === by.replace(/^-/, ''))?.[0] ?? 'name';
   const isDown = by.startsWith('-');
   const all = useMemo(
-    () => (picture === undefined ? [] : rowsOf(picture)),
+    () => (picture === undefined ? [] : toMemberRows(picture)),
     [picture?.members, picture?.map, picture?.node],
   );
-  const found = useMemo(() => filtered(all, find), [all, find]);
-  const [inSight, setInSight] = useState<readonly string[]>([]);
+  const found = useMemo(() => filterMemberRows(all, find), [all, find]);
+  const [visibleNames, setVisibleNames] = useState<readonly string[]>([]);
   const isFew = found.length <= VITALS_NAMES_MAX;
-  const vitals = useVitals(isFew && isOfVitals(column) ? found.map(({ name }) => name) : inSight, ASK_MS);
-  const rows = useMemo(() => sorted(found, { column, isDown }, vitals), [found, column, isDown, vitals]);
+  const vitals = useVitals(
+    isFew && isVitalsColumn(column) ? found.map(({ name }) => name) : visibleNames,
+    POLL_INTERVAL_MS,
+  );
+  const rows = useMemo(() => sortMemberRows(found, { column, isDown }, vitals), [found, column, isDown, vitals]);
   if (picture === undefined) return null;
   return (
     <section class="panel" aria-labelledby="members">
@@ -75,8 +78,8 @@ export function MembersView(): JSX.Element | null {
         />
         <output class="quiet">Rows must match every term. The filter is saved in the URL.</output>
       </div>
-      <PresentAlone what="The lease age, loop delay, free disk and version columns" />
-      {isOfVitals(column) && !isFew && (
+      <CurrentOnlyNotice what="The lease age, loop delay, free disk and version columns" />
+      {isVitalsColumn(column) && !isFew && (
         <p class="present" role="status">
           This column is loaded only for visible rows. To sort by it, filter the table down to {VITALS_NAMES_MAX} rows
           or fewer.
@@ -86,7 +89,7 @@ export function MembersView(): JSX.Element | null {
         label="Members"
         rows={rows}
         keyOf={({ name }) => name}
-        onSight={setInSight}
+        onSight={setVisibleNames}
         header={
           <div class="row header" role="row" aria-rowindex={1}>
             {TITLES.map(([name, title]) => (
@@ -109,7 +112,7 @@ export function MembersView(): JSX.Element | null {
         }
       >
         {(row) => (
-          <KeptCells row={row} vitals={row.status === 'alive' ? vitals.get(row.name) : null} now={picture.now} />
+          <MemoizedCells row={row} vitals={row.status === 'alive' ? vitals.get(row.name) : null} now={picture.now} />
         )}
       </Rows>
     </section>
@@ -124,7 +127,7 @@ interface VitalsProps {
 
 /** Renders the vitals, and highlights those that the member itself reports as a problem. */
 function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
-  const { room, ailment } = factsOfTags((tag) => (row.status === 'alive' ? row.tags[tag] : undefined));
+  const { room, ailment } = factsFromTags((tag) => (row.status === 'alive' ? row.tags[tag] : undefined));
   const unknown = vitals === undefined ? '…' : DASH;
   return (
     <>
@@ -148,7 +151,7 @@ function VitalsCells({ row, vitals }: VitalsProps): JSX.Element {
 }
 
 /** Memoizes a row's cells, so that rows that remain visible are not re-rendered during scrolling. */
-function KeptCells({ row, vitals, now }: VitalsProps & { readonly now: number }): JSX.Element {
+function MemoizedCells({ row, vitals, now }: VitalsProps & { readonly now: number }): JSX.Element {
   return useMemo(
     () => <Cells row={row} vitals={vitals} now={now} />,
     [...Object.values(row), vitals, formatShortDuration(now - row.since)],

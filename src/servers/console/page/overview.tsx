@@ -1,23 +1,23 @@
 /** The default view, which shows whether the cluster is healthy and, if not, what to do. */
 import type { JSX } from 'preact';
 import { TAG_FEATURES, TAG_ROLE } from '../../../model/tags.ts';
-import { type ClusterFacts, findingsOf, type Finding, spareVoters } from '../../../model/verdict.ts';
-import { factsOf, type Picture } from '../view/picture.ts';
+import { type ClusterFacts, diagnoseCluster, type Finding, spareVoters } from '../../../model/verdict.ts';
+import { toClusterFacts, type ClusterState } from '../view/picture.ts';
 import { isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { countText, formatExpiry } from '../view/times.ts';
 import { nextCertificate, VITALS_NAMES_MAX } from '../view/vitals.ts';
 import { Fact } from './fact.tsx';
 import { Advice } from './finding.tsx';
-import { useKnown, useSinceHeard } from './hooks.ts';
-import { newestHappenings } from './store.ts';
+import { usePageState, useElapsedSince } from './hooks.ts';
+import { newestTimelineEvents } from './store.ts';
 import { ShardsPanel } from './shards-panel.tsx';
 import { Timeline } from './timeline.tsx';
 import { useVitals } from './use-vitals.ts';
 
 export function Overview(): JSX.Element | null {
-  const { picture, broken } = useKnown();
+  const { picture, broken } = usePageState();
   if (picture === undefined) return null;
-  const facts = factsOf(picture);
+  const facts = toClusterFacts(picture);
   return (
     <>
       {broken === undefined ? <Verdict facts={facts} /> : <UnknownHealth node={picture.node.id} />}
@@ -41,7 +41,7 @@ const WORDS: Readonly<Record<Finding['severity'], string>> = {
 };
 
 function Verdict({ facts }: { readonly facts: ClusterFacts }): JSX.Element {
-  const [worst, ...others] = findingsOf(facts);
+  const [worst, ...others] = diagnoseCluster(facts);
   return (
     <section class={`verdict ${worst.severity}`} aria-labelledby="verdict">
       <div role="status">
@@ -78,9 +78,9 @@ function UnknownHealth({ node }: { readonly node: string }): JSX.Element {
  * it immediately.
  */
 function Recent(): JSX.Element | null {
-  const { past, heardAt, picture, lookingAt } = useKnown();
-  const now = (picture?.wall ?? 0) + useSinceHeard(heardAt);
-  const recent = newestHappenings(past).filter(({ at }) => now - at < RECENT_MS);
+  const { past, heardAt, picture, lookingAt } = usePageState();
+  const now = (picture?.wall ?? 0) + useElapsedSince(heardAt);
+  const recent = newestTimelineEvents(past).filter(({ at }) => now - at < RECENT_MS);
   if (recent.length === 0 || lookingAt !== undefined) return null;
   return (
     <p class="recent">
@@ -94,7 +94,7 @@ function Recent(): JSX.Element | null {
   );
 }
 
-function Facts({ picture, facts }: { readonly picture: Picture; readonly facts: ClusterFacts }): JSX.Element {
+function Facts({ picture, facts }: { readonly picture: ClusterState; readonly facts: ClusterFacts }): JSX.Element {
   const { node, map } = picture;
   const alive = facts.members.filter(({ status }) => status === 'alive').length;
   const failed = facts.members.filter(({ status }) => status === 'failed').length;
@@ -109,7 +109,7 @@ function Facts({ picture, facts }: { readonly picture: Picture; readonly facts: 
     return (
       <dl class="facts">
         {liveMembers}
-        <AskedFacts picture={picture} />
+        <PolledFacts picture={picture} />
       </dl>
     );
   return (
@@ -127,12 +127,12 @@ function Facts({ picture, facts }: { readonly picture: Picture; readonly facts: 
       <Fact name="Restart permit" note={node.permit === null ? 'no planned restart' : `held by ${node.permit.holder}`}>
         {node.permit?.node ?? 'not held'}
       </Fact>
-      <AskedFacts picture={picture} />
+      <PolledFacts picture={picture} />
     </dl>
   );
 }
 
-function describeShards(picture: Picture, { unserved, pauses = [], isMoving }: ClusterFacts): string {
+function describeShards(picture: ClusterState, { unserved, pauses = [], isMoving }: ClusterFacts): string {
   if (isLeaderless(picture)) return 'not served';
   if (unserved > 0) return `${countText(unserved)} without a live owner`;
   if (pauses.length > 0) return 'moves are paused';
@@ -150,15 +150,17 @@ const VITALS_MS = 60_000;
  * Shows versions and certificates, which gossip does not carry. In a large cluster, only the voters and some other
  * nodes are queried.
  */
-function AskedFacts({ picture: { node, members, wall } }: { readonly picture: Picture }): JSX.Element {
+function PolledFacts({ picture: { node, members, wall } }: { readonly picture: ClusterState }): JSX.Element {
   const nodes = members.filter(({ status, tags }) => status !== 'left' && TAG_ROLE in tags);
   const older = nodes.filter(({ status, tags }) => status === 'alive' && !(TAG_FEATURES in tags)).length;
   const names = [...new Set([node.id, ...node.voters, ...nodes.slice(0, VITALS_NAMES_MAX).map(({ name }) => name)])];
   const known = new Map([...useVitals(names, VITALS_MS)].filter(([name]) => names.includes(name)));
-  const told = [...known.values()].flatMap((vitals) => vitals?.version ?? []);
-  const versions = [...new Set([node.version, ...told])].sort();
+  const reportedVersions = [...known.values()].flatMap((vitals) => vitals?.version ?? []);
+  const versions = [...new Set([node.version, ...reportedVersions])].sort();
   const asked =
-    told.length >= nodes.length ? 'on all nodes' : `on ${Math.max(1, told.length)} of ${countText(nodes.length)} nodes`;
+    reportedVersions.length >= nodes.length
+      ? 'on all nodes'
+      : `on ${Math.max(1, reportedVersions.length)} of ${countText(nodes.length)} nodes`;
   const next =
     nextCertificate(known) ?? (node.certificate && { name: node.id, leftMs: node.certificate.endsAt - wall });
   return (

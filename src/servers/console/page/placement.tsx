@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { SettingsPart } from '../view/messages.ts';
-import type { Picture } from '../view/picture.ts';
+import type { ClusterState } from '../view/picture.ts';
 import {
   defaultWeightAction,
   endResizeAction,
@@ -11,14 +11,14 @@ import {
   pinAction,
   resizeAction,
   resumeAction,
-  spanIn,
+  parseShardSpan,
   spanText,
   unpinAction,
 } from '../view/placement-actions.ts';
 import { formatDuration } from '../../../model/text/durations.ts';
 import { countText } from '../view/times.ts';
-import { ActionButton, ActionCell, useMay } from './action-button.tsx';
-import { useKnown, useSinceHeard } from './hooks.ts';
+import { ActionButton, ActionCell, useHasPermission } from './action-button.tsx';
+import { usePageState, useElapsedSince } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 
 const SHARDS_MAX = 65_535;
@@ -32,7 +32,7 @@ const TIMES: Readonly<Record<string, number>> = {
 };
 
 export function PlacementView(): JSX.Element | null {
-  const { picture } = useKnown();
+  const { picture } = usePageState();
   if (picture === undefined) return null;
   const { settings } = picture.node;
   return (
@@ -71,9 +71,9 @@ function Part({ title, text, children }: PartProps): JSX.Element {
   );
 }
 
-function Pauses({ picture: { node, now } }: { readonly picture: Picture }): JSX.Element {
-  const { caller, heardAt } = useKnown();
-  const age = useSinceHeard(heardAt);
+function Pauses({ picture: { node, now } }: { readonly picture: ClusterState }): JSX.Element {
+  const { caller, heardAt } = usePageState();
+  const age = useElapsedSince(heardAt);
   const [reason, setReason] = useState('');
   const [time, setTime] = useState('2h');
   const holder = caller?.user || 'console';
@@ -118,12 +118,12 @@ function Pauses({ picture: { node, now } }: { readonly picture: Picture }): JSX.
   );
 }
 
-function Count({ picture: { map } }: { readonly picture: Picture }): JSX.Element | null {
+function Count({ picture: { map } }: { readonly picture: ClusterState }): JSX.Element | null {
   const [text, setText] = useState('');
   if (map === undefined) return null;
   const { shardCount, nextShardCount } = map;
   const count = /^\d{1,5}$/.test(text) ? Number(text) : 0;
-  const isFit = count > 0 && count <= SHARDS_MAX && count !== shardCount;
+  const isValid = count > 0 && count <= SHARDS_MAX && count !== shardCount;
   if (nextShardCount > 0)
     return (
       <Part
@@ -143,8 +143,10 @@ function Count({ picture: { map } }: { readonly picture: Picture }): JSX.Element
           New shard count
           <input inputMode="numeric" value={text} placeholder={String(shardCount * 2)} onInput={typed(setText)} />
         </label>
-        <ActionButton action={resizeAction(count)} isDisabled={!isFit} />
-        {text !== '' && !isFit && <Wrong text={`Enter a different whole number from 1 to ${countText(SHARDS_MAX)}.`} />}
+        <ActionButton action={resizeAction(count)} isDisabled={!isValid} />
+        {text !== '' && !isValid && (
+          <ValidationMessage text={`Enter a different whole number from 1 to ${countText(SHARDS_MAX)}.`} />
+        )}
       </Form>
     </Part>
   );
@@ -154,12 +156,12 @@ interface SettingsProps {
   readonly settings: SettingsPart;
 }
 
-function Pins({ picture, settings: { pins } }: SettingsProps & { readonly picture: Picture }): JSX.Element | null {
+function Pins({ picture, settings: { pins } }: SettingsProps & { readonly picture: ClusterState }): JSX.Element | null {
   const [text, setText] = useState('');
   const [node, setNode] = useState('');
   const { map, members } = picture;
   if (map === undefined) return null;
-  const span = spanIn(text, map.shardCount);
+  const span = parseShardSpan(text, map.shardCount);
   const isKnown = members.some(({ name }) => name === node);
   return (
     <Part
@@ -196,9 +198,9 @@ function Pins({ picture, settings: { pins } }: SettingsProps & { readonly pictur
           isDisabled={span === undefined || !isKnown}
         />
         {text !== '' && span === undefined && (
-          <Wrong text={`Enter a shard number or a range from 0 to ${countText(map.shardCount - 1)}.`} />
+          <ValidationMessage text={`Enter a shard number or a range from 0 to ${countText(map.shardCount - 1)}.`} />
         )}
-        {span !== undefined && node !== '' && !isKnown && <Wrong text="There is no such node." />}
+        {span !== undefined && node !== '' && !isKnown && <ValidationMessage text="There is no such node." />}
       </Form>
     </Part>
   );
@@ -248,16 +250,16 @@ function List({
   readonly heads: readonly string[];
   readonly children: ComponentChildren;
 }): JSX.Element {
-  const shown = useMay('operate') ? [...heads, 'Action'] : heads;
+  const shown = useHasPermission('operate') ? [...heads, 'Action'] : heads;
   return <PlainTable heads={shown}>{children}</PlainTable>;
 }
 
 /** A form that is shown only to users who may make changes. */
 function Form({ children }: { readonly children: ComponentChildren }): JSX.Element | null {
-  return useMay('operate') ? <div class="form">{children}</div> : null;
+  return useHasPermission('operate') ? <div class="form">{children}</div> : null;
 }
 
-function Wrong({ text }: { readonly text: string }): JSX.Element {
+function ValidationMessage({ text }: { readonly text: string }): JSX.Element {
   return (
     <span class="failed" role="status">
       {text}

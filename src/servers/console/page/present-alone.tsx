@@ -3,10 +3,10 @@
  * earlier responses.
  */
 import type { JSX } from 'preact';
-import { useKnown } from './hooks.ts';
+import { usePageState } from './hooks.ts';
 
-export function PresentAlone({ what }: { readonly what: string }): JSX.Element | null {
-  const { lookingAt } = useKnown();
+export function CurrentOnlyNotice({ what }: { readonly what: string }): JSX.Element | null {
+  const { lookingAt } = usePageState();
   if (lookingAt === undefined) return null;
   return (
     <p class="present" role="status">

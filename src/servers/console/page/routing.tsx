@@ -9,14 +9,14 @@ import { TAG_FEATURES } from '../../../model/tags.ts';
 import { type Flow, flowsBetween, type RoutingSample } from '../view/routing-flows.ts';
 import { countText, msText } from '../view/times.ts';
 import { DASH } from '../view/vitals.ts';
-import { useAsked } from './asked.ts';
-import { readTold } from './calls.ts';
+import { usePolled } from './asked.ts';
+import { fetchFromNode } from './calls.ts';
 import { Fact } from './fact.tsx';
-import { useKnown, usePlace } from './hooks.ts';
+import { usePageState, useRoute } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
-import { PresentAlone } from './present-alone.tsx';
+import { CurrentOnlyNotice } from './present-alone.tsx';
 
-const ASK_MS = 2_000;
+const POLL_INTERVAL_MS = 2_000;
 /**
  * The number of samples over which rates are computed. Routers report once a second, so rates from only two samples
  * would fluctuate.
@@ -25,8 +25,8 @@ const SAMPLES_MAX = 6;
 const HEADS = ['Destination', 'Service', 'Requests/s', 'Requests', 'Waits', 'Mean wait', 'Retries', 'Errors'];
 
 export function RoutingView(): JSX.Element | null {
-  const { picture } = useKnown();
-  const from = usePlace().name || (picture?.node.id ?? '');
+  const { picture } = usePageState();
+  const from = useRoute().name || (picture?.node.id ?? '');
   const options = useMemo(
     () =>
       picture?.members
@@ -53,7 +53,7 @@ export function RoutingView(): JSX.Element | null {
           </select>
         </div>
       </div>
-      <PresentAlone what="Request statistics" />
+      <CurrentOnlyNotice what="Request statistics" />
       <Flows key={from} from={from} />
     </section>
   );
@@ -61,14 +61,14 @@ export function RoutingView(): JSX.Element | null {
 
 function Flows({ from }: { readonly from: string }): JSX.Element {
   const samples = useRef<readonly RoutingSample[]>([]);
-  const { answer, problem } = useAsked(
+  const { answer, problem } = usePolled(
     async () => {
-      const stats = await readTold<RoutingStats>(`console/routing?name=${encodeURIComponent(from)}`);
+      const stats = await fetchFromNode<RoutingStats>(`console/routing?name=${encodeURIComponent(from)}`);
       const sample = { at: performance.now(), stats };
       samples.current = [...samples.current, sample].slice(-SAMPLES_MAX);
       return { stats, flows: flowsBetween(samples.current[0], sample) };
     },
-    { inputs: [], everyMs: ASK_MS },
+    { inputs: [], everyMs: POLL_INTERVAL_MS },
   );
   if (problem !== undefined) return <p class="failed">Failed to load the request statistics: {problem}.</p>;
   if (answer === undefined) return <p class="quiet">Loading…</p>;

@@ -4,9 +4,9 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
 export const ROW_HEIGHT = 36;
 /** The number of extra rows rendered above and below the viewport, so that fast scrolling shows no gap. */
-const SPARE = 12;
+const OVERSCAN_ROWS = 12;
 /** Rows count as visible only after this delay, which excludes rows that are merely scrolled past. */
-const REST_MS = 200;
+const VISIBLE_DEBOUNCE_MS = 200;
 
 interface RowsProps<Row> {
   readonly label: string;
@@ -32,7 +32,7 @@ function jump(event: KeyboardEvent): void {
 export function Rows<Row>({ label, header, rows, keyOf, onSight, children }: RowsProps<Row>): JSX.Element {
   const box = useRef<HTMLDivElement>(null);
   const [seen, setSeen] = useState({ top: 0, height: 800 });
-  const look = (): void => {
+  const measure = (): void => {
     const element = box.current;
     if (element === null) return;
     // Round to whole rows, so that scrolling within a row does not trigger a render.
@@ -40,21 +40,21 @@ export function Rows<Row>({ label, header, rows, keyOf, onSight, children }: Row
     const height = element.clientHeight;
     setSeen((old) => (old.top === top && old.height === height ? old : { top, height }));
   };
-  useLayoutEffect(look, [rows.length]);
-  const inSight = rows.slice(seen.top, seen.top + Math.ceil(seen.height / ROW_HEIGHT)).map(keyOf);
+  useLayoutEffect(measure, [rows.length]);
+  const visibleKeys = rows.slice(seen.top, seen.top + Math.ceil(seen.height / ROW_HEIGHT)).map(keyOf);
   useEffect(() => {
-    const timer = setTimeout(() => onSight(inSight), REST_MS);
+    const timer = setTimeout(() => onSight(visibleKeys), VISIBLE_DEBOUNCE_MS);
     return () => clearTimeout(timer);
-  }, [inSight.join()]);
+  }, [visibleKeys.join()]);
   useEffect(() => {
-    addEventListener('resize', look);
-    return () => removeEventListener('resize', look);
+    addEventListener('resize', measure);
+    return () => removeEventListener('resize', measure);
   }, []);
-  const first = Math.max(0, Math.min(seen.top, rows.length) - SPARE);
-  const last = Math.min(rows.length, seen.top + Math.ceil(seen.height / ROW_HEIGHT) + SPARE);
+  const first = Math.max(0, Math.min(seen.top, rows.length) - OVERSCAN_ROWS);
+  const last = Math.min(rows.length, seen.top + Math.ceil(seen.height / ROW_HEIGHT) + OVERSCAN_ROWS);
   return (
     <div class="rows" role="table" aria-label={label} aria-rowcount={rows.length + 1}>
-      <div class="scroll" ref={box} onScroll={look} onKeyDown={jump} tabIndex={0} role="rowgroup" aria-label={label}>
+      <div class="scroll" ref={box} onScroll={measure} onKeyDown={jump} tabIndex={0} role="rowgroup" aria-label={label}>
         {header}
         <div role="presentation" style={{ height: `${first * ROW_HEIGHT}px` }} />
         {rows.slice(first, last).map((row, place) => (

@@ -4,14 +4,14 @@
  */
 import type { JSX } from 'preact';
 import { errorMessage } from '../../../model/text/error-text.ts';
-import type { Picture } from '../view/picture.ts';
+import type { ClusterState } from '../view/picture.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { countText, formatExpiry } from '../view/times.ts';
-import { type Asked, useAsked } from './asked.ts';
-import { ask } from './calls.ts';
+import { type PolledResult, usePolled } from './asked.ts';
+import { callNode } from './calls.ts';
 
 /** The interval is long because each request needs a connection between two nodes. */
-const ASK_MS = 10_000;
+const POLL_INTERVAL_MS = 10_000;
 const WITNESSES_MAX = 5;
 
 /** The fields of `funk.v1.Status` that this view uses. */
@@ -31,10 +31,10 @@ interface Status {
   readonly certificateEndsInMs: number;
 }
 
-export function OwnWords({ name }: { readonly name: string }): JSX.Element {
-  const { answer, problem } = useAsked(
-    () => ask<{ status: Status }>('funk.v1.Node/GetStatus', {}, name).then(({ status }) => status),
-    { inputs: [name], everyMs: ASK_MS },
+export function SelfReport({ name }: { readonly name: string }): JSX.Element {
+  const { answer, problem } = usePolled(
+    () => callNode<{ status: Status }>('funk.v1.Node/GetStatus', {}, name).then(({ status }) => status),
+    { inputs: [name], everyMs: POLL_INTERVAL_MS },
   );
   return (
     <div>
@@ -46,7 +46,7 @@ export function OwnWords({ name }: { readonly name: string }): JSX.Element {
       ) : (
         <table class="pairs">
           <tbody>
-            {linesOf(answer).map(([title, text]) => (
+            {statusRows(answer).map(([title, text]) => (
               <tr key={title}>
                 <th scope="row">{title}</th>
                 <td>{text}</td>
@@ -59,7 +59,7 @@ export function OwnWords({ name }: { readonly name: string }): JSX.Element {
   );
 }
 
-function linesOf(status: Status): readonly (readonly [title: string, text: string])[] {
+function statusRows(status: Status): readonly (readonly [title: string, text: string])[] {
   const { room, ailment, certificateEndsInMs: certificateMs } = status;
   return [
     ['State', `${status.state} for ${formatShortDuration(status.stateForMs)}`],
@@ -88,18 +88,22 @@ interface Witness {
   readonly problem?: string;
 }
 
-interface Told {
+interface ReportedMember {
   readonly serfState: string;
   readonly heardMsAgo: number;
 }
 
-async function askWitness(name: string, about: string): Promise<Witness> {
-  const trip = ask<{ seconds: number }>('funk.v1.Node/RoundTrip', { from: name, to: about }).then(
+async function queryWitness(name: string, about: string): Promise<Witness> {
+  const trip = callNode<{ seconds: number }>('funk.v1.Node/RoundTrip', { from: name, to: about }).then(
     ({ seconds }) => seconds,
     () => undefined,
   );
   try {
-    const { members } = await ask<{ members: Told[] }>('funk.v1.Node/ListMembers', { name: quoted(about) }, name);
+    const { members } = await callNode<{ members: ReportedMember[] }>(
+      'funk.v1.Node/ListMembers',
+      { name: escapeRegExp(about) },
+      name,
+    );
     const [found] = members;
     return { name, state: found?.serfState, heardMsAgo: found?.heardMsAgo ?? -1, seconds: await trip };
   } catch (error) {
@@ -109,12 +113,12 @@ async function askWitness(name: string, about: string): Promise<Witness> {
 }
 
 /** Escapes text for use in a regular expression. */
-function quoted(text: string): string {
+function escapeRegExp(text: string): string {
   return text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
 }
 
 /** Chooses the nodes to query, preferring the node that serves the page, then voters, and then other nodes. */
-function witnessesOf({ node, members }: Picture, about: string): readonly string[] {
+function chooseWitnesses({ node, members }: ClusterState, about: string): readonly string[] {
   const rank = (name: string): number => (name === node.id ? 0 : node.voters.includes(name) ? 1 : 2);
   return members
     .filter(({ name, status, tags }) => name !== about && status === 'alive' && tags['ep.clusterfunk.management'])
@@ -123,11 +127,11 @@ function witnessesOf({ node, members }: Picture, about: string): readonly string
     .slice(0, WITNESSES_MAX);
 }
 
-export function OthersWords({ name, picture }: { readonly name: string; readonly picture: Picture }): JSX.Element {
-  const witnesses = witnessesOf(picture, name);
-  const told: Asked<readonly Witness[]> = useAsked(
-    () => Promise.all(witnesses.map((witness) => askWitness(witness, name))),
-    { inputs: [name, witnesses.join()], everyMs: ASK_MS },
+export function PeerReports({ name, picture }: { readonly name: string; readonly picture: ClusterState }): JSX.Element {
+  const witnesses = chooseWitnesses(picture, name);
+  const reports: PolledResult<readonly Witness[]> = usePolled(
+    () => Promise.all(witnesses.map((witness) => queryWitness(witness, name))),
+    { inputs: [name, witnesses.join()], everyMs: POLL_INTERVAL_MS },
   );
   return (
     <div>
@@ -145,7 +149,7 @@ export function OthersWords({ name, picture }: { readonly name: string; readonly
             </tr>
           </thead>
           <tbody>
-            {(told.answer ?? []).map((witness) => (
+            {(reports.answer ?? []).map((witness) => (
               <tr key={witness.name}>
                 <th scope="row">{witness.name}</th>
                 {witness.problem === undefined ? (

@@ -2,27 +2,27 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { MANAGEMENT_ROLES, type ManagementRight } from '../../../model/access.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
-import type { Picture } from '../view/picture.ts';
+import type { ClusterState } from '../view/picture.ts';
 import { formatExpiry } from '../view/times.ts';
-import { type Asked, useAsked } from './asked.ts';
-import { ask } from './calls.ts';
+import { type PolledResult, usePolled } from './asked.ts';
+import { callNode } from './calls.ts';
 import { PlainTable } from './plain-table.tsx';
 
 /** Every admin request is recorded in the audit log, so these lists are fetched once and then only on demand. */
 export const ONCE = { inputs: [], everyMs: 0 } as const;
 
-const RIGHTS: readonly ManagementRight[] = ['admin', 'operate', 'read'];
+const PERMISSIONS: readonly ManagementRight[] = ['admin', 'operate', 'read'];
 const RESERVED: readonly string[] = Object.values(MANAGEMENT_ROLES);
 
-interface ToldListProps {
+interface ReloadableListProps {
   readonly title: string;
-  readonly asked: Asked<readonly unknown[]>;
+  readonly asked: PolledResult<readonly unknown[]>;
   readonly heads: readonly string[];
   /** The table rows. */
   readonly children: ComponentChildren;
 }
 
-export function ToldList({ title, asked, heads, children }: ToldListProps): JSX.Element {
+export function ReloadableList({ title, asked, heads, children }: ReloadableListProps): JSX.Element {
   const { answer, problem, again } = asked;
   return (
     <>
@@ -56,16 +56,16 @@ interface Users {
   readonly roles: readonly Role[];
 }
 
-function rightOf({ roles }: User): ManagementRight | undefined {
-  return RIGHTS.find((right) => roles.includes(MANAGEMENT_ROLES[right]));
+function highestPermission({ roles }: User): ManagementRight | undefined {
+  return PERMISSIONS.find((right) => roles.includes(MANAGEMENT_ROLES[right]));
 }
 
 export function UserList(): JSX.Element {
-  const asked = useAsked(() => ask<Users>('funk.v1.Security/ListUsers', {}), ONCE);
+  const asked = usePolled(() => callNode<Users>('funk.v1.Security/ListUsers', {}), ONCE);
   const { users = [], roles = [] } = asked.answer ?? {};
   const keysOf = new Map(roles.map(({ name, keys }) => [name, keys]));
   return (
-    <ToldList
+    <ReloadableList
       title="Users"
       asked={{ ...asked, answer: asked.answer?.users }}
       heads={['Name', 'Permission', 'Key access', 'Password']}
@@ -73,9 +73,9 @@ export function UserList(): JSX.Element {
       {users.map((user) => (
         <tr key={user.name}>
           <th scope="row">{user.name}</th>
-          <td>{rightOf(user) ?? 'none'}</td>
+          <td>{highestPermission(user) ?? 'none'}</td>
           <td>
-            {rightOf(user) === 'admin'
+            {highestPermission(user) === 'admin'
               ? 'all'
               : user.roles
                   .filter((role) => !RESERVED.includes(role))
@@ -85,7 +85,7 @@ export function UserList(): JSX.Element {
           <td>{user.hasPassword ? 'yes' : 'no'}</td>
         </tr>
       ))}
-    </ToldList>
+    </ReloadableList>
   );
 }
 
@@ -100,9 +100,9 @@ interface StatusAnswer {
   readonly status: { readonly certificateEndsInMs: number; readonly certificateIsOverdue: boolean };
 }
 
-async function certificateOf(name: string): Promise<Certificate> {
+async function fetchCertificate(name: string): Promise<Certificate> {
   try {
-    const { status } = await ask<StatusAnswer>('funk.v1.Node/GetStatus', {}, name);
+    const { status } = await callNode<StatusAnswer>('funk.v1.Node/GetStatus', {}, name);
     return { name, endsInMs: status.certificateEndsInMs, isOverdue: status.certificateIsOverdue };
   } catch (error) {
     return { name, endsInMs: 0, isOverdue: false, problem: errorMessage(error) };
@@ -110,13 +110,13 @@ async function certificateOf(name: string): Promise<Certificate> {
 }
 
 /** Lists the voters' certificates, with the one that expires soonest first. */
-export function CertificateList({ picture }: { readonly picture: Picture }): JSX.Element {
-  const asked = useAsked(async () => {
-    const found = await Promise.all(picture.node.voters.map(certificateOf));
+export function CertificateList({ picture }: { readonly picture: ClusterState }): JSX.Element {
+  const asked = usePolled(async () => {
+    const found = await Promise.all(picture.node.voters.map(fetchCertificate));
     return found.sort((a, b) => a.endsInMs - b.endsInMs);
   }, ONCE);
   return (
-    <ToldList title="Voter certificates" asked={asked} heads={['Node', 'Expires', 'Renewal']}>
+    <ReloadableList title="Voter certificates" asked={asked} heads={['Node', 'Expires', 'Renewal']}>
       {asked.answer?.map(({ name, endsInMs, isOverdue, problem }) => (
         <tr key={name}>
           <th scope="row">{name}</th>
@@ -126,6 +126,6 @@ export function CertificateList({ picture }: { readonly picture: Picture }): JSX
           </td>
         </tr>
       ))}
-    </ToldList>
+    </ReloadableList>
   );
 }

@@ -3,23 +3,23 @@ import type { JSX } from 'preact';
 import type { Action } from '../view/actions.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { formatExpiry } from '../view/times.ts';
-import { ActionCell, useMay } from './action-button.tsx';
-import { useAsked } from './asked.ts';
-import { ask } from './calls.ts';
-import { useKnown } from './hooks.ts';
-import { PresentAlone } from './present-alone.tsx';
-import { CertificateList, ONCE, ToldList, UserList } from './security-lists.tsx';
+import { ActionCell, useHasPermission } from './action-button.tsx';
+import { usePolled } from './asked.ts';
+import { callNode } from './calls.ts';
+import { usePageState } from './hooks.ts';
+import { CurrentOnlyNotice } from './present-alone.tsx';
+import { CertificateList, ONCE, ReloadableList, UserList } from './security-lists.tsx';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 
 export function SecurityView(): JSX.Element {
-  const { caller, picture } = useKnown();
+  const { caller, picture } = usePageState();
   if (caller === undefined || picture === undefined) return <p class="quiet pad">Loading…</p>;
   const { certificate, id } = picture.node;
   const isAdmin = caller.isEnforced && caller.rights.includes('admin');
   return (
     <section class="panel" aria-labelledby="security">
       <h1 id="security">Security</h1>
-      <PresentAlone what="Permissions, tokens and the audit log" />
+      <CurrentOnlyNotice what="Permissions, tokens and the audit log" />
       <dl class="facts">
         <div>
           <dt>User</dt>
@@ -82,14 +82,14 @@ function revokeAction({ id }: Token): Action {
 }
 
 function Tokens(): JSX.Element {
-  const { performed } = useKnown();
-  const asked = useAsked(
-    () => ask<{ tokens: Token[] }>('funk.v1.Security/ListTokens', {}).then(({ tokens }) => tokens),
+  const { performed } = usePageState();
+  const asked = usePolled(
+    () => callNode<{ tokens: Token[] }>('funk.v1.Security/ListTokens', {}).then(({ tokens }) => tokens),
     { ...ONCE, inputs: [performed] },
   );
-  const heads = ['ID', 'Issued for', 'Expires', ...(useMay('admin') ? ['Action'] : [])];
+  const heads = ['ID', 'Issued for', 'Expires', ...(useHasPermission('admin') ? ['Action'] : [])];
   return (
-    <ToldList title="Active tokens" asked={asked} heads={heads}>
+    <ReloadableList title="Active tokens" asked={asked} heads={heads}>
       {asked.answer?.map((token) => (
         <tr key={token.id}>
           <th scope="row">{token.id}</th>
@@ -101,7 +101,7 @@ function Tokens(): JSX.Element {
           <ActionCell action={revokeAction(token)} />
         </tr>
       ))}
-    </ToldList>
+    </ReloadableList>
   );
 }
 
@@ -115,13 +115,14 @@ interface AuditEntry {
 }
 
 function Audit(): JSX.Element {
-  const asked = useAsked(
-    () => ask<{ entries: AuditEntry[] }>('funk.v1.Security/ReadAudit', { limit: 100 }).then(({ entries }) => entries),
+  const asked = usePolled(
+    () =>
+      callNode<{ entries: AuditEntry[] }>('funk.v1.Security/ReadAudit', { limit: 100 }).then(({ entries }) => entries),
     ONCE,
   );
   const entries = [...(asked.answer ?? [])].reverse();
   return (
-    <ToldList title="Audit log of this node" asked={asked} heads={['Time', 'Caller', 'Request', 'Outcome']}>
+    <ReloadableList title="Audit log of this node" asked={asked} heads={['Time', 'Caller', 'Request', 'Outcome']}>
       {entries.map(({ ageMs, address, user, nodeId, method, outcome }, place) => (
         <tr key={`${entries.length - place}`}>
           <td class="rate">{formatShortDuration(ageMs)} ago</td>
@@ -130,6 +131,6 @@ function Audit(): JSX.Element {
           <td class={outcome === 'allowed' ? 'outcome' : 'outcome failed'}>{outcome}</td>
         </tr>
       ))}
-    </ToldList>
+    </ReloadableList>
   );
 }

@@ -1,14 +1,14 @@
 /** Shows the cluster's services and their endpoints. */
 import type { JSX } from 'preact';
-import { rowsOf } from '../view/member-rows.ts';
-import { type Service, servicesOf } from '../view/services.ts';
-import { useKnown } from './hooks.ts';
+import { toMemberRows } from '../view/member-rows.ts';
+import { type Service, groupByService } from '../view/services.ts';
+import { usePageState } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
 
 export function ServicesView(): JSX.Element | null {
-  const { picture } = useKnown();
+  const { picture } = usePageState();
   if (picture === undefined) return null;
-  const services = servicesOf(rowsOf(picture));
+  const services = groupByService(toMemberRows(picture));
   return (
     <section class="panel" aria-labelledby="services">
       <h1 id="services">Services</h1>

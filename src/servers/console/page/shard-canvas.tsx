@@ -1,13 +1,13 @@
 /** Draws the shard map on a canvas, with one cell per shard. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type Colours, unservedColor } from '../view/colours.ts';
-import { type ShardPicture, shardAt } from '../view/picture.ts';
+import { type OwnerColors, unservedColor } from '../view/colours.ts';
+import { type ShardMapState, shardAt } from '../view/picture.ts';
 import { countText } from '../view/times.ts';
 import { gridFor, type ShardGrid, shardUnder } from '../view/shard-grid.ts';
 
 interface CanvasProps {
-  readonly map: ShardPicture;
+  readonly map: ShardMapState;
   /** The group of each owner, which determines the color of its shards. */
   readonly groups: readonly string[];
   /** For each owner, whether its shards are drawn in gray because they are not known to be served. */
@@ -17,7 +17,7 @@ interface CanvasProps {
   readonly marked: number | undefined;
   /** The shards that moved recently, which are drawn at half height. */
   readonly moved: readonly number[];
-  readonly colours: Colours;
+  readonly colours: OwnerColors;
 }
 
 const HEIGHT = 300;
@@ -82,7 +82,7 @@ function draw(
   canvas.style.height = `${height}px`;
   const context = canvas.getContext('2d');
   if (context === null) return;
-  const inks = inksOf(
+  const inks = toPixelColors(
     groups.map((group, owner) => {
       const opacity = lit === undefined || lit === group ? 1 : PALE;
       return grayed[owner] === true ? unservedColor(owner, opacity) : colours.of(group, opacity);
@@ -90,7 +90,7 @@ function draw(
   );
   context.scale(scale, scale);
   context.imageSmoothingEnabled = false;
-  context.drawImage(smallPicture(grid, map, inks, cell > 1 ? moved : []), 0, 0, width, height);
+  context.drawImage(renderBitmap(grid, map, inks, cell > 1 ? moved : []), 0, 0, width, height);
   if (gap > 0) {
     for (let x = cell - gap; x < width; x += cell) context.clearRect(x, 0, gap, height);
     for (let y = cell - gap; y < height; y += cell) context.clearRect(0, y, width, gap);
@@ -99,7 +99,7 @@ function draw(
 }
 
 /** Converts CSS colors to pixel values. */
-function inksOf(styles: readonly string[]): Uint32Array {
+function toPixelColors(styles: readonly string[]): Uint32Array {
   const width = Math.max(1, styles.length);
   const context = new OffscreenCanvas(width, 1).getContext('2d', { willReadFrequently: true });
   if (context === null) return new Uint32Array();
@@ -114,9 +114,9 @@ function inksOf(styles: readonly string[]): Uint32Array {
  * Renders a small image with two vertically stacked pixels per shard, because drawing a rectangle for each shard takes
  * longer than a frame.
  */
-function smallPicture(
+function renderBitmap(
   { columns, rows }: ShardGrid,
-  { ownerOf, shardCount }: ShardPicture,
+  { ownerOf, shardCount }: ShardMapState,
   inks: Uint32Array,
   low: readonly number[],
 ): OffscreenCanvas {
@@ -134,9 +134,14 @@ function smallPicture(
   return small;
 }
 
-function mark(context: CanvasRenderingContext2D, { columns, cell }: ShardGrid, shard: number, colour: string): void {
+function mark(
+  context: CanvasRenderingContext2D,
+  { columns, cell }: ShardGrid,
+  shard: number,
+  strokeColor: string,
+): void {
   const [x, y] = [(shard % columns) * cell + cell / 2, Math.floor(shard / columns) * cell + cell / 2];
-  context.strokeStyle = colour;
+  context.strokeStyle = strokeColor;
   context.lineWidth = 2;
   context.beginPath();
   context.arc(x, y, cell / 2 + 5, 0, 2 * Math.PI);

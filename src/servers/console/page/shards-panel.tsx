@@ -5,10 +5,10 @@ import { shardOfString } from '../../../model/shard-functions.ts';
 import { unservedColor } from '../view/colours.ts';
 import { findUnservingOwners, isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { movedBetween } from '../view/happenings.ts';
-import { loadsOf, type Picture, shardAt, type ShardPicture } from '../view/picture.ts';
+import { relativeLoads, type ClusterState, shardAt, type ShardMapState } from '../view/picture.ts';
 import { TAG_ZONE } from '../../../model/tags.ts';
 import { countText } from '../view/times.ts';
-import { useKnown, useParts } from './hooks.ts';
+import { usePageState, usePageContext } from './hooks.ts';
 import { ShardCanvas } from './shard-canvas.tsx';
 
 /** The maximum number of owners listed next to the grid. The members view lists all of them. */
@@ -20,12 +20,12 @@ type Grouping = (typeof GROUPINGS)[number];
 /** How long a shard is shown as recently moved. */
 const MOVED_MS = 10_000;
 
-export function ShardsPanel({ picture }: { readonly picture: Picture }): JSX.Element {
-  const { colours } = useParts();
+export function ShardsPanel({ picture }: { readonly picture: ClusterState }): JSX.Element {
+  const { colours } = usePageContext();
   const [grouping, setGrouping] = useState<Grouping>('owner');
   const [key, setKey] = useState('');
   const [lit, setLit] = useState<string>();
-  const { past, broken } = useKnown();
+  const { past, broken } = usePageState();
   const { map } = picture;
   const before = past.findLast(({ picture: { wall } }) => wall <= picture.wall - MOVED_MS) ?? past[0];
   const moved = useMemo(() => movedSince(before?.picture.map, map), [before?.picture.map, map]);
@@ -88,21 +88,25 @@ export function ShardsPanel({ picture }: { readonly picture: Picture }): JSX.Ele
   );
 }
 
-function explainGray(picture: Picture, isDisconnected: boolean): string {
+function explainGray(picture: ClusterState, isDisconnected: boolean): string {
   if (isDisconnected) return 'The map may be out of date.';
   return isLeaderless(picture)
     ? 'No shards are served while there is no leader. The last owners are listed below.'
     : 'Gray shards are not served, because their owner is down.';
 }
 
-function movedSince(old: ShardPicture | undefined, map: ShardPicture | undefined): readonly number[] {
+function movedSince(old: ShardMapState | undefined, map: ShardMapState | undefined): readonly number[] {
   const isSame = old?.version === map?.version || old?.shardCount !== map?.shardCount;
   return old === undefined || map === undefined || isSame ? [] : movedBetween(old, map);
 }
 
-function groupsOf({ members, node: { settings } }: Picture, map: ShardPicture, grouping: Grouping): readonly string[] {
+function groupsOf(
+  { members, node: { settings } }: ClusterState,
+  map: ShardMapState,
+  grouping: Grouping,
+): readonly string[] {
   if (grouping === 'owner') return map.owners.map(({ node }) => node);
-  if (grouping === 'load') return loadsOf(map, settings?.costs ?? []).map(loadText);
+  if (grouping === 'load') return relativeLoads(map, settings?.costs ?? []).map(loadText);
   const zones = new Map(members.map(({ name, tags }) => [name, tags[TAG_ZONE]]));
   return map.owners.map(({ node }) => zones.get(node) ?? 'no zone');
 }
@@ -113,14 +117,14 @@ function loadText(load: number): string {
 }
 
 /** Returns the shard for the search text, which is either a shard number such as `#17` or a key. */
-function shardFor(text: string, { shardCount }: ShardPicture): number | undefined {
+function shardFor(text: string, { shardCount }: ShardMapState): number | undefined {
   if (text === '') return undefined;
   const number = /^#(\d+)$/.exec(text)?.[1];
   return number === undefined ? shardOfString(text, shardCount) : Number(number);
 }
 
 interface LookUpProps {
-  readonly map: ShardPicture;
+  readonly map: ShardMapState;
   readonly text: string;
   readonly shard: number | undefined;
   readonly onInput: (text: string) => void;

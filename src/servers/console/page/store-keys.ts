@@ -1,9 +1,9 @@
 /** Reads keys from the store through the node. */
 import type { KeysMessage } from '../view/keys.ts';
-import { ask, readTold, textOf } from './calls.ts';
+import { callNode, fetchFromNode, decodeBase64Text } from './calls.ts';
 
 export function keysUnder(prefix: string, limit: number): Promise<KeysMessage> {
-  return readTold(`console/keys?under=${encodeURIComponent(prefix)}&limit=${limit}`);
+  return fetchFromNode(`console/keys?under=${encodeURIComponent(prefix)}&limit=${limit}`);
 }
 
 interface RangeAnswer {
@@ -14,9 +14,9 @@ interface RangeAnswer {
  * Reads a value from the node's local state, which is fast but may be slightly stale. Returns undefined if the key does
  * not exist.
  */
-export async function valueOf(key: string): Promise<string | undefined> {
+export async function fetchValue(key: string): Promise<string | undefined> {
   const bytes = btoa(String.fromCharCode(...new TextEncoder().encode(key)));
-  const { kvs } = await ask<RangeAnswer>('funk.v1.Kv/Range', { key: bytes, limit: 1, stale: true });
+  const { kvs } = await callNode<RangeAnswer>('funk.v1.Kv/Range', { key: bytes, limit: 1, stale: true });
   const value = kvs[0]?.value;
-  return value === undefined ? undefined : (textOf(value) ?? `${value} (base64)`);
+  return value === undefined ? undefined : (decodeBase64Text(value) ?? `${value} (base64)`);
 }

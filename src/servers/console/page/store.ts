@@ -1,30 +1,30 @@
 /** The page's state, which holds the current state of the cluster and its history. */
 import { TAG_FEATURES } from '../../../model/tags.ts';
 import type { Action } from '../view/actions.ts';
-import { type Happening, happenedBetween } from '../view/happenings.ts';
-import type { PictureMessage } from '../view/messages.ts';
-import { type Picture, withMessage } from '../view/picture.ts';
+import { type TimelineEvent, timelineEventsBetween } from '../view/happenings.ts';
+import type { ClusterStateMessage } from '../view/messages.ts';
+import { type ClusterState, withMessage } from '../view/picture.ts';
 import { type PageCaller, readJson } from './calls.ts';
-import { firstAnswering, followNode } from './follow.ts';
+import { firstResponding, followNode } from './follow.ts';
 
 /** The maximum number of past states to keep. They share their unchanged parts. */
 const PAST_MAX = 1_000;
-const HAPPENINGS_MAX = 500;
+const TIMELINE_EVENTS_MAX = 500;
 
-export interface Past {
-  readonly picture: Picture;
-  readonly happenings: readonly Happening[];
+export interface HistoryEntry {
+  readonly picture: ClusterState;
+  readonly happenings: readonly TimelineEvent[];
 }
 
-export interface Known {
+export interface PageState {
   /** The cluster state that is being shown. */
-  readonly picture: Picture | undefined;
+  readonly picture: ClusterState | undefined;
   /** The time of the last message on the page's clock. The age of the state is measured from this time. */
   readonly heardAt: number;
   /** The reason why updates have stopped, or undefined while they are arriving. */
   readonly broken: { readonly reason: string; readonly isRefused: boolean; readonly needsLogin: boolean } | undefined;
   /** The past states, oldest first. */
-  readonly past: readonly Past[];
+  readonly past: readonly HistoryEntry[];
   /** The past time that is being viewed, or undefined if the current state is shown. */
   readonly lookingAt: number | undefined;
   /** The user, or undefined until the node has identified them. */
@@ -38,7 +38,7 @@ export interface Known {
   readonly performed: number;
 }
 
-const NOTHING: Known = {
+const INITIAL_STATE: PageState = {
   picture: undefined,
   heardAt: performance.now(),
   broken: undefined,
@@ -50,12 +50,12 @@ const NOTHING: Known = {
 };
 
 export class Store {
-  #known: Known = NOTHING;
-  #newest: Picture | undefined;
+  #known: PageState = INITIAL_STATE;
+  #newest: ClusterState | undefined;
   #breaks = 0;
   readonly #listeners: Set<() => void> = new Set();
 
-  get known(): Known {
+  get known(): PageState {
     return this.#known;
   }
 
@@ -71,24 +71,26 @@ export class Store {
         this.#breaks += 1;
         this.#change({ broken: { reason, isRefused, needsLogin } });
         // A restarting node is back almost immediately. If it is not, switch to another node.
-        if (!isRefused && this.#breaks > 1) void this.#goOnElsewhere();
+        if (!isRefused && this.#breaks > 1) void this.#failOver();
       },
     });
   }
 
-  take(message: PictureMessage): void {
+  take(message: ClusterStateMessage): void {
     const before = this.#newest;
     const picture = withMessage(before, message);
     if (picture === undefined) return;
     this.#newest = picture;
     this.#breaks = 0;
     const heardAt = performance.now();
-    const isPulse =
+    const isHeartbeat =
       message.node === undefined &&
       message.members === undefined &&
       message.map === undefined &&
       message.gone === undefined;
-    const past = isPulse ? this.#known.past : this.#withPast({ picture, happenings: happenedBetween(before, picture) });
+    const past = isHeartbeat
+      ? this.#known.past
+      : this.#withPast({ picture, happenings: timelineEventsBetween(before, picture) });
     const shown = this.#known.lookingAt === undefined ? { picture } : {};
     this.#change({ ...shown, past, heardAt, broken: undefined });
     // Fetch the caller again when the leader changes, because a node without a leader does not know the permissions
@@ -118,22 +120,22 @@ export class Store {
     this.#change({ performed: this.#known.performed + 1 });
   }
 
-  #withPast(next: Past): readonly Past[] {
+  #withPast(next: HistoryEntry): readonly HistoryEntry[] {
     return [...this.#known.past, next].slice(-PAST_MAX);
   }
 
-  #change(change: Partial<Known>): void {
+  #change(change: Partial<PageState>): void {
     this.#known = { ...this.#known, ...change };
     for (const listener of this.#listeners) listener();
   }
 
-  async #goOnElsewhere(): Promise<void> {
+  async #failOver(): Promise<void> {
     // Over HTTPS, the browser may prompt for a password or certificate on the other node, which should not happen
     // unexpectedly.
     if (location.protocol !== 'http:') return;
     // Navigating away would lose the result of the user's pending action.
     if (this.#known.action !== undefined) return;
-    const origin = await firstAnswering(othersOf(this.#newest).map(({ url }) => url));
+    const origin = await firstResponding(otherConsoleNodes(this.#newest).map(({ url }) => url));
     if (origin !== undefined && this.#known.broken !== undefined) location.replace(`${origin}/${location.hash}`);
   }
 }
@@ -146,7 +148,7 @@ export interface OtherNode {
 const OTHERS_MAX = 12;
 
 /** Returns the other nodes that serve the console, with voters first, as in the page's content security policy. */
-export function othersOf(picture: Picture | undefined): readonly OtherNode[] {
+export function otherConsoleNodes(picture: ClusterState | undefined): readonly OtherNode[] {
   if (picture === undefined) return [];
   const voters = new Set(picture.node.voters);
   return picture.members
@@ -165,9 +167,9 @@ function isAddress(text: string | undefined): boolean {
   return text !== undefined && /^(?:[\w.-]+|\[[\da-f:.]+\]):\d{1,5}$/i.test(text);
 }
 
-export function newestHappenings(past: readonly Past[]): readonly Happening[] {
+export function newestTimelineEvents(past: readonly HistoryEntry[]): readonly TimelineEvent[] {
   return past
     .flatMap(({ happenings }) => happenings)
-    .slice(-HAPPENINGS_MAX)
+    .slice(-TIMELINE_EVENTS_MAX)
     .reverse();
 }

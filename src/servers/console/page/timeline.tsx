@@ -4,28 +4,28 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { isBad, type ToldEvent, withEvents } from '../view/events.ts';
+import { isBad, type ReportedEvent, withEvents } from '../view/events.ts';
 import { clockText, dayText, isSameDay } from '../view/times.ts';
-import { readTold } from './calls.ts';
-import { useKnown, useParts } from './hooks.ts';
-import { newestHappenings, type Past } from './store.ts';
+import { fetchFromNode } from './calls.ts';
+import { usePageState, usePageContext } from './hooks.ts';
+import { newestTimelineEvents, type HistoryEntry } from './store.ts';
 
 /** The history is also polled, because commands and denied requests do not change the cluster state. */
-const ASK_MS = 15_000;
+const POLL_INTERVAL_MS = 15_000;
 /** The delay before fetching after a change, which gives the node time to record the event. */
-const SOON_MS = 300;
+const REFETCH_DELAY_MS = 300;
 /** The overlap between consecutive requests. */
 const OVERLAP_MS = 20_000;
 const STEPS: Readonly<Record<string, number>> = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 };
 
 export function Timeline(): JSX.Element {
-  const { store } = useParts();
-  const { past, lookingAt } = useKnown();
-  const told = useHistory(past.at(-1)?.picture.wall ?? 0);
+  const { store } = usePageContext();
+  const { past, lookingAt } = usePageState();
+  const reported = useHistory(past.at(-1)?.picture.wall ?? 0);
   const [first, last] = [past[0]?.picture.wall ?? 0, past.at(-1)?.picture.wall ?? 0];
   const events = useMemo(
-    () => (told.length === 0 ? seenIn(past) : [...told].reverse()),
-    [told, told.length === 0 && past],
+    () => (reported.length === 0 ? observedEvents(past) : [...reported].reverse()),
+    [reported, reported.length === 0 && past],
   );
   // Memoize the lines, because there are hundreds and the page re-renders on every message.
   const lines = useMemo(
@@ -79,8 +79,8 @@ export function Timeline(): JSX.Element {
 }
 
 /** Returns the events that the page has observed itself, as a fallback for a node that keeps no history. */
-function seenIn(past: readonly Past[]): readonly ToldEvent[] {
-  return newestHappenings(past).map(({ at, kind, text, isBad: isWorse }) => ({
+function observedEvents(past: readonly HistoryEntry[]): readonly ReportedEvent[] {
+  return newestTimelineEvents(past).map(({ at, kind, text, isBad: isWorse }) => ({
     atMs: at,
     kind,
     text,
@@ -90,7 +90,7 @@ function seenIn(past: readonly Past[]): readonly ToldEvent[] {
 }
 
 interface LineProps {
-  readonly event: ToldEvent;
+  readonly event: ReportedEvent;
   readonly isNewDay: boolean;
   readonly isPressed: boolean;
   /** Selects the time of the event. Undefined if the page was not open at that time. */
@@ -123,22 +123,22 @@ function EventLine({ event, isNewDay, isPressed, onChoose }: LineProps): JSX.Ele
  * Returns the node's events, oldest first, and refetches them whenever `changes` changes. The list is empty until the
  * node has reported any.
  */
-function useHistory(changes: number): readonly ToldEvent[] {
-  const [events, setEvents] = useState<readonly ToldEvent[]>([]);
-  const toldAt = useRef<number | undefined>(undefined);
+function useHistory(changes: number): readonly ReportedEvent[] {
+  const [events, setEvents] = useState<readonly ReportedEvent[]>([]);
+  const fetchedAt = useRef<number | undefined>(undefined);
   useEffect(() => {
     const read = async (): Promise<void> => {
       if (document.hidden) return;
       const now = performance.now();
-      const sinceMs = toldAt.current === undefined ? 0 : Math.ceil(now - toldAt.current) + OVERLAP_MS;
-      const answer = await readTold<{ events: ToldEvent[] }>(`console/events?since=${sinceMs}&limit=500`);
-      toldAt.current = now;
+      const sinceMs = fetchedAt.current === undefined ? 0 : Math.ceil(now - fetchedAt.current) + OVERLAP_MS;
+      const answer = await fetchFromNode<{ events: ReportedEvent[] }>(`console/events?since=${sinceMs}&limit=500`);
+      fetchedAt.current = now;
       setEvents((known) => withEvents(known, answer.events));
     };
     // The banner at the top already reports that the node is unreachable.
     const readQuietly = (): void => void read().catch(() => undefined);
-    const soon = setTimeout(readQuietly, toldAt.current === undefined ? 0 : SOON_MS);
-    const timer = setInterval(readQuietly, ASK_MS);
+    const soon = setTimeout(readQuietly, fetchedAt.current === undefined ? 0 : REFETCH_DELAY_MS);
+    const timer = setInterval(readQuietly, POLL_INTERVAL_MS);
     return () => {
       clearTimeout(soon);
       clearInterval(timer);

@@ -14,13 +14,13 @@ export function unservedColor(owner: number, opacity: number = 1): string {
   return `oklch(${owner % 2 === 0 ? 0.6 : 0.68} 0 0 / ${0.6 * opacity})`;
 }
 
-export class Colours {
-  readonly #places: Map<string, number> = new Map();
+export class OwnerColors {
+  readonly #indexes: Map<string, number> = new Map();
 
   /** Returns the owner's color for use in CSS or on a canvas. `opacity` ranges from 0 to 1. */
   of(name: string, opacity: number = 1): string {
-    const place = this.#places.get(name) ?? this.#places.size;
-    this.#places.set(name, place);
+    const place = this.#indexes.get(name) ?? this.#indexes.size;
+    this.#indexes.set(name, place);
     const lightness = LIGHTNESS[place % LIGHTNESS.length];
     const hue = HUE_MIN + ((FIRST_POSITION + place * GOLDEN_RATIO) % 1) * HUE_RANGE;
     return `oklch(${lightness} 0.13 ${hue.toFixed(1)} / ${opacity})`;

@@ -1,10 +1,10 @@
 /** Describes the changes between two states of a cluster as events for the timeline. */
 import { TAG_DRAINED } from '../../../model/tags.ts';
 import type { MemberPart } from './messages.ts';
-import { bareOwners, type Picture, type ShardPicture } from './picture.ts';
+import { emptiedOwners, type ClusterState, type ShardMapState } from './picture.ts';
 import { countText } from './times.ts';
 
-export interface Happening {
+export interface TimelineEvent {
   /** The time of the event, in milliseconds since the Unix epoch. */
   readonly at: number;
   readonly kind: 'member' | 'leader' | 'map' | 'voters' | 'node' | 'permit';
@@ -16,33 +16,33 @@ export interface Happening {
 const MEMBERS_MAX = 5;
 
 /** Returns the events between two states. `before` is undefined if the page has just been opened. */
-export function happenedBetween(before: Picture | undefined, after: Picture): readonly Happening[] {
+export function timelineEventsBetween(before: ClusterState | undefined, after: ClusterState): readonly TimelineEvent[] {
   if (before === undefined || before === after) return [];
   const at = after.wall;
-  const tell = (kind: Happening['kind'], text: string, isBad: boolean = false): Happening => ({
+  const toEvent = (kind: TimelineEvent['kind'], text: string, isBad: boolean = false): TimelineEvent => ({
     at,
     kind,
     text,
     isBad,
   });
   return [
-    ...memberLines(before, after).map(([text, isBad]) => tell('member', text, isBad)),
-    ...leaderLines(before, after).map(([text, isBad]) => tell('leader', text, isBad)),
-    ...voterLines(before, after).map((text) => tell('voters', text)),
-    ...mapLines(before.map, after).map((text) => tell('map', text)),
-    ...nodeLines(before, after).map(([text, isBad]) => tell('node', text, isBad)),
-    ...permitLines(before, after).map((text) => tell('permit', text)),
+    ...memberLines(before, after).map(([text, isBad]) => toEvent('member', text, isBad)),
+    ...leaderLines(before, after).map(([text, isBad]) => toEvent('leader', text, isBad)),
+    ...voterLines(before, after).map((text) => toEvent('voters', text)),
+    ...mapLines(before.map, after).map((text) => toEvent('map', text)),
+    ...nodeLines(before, after).map(([text, isBad]) => toEvent('node', text, isBad)),
+    ...permitLines(before, after).map((text) => toEvent('permit', text)),
   ];
 }
 
 type Line = readonly [text: string, isBad: boolean];
 
-function memberLines(before: Picture, after: Picture): Line[] {
+function memberLines(before: ClusterState, after: ClusterState): Line[] {
   if (before.members === after.members) return [];
   const old = new Map(before.members.map((member) => [member.name, member]));
   const changes = new Map<string, string[]>();
   for (const member of after.members) {
-    const change = changeOf(old.get(member.name), member);
+    const change = describeStatusChange(old.get(member.name), member);
     old.delete(member.name);
     if (change !== undefined) changes.set(change, [...(changes.get(change) ?? []), member.name]);
   }
@@ -50,7 +50,7 @@ function memberLines(before: Picture, after: Picture): Line[] {
   return [...changes].flatMap(([change, names]) => linesFor(change, names));
 }
 
-function changeOf(old: MemberPart | undefined, { status }: MemberPart): string | undefined {
+function describeStatusChange(old: MemberPart | undefined, { status }: MemberPart): string | undefined {
   if (status === old?.status) return undefined;
   if (old === undefined) return status === 'alive' ? 'joined' : undefined;
   return status === 'alive' ? 'rejoined' : status;
@@ -74,23 +74,23 @@ function linesFor(change: string, names: readonly string[]): Line[] {
   return [[`${names.length} members ${many[change] ?? change}: ${names.slice(0, 3).join(', ')}, …`, isBad]];
 }
 
-function leaderLines({ node: old }: Picture, { node }: Picture): Line[] {
+function leaderLines({ node: old }: ClusterState, { node }: ClusterState): Line[] {
   if (node.leader === old.leader) return [];
   if (node.leader === '') return [[`${old.leader} is no longer the leader`, true]];
   const place = old.leader === '' ? '' : `, replacing ${old.leader}`;
   return [[`${node.leader} was elected leader in term ${node.term}${place}`, false]];
 }
 
-function voterLines({ node: old }: Picture, { node }: Picture): string[] {
-  const came = node.voters.filter((name) => !old.voters.includes(name));
-  const went = old.voters.filter((name) => !node.voters.includes(name));
+function voterLines({ node: old }: ClusterState, { node }: ClusterState): string[] {
+  const added = node.voters.filter((name) => !old.voters.includes(name));
+  const removed = old.voters.filter((name) => !node.voters.includes(name));
   return [
-    ...(came.length > 0 ? [`Voters added: ${came.join(', ')}`] : []),
-    ...(went.length > 0 ? [`Voters removed: ${went.join(', ')}`] : []),
+    ...(added.length > 0 ? [`Voters added: ${added.join(', ')}`] : []),
+    ...(removed.length > 0 ? [`Voters removed: ${removed.join(', ')}`] : []),
   ];
 }
 
-function mapLines(old: ShardPicture | undefined, { map, members }: Picture): string[] {
+function mapLines(old: ShardMapState | undefined, { map, members }: ClusterState): string[] {
   if (map === undefined || map.version === old?.version) return [];
   if (old === undefined) return [`${countText(map.shardCount)} shards were assigned for the first time`];
   if (map.shardCount !== old.shardCount || map.nextShardCount !== old.nextShardCount)
@@ -101,7 +101,7 @@ function mapLines(old: ShardPicture | undefined, { map, members }: Picture): str
     ];
   const moved = movedBetween(old, map).length;
   if (moved === 0) return [];
-  const bare = bareOwners(old, map);
+  const bare = emptiedOwners(old, map);
   const isDrained = (node: string): boolean => members.some(({ name, tags }) => name === node && TAG_DRAINED in tags);
   const [one, many] = bare.every(isDrained)
     ? ['was drained', 'were drained']
@@ -111,7 +111,7 @@ function mapLines(old: ShardPicture | undefined, { map, members }: Picture): str
 }
 
 /** Returns the shards whose owner has changed. */
-export function movedBetween(old: ShardPicture, map: ShardPicture): readonly number[] {
+export function movedBetween(old: ShardMapState, map: ShardMapState): readonly number[] {
   const moved: number[] = [];
   const length = Math.min(old.ownerOf.length, map.ownerOf.length);
   for (let shard = 0; shard < length; shard++) {
@@ -128,7 +128,7 @@ const WAITS: Readonly<Record<string, string>> = {
   conflict: 'a cluster name conflict to be resolved',
 };
 
-function nodeLines({ node: old }: Picture, { node }: Picture): Line[] {
+function nodeLines({ node: old }: ClusterState, { node }: ClusterState): Line[] {
   const lines: Line[] = [];
   if (node.waiting !== null && node.waiting.reason !== old.waiting?.reason)
     lines.push([`${node.id} is waiting for ${WAITS[node.waiting.reason] ?? node.waiting.reason}`, true]);
@@ -137,7 +137,7 @@ function nodeLines({ node: old }: Picture, { node }: Picture): Line[] {
   return lines;
 }
 
-function permitLines({ node: { permit: old } }: Picture, { node: { permit } }: Picture): string[] {
+function permitLines({ node: { permit: old } }: ClusterState, { node: { permit } }: ClusterState): string[] {
   if (permit === null) return old === null ? [] : [`The restart permit for ${old.node} was released`];
   return permit.node === old?.node ? [] : [`${permit.holder} acquired the restart permit for ${permit.node}`];
 }

@@ -1,7 +1,7 @@
 /** Converts the members to table rows, and filters and sorts them. */
 import { TAG_DRAINED, TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/tags.ts';
 import type { MemberPart } from './messages.ts';
-import type { Picture } from './picture.ts';
+import type { ClusterState } from './picture.ts';
 import type { KnownVitals, Vitals } from './vitals.ts';
 
 export interface MemberRow {
@@ -22,18 +22,18 @@ type VitalsColumn = 'version' | 'lease' | 'delay' | 'room';
 export type Column = RowColumn | VitalsColumn;
 
 /** The sort key of each vitals column. */
-const ORDER_OF: Readonly<Record<VitalsColumn, (vitals: Vitals) => string | number | undefined>> = {
+const VITALS_SORT_KEYS: Readonly<Record<VitalsColumn, (vitals: Vitals) => string | number | undefined>> = {
   version: ({ version }) => version.replace(/\d+/g, (digits) => digits.padStart(8, '0')),
   lease: ({ holdsLease, leaseAgeMs }) => (holdsLease === false ? Number.POSITIVE_INFINITY : leaseAgeMs),
   delay: ({ loopDelayMs }) => loopDelayMs,
   room: ({ freeBytes }) => freeBytes,
 };
 
-export function isOfVitals(column: Column): column is VitalsColumn {
-  return column in ORDER_OF;
+export function isVitalsColumn(column: Column): column is VitalsColumn {
+  return column in VITALS_SORT_KEYS;
 }
 
-export function rowsOf(picture: Picture): readonly MemberRow[] {
+export function toMemberRows(picture: ClusterState): readonly MemberRow[] {
   const { members, map, node } = picture;
   const shards = new Map(map?.owners.map((owner, at) => [owner.node, map.counts[at] ?? 0]));
   const voters = new Set(node.voters);
@@ -78,16 +78,16 @@ function roleOf({ name, tags }: MemberPart, { leader, voters, learners }: RaftRo
  * Filters the rows by search terms, all of which must match. `web` matches any column, `zone:a` matches one column, and
  * `rack=7` matches a tag. A leading `-` negates a term.
  */
-export function filtered(rows: readonly MemberRow[], text: string): readonly MemberRow[] {
-  const tests = text.toLowerCase().split(/\s+/).filter(Boolean).map(testOf);
+export function filterMemberRows(rows: readonly MemberRow[], text: string): readonly MemberRow[] {
+  const tests = text.toLowerCase().split(/\s+/).filter(Boolean).map(parseFilterTerm);
   return tests.length === 0 ? rows : rows.filter((row) => tests.every((test) => test(row)));
 }
 
 const COLUMNS: readonly RowColumn[] = ['name', 'status', 'role', 'zone', 'service', 'address'];
 
-function testOf(word: string): (row: MemberRow) => boolean {
+function parseFilterTerm(word: string): (row: MemberRow) => boolean {
   if (word.startsWith('-') && word.length > 1) {
-    const test = testOf(word.slice(1));
+    const test = parseFilterTerm(word.slice(1));
     return (row) => !test(row);
   }
   const [, name = '', sign = '', value = ''] = /^([^:=]+)([:=])(.*)$/.exec(word) ?? [];
@@ -101,16 +101,16 @@ function testOf(word: string): (row: MemberRow) => boolean {
 }
 
 /** Sorts the rows. Rows without a value come last in both directions. */
-export function sorted(
+export function sortMemberRows(
   rows: readonly MemberRow[],
   { column, isDown }: { readonly column: Column; readonly isDown: boolean },
   known?: KnownVitals,
 ): readonly MemberRow[] {
   const sign = isDown ? -1 : 1;
   const valueOf = (row: MemberRow): string | number | undefined => {
-    if (!isOfVitals(column)) return cellValue(row, column);
+    if (!isVitalsColumn(column)) return cellValue(row, column);
     const vitals = known?.get(row.name);
-    return vitals ? ORDER_OF[column](vitals) : undefined;
+    return vitals ? VITALS_SORT_KEYS[column](vitals) : undefined;
   };
   return [...rows].sort((a, b) => {
     const [x, y] = [valueOf(a), valueOf(b)];

@@ -5,7 +5,7 @@
 import type { MemberStatus } from '../../../model/member.ts';
 
 /** A state update. Each part is complete and replaces the previous one. */
-export interface PictureMessage {
+export interface ClusterStateMessage {
   /** The node's clock in milliseconds. All times in the parts refer to this clock. */
   readonly now: number;
   /** The same instant, in milliseconds since the Unix epoch. */

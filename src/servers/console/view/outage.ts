@@ -1,27 +1,27 @@
 /** Decides what the header, the banner and the shard map show during an outage. */
-import { type Finding, findingsOf } from '../../../model/verdict.ts';
-import { factsOf, type Picture } from './picture.ts';
+import { type Finding, diagnoseCluster } from '../../../model/verdict.ts';
+import { toClusterFacts, type ClusterState } from './picture.ts';
 
 /** Returns the most severe finding if it means that something is not served. */
-export function findOutage(picture: Picture): Finding | undefined {
-  const [worst] = findingsOf(factsOf(picture));
+export function findOutage(picture: ClusterState): Finding | undefined {
+  const [worst] = diagnoseCluster(toClusterFacts(picture));
   return worst.severity === 'fault' ? worst : undefined;
 }
 
 /** A non-member does not track the leader, so it cannot tell whether the cluster is healthy. */
-export function isGossipOnly({ node: { role, leader } }: Picture): boolean {
+export function isGossipOnly({ node: { role, leader } }: ClusterState): boolean {
   return role === 'NonMember' && leader === '';
 }
 
 /** Without a leader all leases expire, so the shard map only says who the last owners were. */
-export function isLeaderless(picture: Picture): boolean {
+export function isLeaderless(picture: ClusterState): boolean {
   if (isGossipOnly(picture)) return false;
   const { leader, waiting } = picture.node;
   return leader === '' || waiting?.reason === 'quorum' || waiting?.reason === 'leader';
 }
 
 /** Returns, for each owner in the shard map, whether it is unable to serve its shards. */
-export function findUnservingOwners(picture: Picture): readonly boolean[] {
+export function findUnservingOwners(picture: ClusterState): readonly boolean[] {
   const owners = picture.map?.owners ?? [];
   if (isLeaderless(picture)) return owners.map(() => true);
   const running = picture.members.filter(({ status }) => status === 'alive' || status === 'leaving');

@@ -2,25 +2,25 @@
  * The state of the cluster as the page knows it at one instant. It is immutable, because the page keeps earlier states
  * for its history.
  */
-import { type ClusterFacts, DOUBT_MS, factsOfTags } from '../../../model/verdict.ts';
+import { type ClusterFacts, DOUBT_MS, factsFromTags } from '../../../model/verdict.ts';
 import { NO_STANDBY } from '../../../model/shard-map.ts';
-import type { MapPart, MemberPart, NodePart, PictureMessage, SettingsPart } from './messages.ts';
+import type { MapPart, MemberPart, NodePart, ClusterStateMessage, SettingsPart } from './messages.ts';
 
-export interface Picture {
+export interface ClusterState {
   /** The node's clock, in milliseconds. */
   readonly now: number;
   readonly wall: number;
   readonly node: NodePart;
   /** The members, sorted by name. */
   readonly members: readonly MemberPart[];
-  readonly map: ShardPicture | undefined;
+  readonly map: ShardMapState | undefined;
   /** The nodes that have lost all their shards, with the time on the node's clock at which they lost them. */
   readonly bare: ReadonlyMap<string, number>;
   /** The previous leader since the page was opened, or an empty string if there was none. */
   readonly formerLeader: string;
 }
 
-export interface ShardPicture extends Omit<MapPart, 'ownerOf' | 'epochOf' | 'standbys'> {
+export interface ShardMapState extends Omit<MapPart, 'ownerOf' | 'epochOf' | 'standbys'> {
   readonly ownerOf: Uint16Array;
   readonly epochOf: Uint16Array;
   readonly standbys: readonly Uint16Array[];
@@ -36,13 +36,14 @@ export interface FoundShard {
 }
 
 /** Applies a message to the state. Returns undefined until the first full message has arrived. */
-export function withMessage(before: Picture | undefined, message: PictureMessage): Picture | undefined {
+export function withMessage(before: ClusterState | undefined, message: ClusterStateMessage): ClusterState | undefined {
   const old = message.isWhole === true ? undefined : before;
   const node = message.node ?? old?.node;
   if (node === undefined) return undefined;
   const { now, wall } = message;
-  const map = message.map === undefined ? old?.map : message.map === null ? undefined : shardPicture(message.map);
-  const bare = old?.map === undefined || map === undefined || map === old.map ? old?.bare : bareSince(old, map, now);
+  const map = message.map === undefined ? old?.map : message.map === null ? undefined : decodeShardMap(message.map);
+  const bare =
+    old?.map === undefined || map === undefined || map === old.map ? old?.bare : trackEmptiedOwners(old, map, now);
   const led = old?.node.leader ?? '';
   const formerLeader = led === '' || led === node.leader ? (old?.formerLeader ?? '') : led;
   return {
@@ -56,10 +57,14 @@ export function withMessage(before: Picture | undefined, message: PictureMessage
   };
 }
 
-function bareSince({ map: old, bare }: Picture, map: ShardPicture, now: number): ReadonlyMap<string, number> {
+function trackEmptiedOwners(
+  { map: old, bare }: ClusterState,
+  map: ShardMapState,
+  now: number,
+): ReadonlyMap<string, number> {
   const owning = new Set(owningNodes(map));
   const still = [...bare].filter(([node, since]) => !owning.has(node) && now - since < DOUBT_MS);
-  const added = old === undefined ? [] : bareOwners(old, map).map((node) => [node, now] as const);
+  const added = old === undefined ? [] : emptiedOwners(old, map).map((node) => [node, now] as const);
   return new Map([...still, ...added]);
 }
 
@@ -67,16 +72,19 @@ function bareSince({ map: old, bare }: Picture, map: ShardPicture, now: number):
  * Returns the nodes that had shards and have none left. This is the first sign that a node is dead, seconds before
  * gossip confirms it.
  */
-export function bareOwners(old: ShardPicture, map: ShardPicture): readonly string[] {
+export function emptiedOwners(old: ShardMapState, map: ShardMapState): readonly string[] {
   const owning = new Set(owningNodes(map));
   return owningNodes(old).filter((node) => !owning.has(node));
 }
 
-function owningNodes({ owners, counts }: ShardPicture): readonly string[] {
+function owningNodes({ owners, counts }: ShardMapState): readonly string[] {
   return owners.filter((_, at) => (counts[at] ?? 0) > 0).map(({ node }) => node);
 }
 
-function withMembers(old: readonly MemberPart[], { members = [], gone = [] }: PictureMessage): readonly MemberPart[] {
+function withMembers(
+  old: readonly MemberPart[],
+  { members = [], gone = [] }: ClusterStateMessage,
+): readonly MemberPart[] {
   if (members.length === 0 && gone.length === 0) return old;
   const byName = new Map(old.map((member) => [member.name, member]));
   for (const name of gone) byName.delete(name);
@@ -84,14 +92,14 @@ function withMembers(old: readonly MemberPart[], { members = [], gone = [] }: Pi
   return [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function shardPicture(map: MapPart): ShardPicture {
-  const ownerOf = columnOf(map.ownerOf);
+function decodeShardMap(map: MapPart): ShardMapState {
+  const ownerOf = decodeColumn(map.ownerOf);
   const counts = new Array<number>(map.owners.length).fill(0);
   for (const owner of ownerOf) counts[owner] = (counts[owner] ?? 0) + 1;
-  return { ...map, ownerOf, epochOf: columnOf(map.epochOf), standbys: map.standbys.map(columnOf), counts };
+  return { ...map, ownerOf, epochOf: decodeColumn(map.epochOf), standbys: map.standbys.map(decodeColumn), counts };
 }
 
-function columnOf(text: string): Uint16Array {
+function decodeColumn(text: string): Uint16Array {
   const bytes = atob(text);
   const column = new Uint16Array(bytes.length / 2);
   for (let at = 0; at < column.length; at++) column[at] = bytes.charCodeAt(2 * at) + 256 * bytes.charCodeAt(2 * at + 1);
@@ -99,7 +107,7 @@ function columnOf(text: string): Uint16Array {
 }
 
 /** Returns undefined if the shard does not exist. */
-export function shardAt(map: ShardPicture, shard: number): FoundShard | undefined {
+export function shardAt(map: ShardMapState, shard: number): FoundShard | undefined {
   const owner = map.owners[map.ownerOf[shard] ?? NO_STANDBY]?.node;
   if (owner === undefined) return undefined;
   const standbys = map.standbys.flatMap((column) => map.owners[column[shard] ?? NO_STANDBY]?.node ?? []);
@@ -107,7 +115,7 @@ export function shardAt(map: ShardPicture, shard: number): FoundShard | undefine
 }
 
 /** Returns each owner's total shard cost, relative to the mean of all owners that have shards. */
-export function loadsOf(map: ShardPicture, costs: SettingsPart['costs']): readonly number[] {
+export function relativeLoads(map: ShardMapState, costs: SettingsPart['costs']): readonly number[] {
   const loads = [...map.counts];
   for (const { from, to, cost } of costs)
     for (let shard = from; shard <= Math.min(to, map.shardCount - 1); shard++) {
@@ -119,7 +127,7 @@ export function loadsOf(map: ShardPicture, costs: SettingsPart['costs']): readon
   return loads.map((load) => (mean === 0 ? 0 : load / mean));
 }
 
-export function factsOf(picture: Picture): ClusterFacts {
+export function toClusterFacts(picture: ClusterState): ClusterFacts {
   const { node, map, bare, formerLeader, now, wall } = picture;
   const members = picture.members.map((member) =>
     node.silent.includes(member.name) ? { ...member, status: 'failed' as const } : member,
@@ -140,7 +148,7 @@ export function factsOf(picture: Picture): ClusterFacts {
         name,
         status,
         isVoter: voters.has(name),
-        ...factsOfTags((tag) => tags[tag]),
+        ...factsFromTags((tag) => tags[tag]),
         ...(status === 'alive' &&
           now - (bare.get(name) ?? Number.NEGATIVE_INFINITY) < DOUBT_MS && { isDoubtful: true }),
       })),
@@ -157,7 +165,7 @@ export function factsOf(picture: Picture): ClusterFacts {
   };
 }
 
-function unservedIn(map: ShardPicture | undefined, known: ReadonlyMap<string, MemberPart>): number {
+function unservedIn(map: ShardMapState | undefined, known: ReadonlyMap<string, MemberPart>): number {
   if (map === undefined) return 0;
   return map.owners.reduce((sum, { node }, at) => {
     const status = known.get(node)?.status;

@@ -1,7 +1,7 @@
 /** The operator actions for cluster-wide shard placement and for releasing locks. */
 import type { Action } from './actions.ts';
 import type { SettingsPart } from './messages.ts';
-import type { ToldPlace } from './places.ts';
+import type { ReportedWaiter } from './places.ts';
 import { countText } from './times.ts';
 import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
 
@@ -14,7 +14,7 @@ export interface ShardSpan {
  * Parses a shard such as `7` or a range such as `0-99`. Returns undefined if the text does not denote shards of this
  * cluster.
  */
-export function spanIn(text: string, shardCount: number): ShardSpan | undefined {
+export function parseShardSpan(text: string, shardCount: number): ShardSpan | undefined {
   const [, first, last = first] = /^\s*(\d{1,5})\s*(?:-\s*(\d{1,5})\s*)?$/.exec(text) ?? [];
   if (first === undefined) return undefined;
   const span = { from: Number(first), to: Number(last) };
@@ -29,12 +29,12 @@ function shardsText({ from, to }: ShardSpan): string {
   return from === to ? `shard ${from}` : `shards ${from} to ${to}`;
 }
 
-function configuring(change: object, named: Pick<Action, 'name' | 'text' | 'command'>): Action {
+function configureShardsAction(change: object, named: Pick<Action, 'name' | 'text' | 'command'>): Action {
   return { ...named, right: 'operate', method: 'funk.v1.Node/ConfigureShards', request: { change }, plan: { change } };
 }
 
 export function pinAction(span: ShardSpan, node: string): Action {
-  return configuring(
+  return configureShardsAction(
     { pin: [{ ...span, nodeId: node }] },
     {
       name: 'Pin',
@@ -45,7 +45,7 @@ export function pinAction(span: ShardSpan, node: string): Action {
 }
 
 export function unpinAction({ from, to, node }: SettingsPart['pins'][number]): Action {
-  return configuring(
+  return configureShardsAction(
     { unpin: [{ from, to }] },
     {
       name: 'Unpin',
@@ -56,7 +56,7 @@ export function unpinAction({ from, to, node }: SettingsPart['pins'][number]): A
 }
 
 export function defaultWeightAction(node: string): Action {
-  return configuring(
+  return configureShardsAction(
     { nodeWeights: [{ nodeId: node, weight: 0 }] },
     {
       name: 'Reset weight',
@@ -67,7 +67,7 @@ export function defaultWeightAction(node: string): Action {
 }
 
 export function includeAction(node: string): Action {
-  return configuring(
+  return configureShardsAction(
     { include: [node] },
     {
       name: 'Include',
@@ -78,7 +78,7 @@ export function includeAction(node: string): Action {
 }
 
 export function resizeAction(to: number): Action {
-  return configuring(
+  return configureShardsAction(
     { resize: 'begin', resizeTo: to },
     {
       name: 'Resize',
@@ -90,7 +90,7 @@ export function resizeAction(to: number): Action {
 
 export function endResizeAction(how: 'done' | 'abort', next: number): Action {
   const isDone = how === 'done';
-  return configuring(
+  return configureShardsAction(
     { resize: how },
     {
       name: isDone ? 'Finish resize' : 'Cancel resize',
@@ -133,7 +133,7 @@ export function resumeAction(holder: string): Action {
 }
 
 /** Returns the action that releases a resource. `what` describes it, as in `lock invoice-17`. */
-export function releaseAction(what: string, { key, token, by }: ToldPlace): Action {
+export function releaseAction(what: string, { key, token, by }: ReportedWaiter): Action {
   const bytes = btoa(String.fromCharCode(...new TextEncoder().encode(key)));
   return {
     name: 'Release',

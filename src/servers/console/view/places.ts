@@ -14,13 +14,13 @@ export interface LeasedKey {
  * Whether a process holds a resource or waits for it. `perhaps` applies to semaphores, whose number of permits is known
  * only to their users.
  */
-export type Standing = 'has' | 'waits' | 'perhaps';
+export type HoldStatus = 'has' | 'waits' | 'perhaps';
 
-export interface Place extends LeasedKey {
-  readonly standing: Standing;
+export interface Waiter extends LeasedKey {
+  readonly standing: HoldStatus;
 }
 
-export interface Room {
+export interface Resource {
   readonly kind: string;
   /** The namespace, or an empty string if the name alone identifies the resource. */
   readonly namespace: string;
@@ -28,33 +28,33 @@ export interface Room {
   /** The prefix of all keys that belong to the resource. */
   readonly prefix: string;
   /** The holders and waiters, oldest first, which is the order in which they acquire the resource. */
-  readonly places: readonly Place[];
+  readonly places: readonly Waiter[];
 }
 
-const ROOM = /^((.*)\/\.(lock|election|singleton|semaphore|read-write-lock|schedule|once)\/([^/]+)\/)(.+)$/s;
+const RESOURCE_KEY = /^((.*)\/\.(lock|election|singleton|semaphore|read-write-lock|schedule|once)\/([^/]+)\/)(.+)$/s;
 
-interface Found extends Pick<Room, 'kind' | 'namespace' | 'name' | 'prefix'> {
+interface ParsedResourceKey extends Pick<Resource, 'kind' | 'namespace' | 'name' | 'prefix'> {
   readonly rest: string;
 }
 
-export function roomsIn(keys: readonly LeasedKey[]): readonly Room[] {
-  const rooms = new Map<string, Room>();
+export function findResources(keys: readonly LeasedKey[]): readonly Resource[] {
+  const rooms = new Map<string, Resource>();
   for (const key of [...keys].sort((a, b) => a.createRevision - b.createRevision)) {
-    const found = roomOf(key);
+    const found = parseResourceKey(key);
     if (found === undefined) continue;
     const { rest, ...named } = found;
     const { places } = rooms.get(named.prefix) ?? { places: [] };
-    const isPlace = key.lease !== '0';
+    const isWaiter = key.lease !== '0';
     // Keys without a lease are records of earlier runs.
-    if (!isPlace && named.kind !== 'schedule') continue;
-    const place: Place = { ...key, standing: standingOf(named.kind, rest, places) };
-    rooms.set(named.prefix, { ...named, places: isPlace ? [...places, place] : places });
+    if (!isWaiter && named.kind !== 'schedule') continue;
+    const place: Waiter = { ...key, standing: deriveHoldStatus(named.kind, rest, places) };
+    rooms.set(named.prefix, { ...named, places: isWaiter ? [...places, place] : places });
   }
   return [...rooms.values()];
 }
 
-function roomOf({ key, lease }: LeasedKey): Found | undefined {
-  const [, prefix = '', namespace = '', kind, name = '', rest = ''] = ROOM.exec(key) ?? [];
+function parseResourceKey({ key, lease }: LeasedKey): ParsedResourceKey | undefined {
+  const [, prefix = '', namespace = '', kind, name = '', rest = ''] = RESOURCE_KEY.exec(key) ?? [];
   if (kind !== undefined) return { kind, namespace, name: decodedName(name), prefix, rest };
   // `etcdctl lock`, `etcdctl elect` and etcd's client libraries append the lease ID to the name.
   const end = `/${BigInt.asUintN(64, BigInt(lease)).toString(16)}`;
@@ -63,7 +63,7 @@ function roomOf({ key, lease }: LeasedKey): Found | undefined {
   return { kind: 'etcd', namespace: '', name: place, prefix: `${place}/`, rest: '' };
 }
 
-function standingOf(kind: string, rest: string, before: readonly Place[]): Standing {
+function deriveHoldStatus(kind: string, rest: string, before: readonly Waiter[]): HoldStatus {
   if (before.length === 0) return 'has';
   if (kind === 'semaphore') return 'perhaps';
   // Readers share the lock, but a reader waits for the writers ahead of it.
@@ -83,25 +83,25 @@ function decodedName(name: string): string {
 }
 
 /** The message in which the node sends the resources to the page. */
-export interface RoomsMessage {
-  readonly rooms: readonly ToldRoom[];
+export interface ResourcesMessage {
+  readonly rooms: readonly ReportedResource[];
   /** The number of keys that were scanned if the scan was truncated, or 0 if all keys were scanned. */
   readonly firstKeys: number;
 }
 
-export interface ToldRoom extends Omit<Room, 'places' | 'prefix'> {
-  readonly places: readonly ToldPlace[];
+export interface ReportedResource extends Omit<Resource, 'places' | 'prefix'> {
+  readonly places: readonly ReportedWaiter[];
   /** The number of further waiters that are not listed. */
   readonly more: number;
   /** For a scheduled job, the scheduled time of the last run and whether it is `done`. Empty if there was no run. */
   readonly lastRun: string;
 }
 
-export interface ToldPlace {
+export interface ReportedWaiter {
   readonly key: string;
   /** The fencing token. */
   readonly token: number;
-  readonly standing: Standing;
+  readonly standing: HoldStatus;
   /** The name that the process gives itself. */
   readonly by: string;
   /**

@@ -19,33 +19,33 @@ export interface Flow extends Totals {
   readonly errorsPerSecond: number | undefined;
 }
 
-const NOTHING = { count: 0, waits: 0, waitedMs: 0, retries: 0, errors: 0, lastError: '' } as const;
+const ZERO_TOTALS = { count: 0, waits: 0, waitedMs: 0, retries: 0, errors: 0, lastError: '' } as const;
 
 /**
  * Returns the flows, summed over all methods. Flows that are currently failing come first. Otherwise they are sorted by
  * name, so that rows keep their position.
  */
 export function flowsBetween(before: RoutingSample | undefined, after: RoutingSample): readonly Flow[] {
-  const old = before === undefined ? undefined : totalsOf(before.stats);
+  const old = before === undefined ? undefined : sumByDestination(before.stats);
   const seconds = before === undefined ? 0 : (after.at - before.at) / 1_000;
   // Counters reset when their node restarts.
   const rateOf = (added: number): number | undefined => (seconds <= 0 || added < 0 ? undefined : added / seconds);
-  return [...totalsOf(after.stats)]
+  return [...sumByDestination(after.stats)]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, totals]) => {
-      const { count, errors } = old?.get(key) ?? NOTHING;
+      const { count, errors } = old?.get(key) ?? ZERO_TOTALS;
       return { ...totals, perSecond: rateOf(totals.count - count), errorsPerSecond: rateOf(totals.errors - errors) };
     })
     .sort((a, b) => Math.sign(b.errorsPerSecond ?? 0) - Math.sign(a.errorsPerSecond ?? 0));
 }
 
-function totalsOf({ requests, troubles = [] }: RoutingStats): Map<string, Totals> {
+function sumByDestination({ requests, troubles = [] }: RoutingStats): Map<string, Totals> {
   const totals = new Map<string, Totals>(
     troubles.map((row) => [`${row.service}\n${row.destination}`, { ...row, count: 0 }]),
   );
   for (const { service, destination, count } of requests) {
     const key = `${service}\n${destination}`;
-    const old = totals.get(key) ?? { ...NOTHING, service, destination };
+    const old = totals.get(key) ?? { ...ZERO_TOTALS, service, destination };
     totals.set(key, { ...old, count: old.count + count });
   }
   return totals;

@@ -11,7 +11,7 @@ export interface Service {
   readonly endpoints: readonly string[];
 }
 
-export function servicesOf(rows: readonly MemberRow[]): readonly Service[] {
+export function groupByService(rows: readonly MemberRow[]): readonly Service[] {
   const byName = new Map<string, MemberRow[]>();
   for (const row of rows) {
     const members = byName.get(row.service);

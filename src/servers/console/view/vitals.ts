@@ -16,7 +16,7 @@ export interface Vitals {
   readonly certificateLeftMs?: number;
 }
 
-export interface ToldVitals {
+export interface VitalsMessage {
   /**
    * The vitals by member, or null for a member that reports none. Members that have not been queried yet are omitted.
    */
@@ -31,8 +31,8 @@ export const DASH = '–';
 const VERSION_LENGTH_MAX = 64;
 
 /** Validates the vitals that another member sent. Returns null if they are malformed. */
-export function vitalsIn(told: unknown): Vitals | null {
-  const fields = (told ?? {}) as Record<keyof Vitals, unknown>;
+export function parseVitals(received: unknown): Vitals | null {
+  const fields = (received ?? {}) as Record<keyof Vitals, unknown>;
   const { version, loopDelayMs, holdsLease, leaseAgeMs, freeBytes, certificateLeftMs } = fields;
   if (typeof version !== 'string' || version === '' || typeof loopDelayMs !== 'number') return null;
   return {

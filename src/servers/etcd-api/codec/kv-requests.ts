@@ -96,17 +96,17 @@ export function readRange(bytes: Uint8Array): StoreRead<Range> {
   while (reader.next()) {
     if (reader.field === 1) key = reader.bytes();
     else if (reader.field === 2) rangeEnd = reader.bytes();
-    else if (reader.field === 3) limit = natural(reader);
-    else if (reader.field === 4) revision = natural(reader);
+    else if (reader.field === 3) limit = readNonNegative(reader);
+    else if (reader.field === 4) revision = readNonNegative(reader);
     else if (reader.field === 5) order = reader.uint32();
     else if (reader.field === 6) target = reader.uint32();
     else if (reader.field === 7) isStale = reader.bool();
     else if (reader.field === 8) keysOnly = reader.bool();
     else if (reader.field === 9) countOnly = reader.bool();
-    else if (reader.field === 10) minModRevision = natural(reader);
-    else if (reader.field === 11) maxModRevision = natural(reader);
-    else if (reader.field === 12) minCreateRevision = natural(reader);
-    else if (reader.field === 13) maxCreateRevision = natural(reader);
+    else if (reader.field === 10) minModRevision = readNonNegative(reader);
+    else if (reader.field === 11) maxModRevision = readNonNegative(reader);
+    else if (reader.field === 12) minCreateRevision = readNonNegative(reader);
+    else if (reader.field === 13) maxCreateRevision = readNonNegative(reader);
     else reader.skip();
   }
   if (order >= ORDERS.length || target >= TARGETS.length)
@@ -202,13 +202,13 @@ function readCompare(bytes: Uint8Array): StoreCompare {
   const [related, compared] = [RELATIONS[relation], COMPARED[target]];
   if (related === undefined || compared === undefined) throw new DecodeError('unknown comparison');
   const subject = { key, rangeEnd, relation: related };
-  const isMeant = field === target + 4;
-  if (compared === 'value') return { ...subject, target: compared, operand: isMeant ? value : EMPTY_BYTES };
-  if (compared === 'lease') return { ...subject, target: compared, operand: isMeant ? lease : NO_LEASE };
-  return { ...subject, target: compared, operand: isMeant ? number : 0 };
+  const matchesTarget = field === target + 4;
+  if (compared === 'value') return { ...subject, target: compared, operand: matchesTarget ? value : EMPTY_BYTES };
+  if (compared === 'lease') return { ...subject, target: compared, operand: matchesTarget ? lease : NO_LEASE };
+  return { ...subject, target: compared, operand: matchesTarget ? number : 0 };
 }
 
 /** Reads a non-negative integer. Like 0, a negative value means that the field is not set. */
-function natural(reader: FieldReader): number {
+function readNonNegative(reader: FieldReader): number {
   return Math.max(0, reader.int64());
 }

@@ -8,7 +8,7 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AccessControl, OPEN_ACCESS } from '../../../api/access/access-control.ts';
-import { AUTHENTICATE, refusalOfPage } from '../../../api/access/page-access.ts';
+import { AUTHENTICATE, checkPageAccess } from '../../../api/access/page-access.ts';
 import { callerOf } from '../../../api/access/passed-caller.ts';
 import { contained } from '../../../model/contained-failures.ts';
 import { peerOf } from '../../../io/tls/secure-names.ts';
@@ -55,7 +55,7 @@ const NOT_FOUND: Page = { status: 404, contentType: TEXT, body: '404 page not fo
 const NO_METHOD: Page = { status: 404, contentType: TEXT, body: 'Not Found\n' };
 const NOT_ALLOWED: Page = { status: 405, contentType: TEXT, body: 'Method Not Allowed\n' };
 const TOO_LARGE: GrpcStatus = { code: STATUS.invalidArgument, message: TOO_LARGE_TEXT };
-const FROM_A_PAGE: GrpcStatus = {
+const BROWSER_REJECTED: GrpcStatus = {
   code: STATUS.permissionDenied,
   message: 'browser pages may not use this port: the request has an "Origin" header',
 };
@@ -107,7 +107,7 @@ function sendPage(
   if (method !== 'GET' && method !== 'HEAD') return send(response, NOT_ALLOWED);
   const allowed = async (): Promise<Page> => {
     const isOpen = OPEN_PAGES.includes(path);
-    const refused = isOpen ? undefined : await refusalOfPage(access, () => peerOf(socket, identity), headers, path);
+    const refused = isOpen ? undefined : await checkPageAccess(access, () => peerOf(socket, identity), headers, path);
     if (refused === undefined) return await page();
     if (refused.status === 401) response.setHeader('WWW-Authenticate', AUTHENTICATE);
     return { ...refused, contentType: TEXT };
@@ -131,7 +131,7 @@ function callMethod(url: string, options: GatewayOptions, request: IncomingMessa
   const path = ROUTES.get(url);
   if (path === undefined) return send(response, NO_METHOD);
   if (request.method !== 'POST') return send(response, NOT_ALLOWED);
-  if (request.headers.origin !== undefined) return refuse(request, response, FROM_A_PAGE);
+  if (request.headers.origin !== undefined) return refuse(request, response, BROWSER_REJECTED);
   const call = new HttpCall(path, request, response, options);
   const bytesMax = isOpenToAnybody(path) ? OPEN_BODY_BYTES_MAX : BODY_BYTES_MAX;
   answer(call, options, () => readBody(request, response, bytesMax)).catch((error: unknown) =>

@@ -8,7 +8,7 @@ import type { GrpcCall } from '../../../io/grpc/grpc-call.ts';
 import { Metadata } from '../../../io/grpc/metadata.ts';
 import { type GrpcStatus, INTERNAL_ERROR, OK, STATUS } from '../../../io/grpc/status.ts';
 import { decodeMessage } from '../../../wire/etcd/message-codec.ts';
-import { jsonOfMessage, jsonText } from './json-codec.ts';
+import { messageToJson, jsonText } from './json-codec.ts';
 import { sendError, streamErrorText } from './http-errors.ts';
 import type { ReportFailure } from '../../../model/contained-failures.ts';
 import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
@@ -42,7 +42,7 @@ export class HttpCall implements GrpcCall {
   /** The client's messages that have not been delivered yet. `onEnd` is called after the last one. */
   #waiting: Uint8Array[] = [];
   #isPaused = false;
-  #isEndTold = false;
+  #isEndReported = false;
 
   constructor(
     path: keyof Methods,
@@ -52,7 +52,7 @@ export class HttpCall implements GrpcCall {
   ) {
     this.#reportFailure = reportFailure;
     this.path = path;
-    this.metadata = metadataOf(request);
+    this.metadata = toMetadata(request);
     this.peer = peerOf(request.socket, identity);
     this.#response = response;
     this.#isStream = METHODS[path].streams !== '';
@@ -69,7 +69,7 @@ export class HttpCall implements GrpcCall {
   /** Delivers the client's complete list of messages. */
   deliver(messages: readonly Uint8Array[]): void {
     this.#waiting = [...messages];
-    this.#pass();
+    this.#deliverWaiting();
   }
 
   pause(): void {
@@ -79,7 +79,7 @@ export class HttpCall implements GrpcCall {
   resume(): void {
     if (!this.#isPaused) return;
     this.#isPaused = false;
-    this.#pass();
+    this.#deliverWaiting();
   }
 
   send(message: Uint8Array, front?: Uint8Array): boolean {
@@ -89,7 +89,7 @@ export class HttpCall implements GrpcCall {
       return false;
     }
     const { response: name } = METHODS[this.path];
-    const json = jsonOfMessage(
+    const json = messageToJson(
       name,
       decodeMessage(name, front === undefined ? message : Buffer.concat([front, message])),
     );
@@ -136,20 +136,20 @@ export class HttpCall implements GrpcCall {
     }
   }
 
-  #pass(): void {
+  #deliverWaiting(): void {
     while (!this.#isPaused && !this.isOver) {
       const message = this.#waiting.shift();
       if (message !== undefined) this.#run(() => this.onMessage?.(message));
-      else if (this.#isEndTold) return;
+      else if (this.#isEndReported) return;
       else {
-        this.#isEndTold = true;
+        this.#isEndReported = true;
         this.#run(() => this.onEnd?.());
       }
     }
   }
 }
 
-function metadataOf({ headers }: IncomingMessage): Metadata {
+function toMetadata({ headers }: IncomingMessage): Metadata {
   const fields = Object.entries(headers).flatMap(([name, value]) => {
     const text = String(value);
     if (name === 'authorization') return [{ name, value: text, isValid: true }];

@@ -4,7 +4,13 @@
  * `rangeEnd`, and JSON numbers.
  */
 import type { Messages } from '../../../gen/etcd-messages.ts';
-import { defaultOf, type Field, fieldsOf, type Given, type MessageName } from '../../../wire/etcd/message-codec.ts';
+import {
+  defaultOf,
+  type Field,
+  fieldsOf,
+  type MessageInit,
+  type MessageName,
+} from '../../../wire/etcd/message-codec.ts';
 import { EtcdError } from '../etcd-error.ts';
 import { KV_TXN_PARTS_MAX } from '../../../wire/kv/limits.ts';
 import { STORE_ERRORS } from '../../../wire/kv/store-errors.ts';
@@ -21,12 +27,12 @@ const DEPTH_MAX: number = 2 * (KV_TXN_PARTS_MAX + 1);
  * Converts JSON to a message for `encodeMessage`, ignoring unknown fields. Throws an {@link EtcdError} if it is
  * invalid.
  */
-export function messageOfJson<Name extends MessageName>(name: Name, json: unknown): Given<Messages[Name]> {
-  return messageOf(fieldsOf(name), name, json, 0) as unknown as Given<Messages[Name]>;
+export function jsonToMessage<Name extends MessageName>(name: Name, json: unknown): MessageInit<Messages[Name]> {
+  return parseFields(fieldsOf(name), name, json, 0) as unknown as MessageInit<Messages[Name]>;
 }
 
-export function jsonOfMessage<Name extends MessageName>(name: Name, message: Messages[Name]): Values {
-  return jsonOf(fieldsOf(name), message as Values);
+export function messageToJson<Name extends MessageName>(name: Name, message: Messages[Name]): Values {
+  return formatFields(fieldsOf(name), message as Values);
 }
 
 /** Serializes JSON the way Go does, escaping characters that are unsafe in HTML. */
@@ -37,61 +43,62 @@ export function jsonText(json: unknown): string {
   );
 }
 
-function messageOf(fields: readonly Field[], place: string, json: unknown, depth: number): Values {
+function parseFields(fields: readonly Field[], fieldName: string, json: unknown, depth: number): Values {
   if (depth > DEPTH_MAX) throw new EtcdError('invalidArgument', STORE_ERRORS.tooManyOperations);
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw wrong(place, 'an object', json);
+  if (typeof json !== 'object' || json === null || Array.isArray(json))
+    throw invalidValueError(fieldName, 'an object', json);
   const given = json as Values;
   const message: Record<string, unknown> = {};
   for (const field of fields) {
     const value = given[field.protoName] ?? given[field.name];
     if (value === undefined || value === null) continue;
-    if (!field.isList) message[field.name] = valueOf(field, value, depth);
-    else if (!Array.isArray(value)) throw wrong(field.protoName, 'a list', value);
-    else message[field.name] = value.map((item) => valueOf(field, item, depth));
+    if (!field.isList) message[field.name] = parseValue(field, value, depth);
+    else if (!Array.isArray(value)) throw invalidValueError(field.protoName, 'a list', value);
+    else message[field.name] = value.map((item) => parseValue(field, item, depth));
   }
   return message;
 }
 
-function valueOf(field: Field, value: unknown, depth: number): unknown {
-  const { protoName: place, type, values } = field;
+function parseValue(field: Field, value: unknown, depth: number): unknown {
+  const { protoName: fieldName, type, values } = field;
   if (values !== undefined) {
     const name = typeof value === 'number' ? values[value] : values.find((one) => one === value);
-    if (name === undefined) throw wrong(place, `one of ${values.join(', ')}`, value);
+    if (name === undefined) throw invalidValueError(fieldName, `one of ${values.join(', ')}`, value);
     return name;
   }
   switch (type) {
     case 'bytes':
-      return bytesOf(place, value);
+      return parseBase64(fieldName, value);
     case 'string':
-      if (typeof value !== 'string') throw wrong(place, 'a string', value);
+      if (typeof value !== 'string') throw invalidValueError(fieldName, 'a string', value);
       return value;
     case 'bool':
-      if (typeof value !== 'boolean') throw wrong(place, 'true or false', value);
+      if (typeof value !== 'boolean') throw invalidValueError(fieldName, 'true or false', value);
       return value;
     case 'int64-text':
-      return String(wholeNumber(place, value, [-(2n ** 63n), 2n ** 63n - 1n]));
+      return String(wholeNumber(fieldName, value, [-(2n ** 63n), 2n ** 63n - 1n]));
     case 'uint64-text':
-      return String(wholeNumber(place, value, [0n, 2n ** 64n - 1n]));
+      return String(wholeNumber(fieldName, value, [0n, 2n ** 64n - 1n]));
     case 'uint32':
-      return Number(wholeNumber(place, value, [0n, 2n ** 32n - 1n]));
+      return Number(wholeNumber(fieldName, value, [0n, 2n ** 32n - 1n]));
     case 'int64':
     case 'uint64':
-      return Number(wholeNumber(place, value, [-(2n ** 53n) + 1n, 2n ** 53n - 1n]));
+      return Number(wholeNumber(fieldName, value, [-(2n ** 53n) + 1n, 2n ** 53n - 1n]));
     default:
-      return messageOf(field.fields(), place, value, depth + 1);
+      return parseFields(field.fields(), fieldName, value, depth + 1);
   }
 }
 
-function wholeNumber(place: string, value: unknown, [least, most]: readonly [bigint, bigint]): bigint {
+function wholeNumber(fieldName: string, value: unknown, [least, most]: readonly [bigint, bigint]): bigint {
   const text = typeof value === 'number' || typeof value === 'string' ? String(value) : '';
   const number = /^-?\d{1,20}$/.test(text) ? BigInt(text) : undefined;
   if (number === undefined || number < least || number > most)
-    throw wrong(place, `a whole number from ${least} to ${most}`, value);
+    throw invalidValueError(fieldName, `a whole number from ${least} to ${most}`, value);
   return number;
 }
 
-function bytesOf(place: string, value: unknown): Uint8Array {
-  if (typeof value !== 'string') throw wrong(place, 'a base64 string', value);
+function parseBase64(fieldName: string, value: unknown): Uint8Array {
+  if (typeof value !== 'string') throw invalidValueError(fieldName, 'a base64 string', value);
   const at = value.search(/[^A-Za-z0-9+/]/);
   const end = at === -1 ? value.length : at;
   const isPadded = /^={0,2}$/.test(value.slice(end)) && value.length % 4 === 0;
@@ -103,21 +110,21 @@ function bytesOf(place: string, value: unknown): Uint8Array {
   return new Uint8Array(Buffer.from(value, 'base64'));
 }
 
-function wrong(place: string, expected: string, value: unknown): EtcdError {
+function invalidValueError(fieldName: string, expected: string, value: unknown): EtcdError {
   // Do not stringify lists or objects, because `JSON.stringify` is recursive and they can be nested to any depth.
   const isNested = typeof value === 'object' && value !== null;
   const given = isNested ? (Array.isArray(value) ? 'a list' : 'an object') : jsonText(value);
   const shown = given.length > 60 ? `${given.slice(0, 60)}...` : given;
-  return new EtcdError('invalidArgument', `${place}: ${shown} is not ${expected}`);
+  return new EtcdError('invalidArgument', `${fieldName}: ${shown} is not ${expected}`);
 }
 
-function jsonOf(fields: readonly Field[], message: Values): Values {
+function formatFields(fields: readonly Field[], message: Values): Values {
   const json: Record<string, unknown> = {};
   for (const field of fields) {
     const value = message[field.name];
     if (value === undefined || (Array.isArray(value) && value.length === 0)) continue;
-    if (field.isList) json[field.protoName] = (value as readonly unknown[]).map((item) => told(field, item));
-    else if (field.isInGroup || !isDefault(field, value)) json[field.protoName] = told(field, value);
+    if (field.isList) json[field.protoName] = (value as readonly unknown[]).map((item) => formatValue(field, item));
+    else if (field.isInGroup || !isDefault(field, value)) json[field.protoName] = formatValue(field, value);
   }
   return json;
 }
@@ -126,9 +133,9 @@ function isDefault(field: Field, value: unknown): boolean {
   return value instanceof Uint8Array ? value.length === 0 : value === defaultOf(field);
 }
 
-function told(field: Field, value: unknown): unknown {
+function formatValue(field: Field, value: unknown): unknown {
   if (value instanceof Uint8Array)
     return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('base64');
   if (typeof value === 'number') return field.type === 'uint32' ? value : String(value);
-  return typeof value === 'object' ? jsonOf(field.fields(), value as Values) : value;
+  return typeof value === 'object' ? formatFields(field.fields(), value as Values) : value;
 }

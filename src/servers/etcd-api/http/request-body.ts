@@ -3,7 +3,7 @@ import { METHODS, type Methods } from '../../../gen/etcd-messages.ts';
 import { DEFAULT_LIMITS } from '../../../io/grpc/limits.ts';
 import { encodeMessage } from '../../../wire/etcd/message-codec.ts';
 import { EtcdError } from '../etcd-error.ts';
-import { messageOfJson } from './json-codec.ts';
+import { jsonToMessage } from './json-codec.ts';
 
 export const TOO_LARGE_TEXT = 'etcdserver: request is too large';
 /**
@@ -18,7 +18,7 @@ const MESSAGES_MAX = 10_000;
 export function parseBody(path: keyof Methods, body: string): Uint8Array[] {
   const { request, streams } = METHODS[path];
   const texts = streams.startsWith('client') ? splitMessages(body) : [body];
-  const messages = texts.map((text) => encodeMessage(request, messageOfJson(request, parseJson(text)) as never));
+  const messages = texts.map((text) => encodeMessage(request, jsonToMessage(request, parseJson(text)) as never));
   if (messages.some(({ length }) => length > DEFAULT_LIMITS.requestBytes))
     throw new EtcdError('invalidArgument', TOO_LARGE_TEXT);
   return messages;

@@ -12,7 +12,7 @@ import { atLeader } from '../leader-forwarder.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { HandlerContext, UnaryCall, UnaryHandler } from '../rpc.ts';
 import { orRefusal } from './clusterfunk/refusal.ts';
-import { letIn, shutOut } from './security/shut-out.ts';
+import { reinstateNodeCertificate, revokeNodeCertificate } from './security/shut-out.ts';
 
 const REQUESTS = { AddNode: 'addNode', RemoveNode: 'removeNode' } as const;
 
@@ -56,7 +56,8 @@ async function change(
   call: UnaryCall<unknown>,
   node: NodeId,
 ): Promise<void> {
-  if (method === 'AddNode') await letIn(context, node);
+  if (method === 'AddNode') await reinstateNodeCertificate(context, node);
   await context.handle.ask(REQUESTS[method], { node }, call);
-  if (method === 'RemoveNode') await shutOut(context, { node, by: context.access.userOf(call.caller) ?? '' });
+  if (method === 'RemoveNode')
+    await revokeNodeCertificate(context, { node, by: context.access.userOf(call.caller) ?? '' });
 }

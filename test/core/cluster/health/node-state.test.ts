@@ -2,9 +2,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
-import { type NodeStateInput, roleOf, stateOf } from '../../../../src/core/cluster/health/node-state.ts';
+import {
+  type NodeStateInput,
+  deriveNodeRole,
+  deriveNodeState,
+} from '../../../../src/core/cluster/health/node-state.ts';
 import { NodeStateTracker } from '../../../../src/core/cluster/health/node-state-tracker.ts';
-import { waitingOf } from '../../../../src/core/cluster/health/waiting.ts';
+import { deriveWaiting } from '../../../../src/core/cluster/health/waiting.ts';
 import type { ClusterId, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
 import { EMPTY_CONFIGURATION } from '../../../../src/model/log.ts';
 import type { NodeEvent } from '../../../../src/model/node-event.ts';
@@ -74,26 +78,29 @@ describe('the node state', () => {
     [{ kind: 'non-member', aliveOthers: () => [] }, 'Joining'],
   ];
   for (const [changes, state] of states)
-    it(`is ${state} with ${JSON.stringify(changes)}`, () => assert.equal(stateOf(nodeState(changes)), state));
+    it(`is ${state} with ${JSON.stringify(changes)}`, () => assert.equal(deriveNodeState(nodeState(changes)), state));
 
   it('is accompanied by a role: leader, follower, non-voter, non-member or unknown', () => {
-    assert.equal(roleOf(nodeState({ isLeader: true })), 'Leader');
-    assert.equal(roleOf(nodeState()), 'Follower');
-    assert.equal(roleOf(nodeState({ isInGroup: false })), 'NonVoter');
-    assert.equal(roleOf(nodeState({ configuration: { ...EMPTY_CONFIGURATION, learners: [SELF] } })), 'NonVoter');
-    assert.equal(roleOf(nodeState({ isInGroup: false, clusterId: undefined })), 'Unknown');
-    assert.equal(roleOf(nodeState({ kind: 'non-member' })), 'NonMember');
+    assert.equal(deriveNodeRole(nodeState({ isLeader: true })), 'Leader');
+    assert.equal(deriveNodeRole(nodeState()), 'Follower');
+    assert.equal(deriveNodeRole(nodeState({ isInGroup: false })), 'NonVoter');
+    assert.equal(
+      deriveNodeRole(nodeState({ configuration: { ...EMPTY_CONFIGURATION, learners: [SELF] } })),
+      'NonVoter',
+    );
+    assert.equal(deriveNodeRole(nodeState({ isInGroup: false, clusterId: undefined })), 'Unknown');
+    assert.equal(deriveNodeRole(nodeState({ kind: 'non-member' })), 'NonMember');
   });
 });
 
 describe('the waiting status', () => {
   it('is empty while a leader is known or an election may still be in progress', () => {
-    assert.equal(waitingOf(nodeState()), undefined);
-    assert.equal(waitingOf(nodeState({ leader: undefined, leaderLostAt: 9_500 })), undefined);
+    assert.equal(deriveWaiting(nodeState()), undefined);
+    assert.equal(deriveWaiting(nodeState({ leader: undefined, leaderLostAt: 9_500 })), undefined);
   });
 
   it('names the missing voters and how many are needed', () => {
-    const waiting = waitingOf(nodeState({ leader: undefined, aliveOthers: () => [] }));
+    const waiting = deriveWaiting(nodeState({ leader: undefined, aliveOthers: () => [] }));
     assert.equal(waiting?.reason, 'quorum');
     assert.deepEqual(waiting?.nodes, ['b']);
     assert.equal(
@@ -107,7 +114,7 @@ describe('the waiting status', () => {
       const members = (names: string): MemberId[] => [...names].map((name) => `${name}@0000000000000000` as MemberId);
       const others = members(alive).map((member) => ({ node: member[0] as NodeId, member, clusterId: OURS }));
       const configuration = { ...EMPTY_CONFIGURATION, voters: members(voters) };
-      return waitingOf(nodeState({ leader: undefined, configuration, aliveOthers: () => others }))?.advice;
+      return deriveWaiting(nodeState({ leader: undefined, configuration, aliveOthers: () => others }))?.advice;
     };
     assert.match(
       adviceOf('abc', '') ?? '',
@@ -123,23 +130,23 @@ describe('the waiting status', () => {
   });
 
   it('names a voter that gossip suspects, long before it is declared failed', () => {
-    const waiting = waitingOf(nodeState({ leader: undefined, answers: () => false }));
+    const waiting = deriveWaiting(nodeState({ leader: undefined, answers: () => false }));
     assert.deepEqual([waiting?.reason, waiting?.nodes], ['quorum', ['b']]);
   });
 
   it('suggests that the other nodes may have moved if none is visible and mDNS is off', () => {
     const lost = { leader: undefined, mayCreate: false } as const;
-    const waiting = waitingOf(nodeState({ ...lost, aliveOthers: () => [] }));
+    const waiting = deriveWaiting(nodeState({ ...lost, aliveOthers: () => [] }));
     assert.match(
       waiting?.advice ?? '',
       /recover --help; if they are running at new addresses.*--join or .*--zeroconf$/,
     );
     const one = [{ node: 'c' as NodeId, member: 'c@1' as MemberId, clusterId: OURS }];
-    assert.match(waitingOf(nodeState({ ...lost, aliveOthers: () => one }))?.advice ?? '', /recover --help$/);
+    assert.match(deriveWaiting(nodeState({ ...lost, aliveOthers: () => one }))?.advice ?? '', /recover --help$/);
   });
 
   it('names the required version if a voter has refused to send the log', () => {
-    const waiting = waitingOf(nodeState({ leader: undefined, lackingVersion: '0.9.0' }));
+    const waiting = deriveWaiting(nodeState({ leader: undefined, lackingVersion: '0.9.0' }));
     assert.match(
       waiting?.advice ?? '',
       /cannot read the cluster's log: install version 0\.9\.0 or newer on this node$/,
@@ -148,7 +155,7 @@ describe('the waiting status', () => {
 
   it('reports missing shards if the leader has not assigned any for a while', () => {
     const leftOut = { isInMap: false, leader: 'b' as NodeId };
-    const waiting = waitingOf(nodeState({ ...leftOut, now: 10_000, stateSince: 4_000 }));
+    const waiting = deriveWaiting(nodeState({ ...leftOut, now: 10_000, stateSince: 4_000 }));
     assert.deepEqual([waiting?.reason, waiting?.nodes], ['shards', ['b']]);
     assert.equal(
       waiting?.advice,
@@ -156,15 +163,19 @@ describe('the waiting status', () => {
     );
     const hold = { deaths: 3, until: 17_200 };
     assert.match(
-      waitingOf(nodeState({ ...leftOut, now: 10_000, stateSince: 4_000, hold }))?.advice ?? '',
+      deriveWaiting(nodeState({ ...leftOut, now: 10_000, stateSince: 4_000, hold }))?.advice ?? '',
       /^this node failed 3 times in five minutes .*: the leader b will not assign it shards for another 8s \(--flap-hold\)$/,
     );
-    assert.equal(waitingOf(nodeState({ ...leftOut, now: 10_000, stateSince: 6_000 })), undefined, 'it takes a moment');
-    assert.equal(waitingOf(nodeState({ ...leftOut, ownsShards: false, now: 10_000, stateSince: 0 })), undefined);
+    assert.equal(
+      deriveWaiting(nodeState({ ...leftOut, now: 10_000, stateSince: 6_000 })),
+      undefined,
+      'it takes a moment',
+    );
+    assert.equal(deriveWaiting(nodeState({ ...leftOut, ownsShards: false, now: 10_000, stateSince: 0 })), undefined);
   });
 
   it('reports a pending election if all voters are alive', () => {
-    const waiting = waitingOf(nodeState({ leader: undefined }));
+    const waiting = deriveWaiting(nodeState({ leader: undefined }));
     assert.equal(waiting?.reason, 'leader');
     assert.match(
       waiting?.advice ?? '',
@@ -172,28 +183,28 @@ describe('the waiting status', () => {
     );
     const configuration = { ...EMPTY_CONFIGURATION, voters: [OTHER] };
     assert.match(
-      waitingOf(nodeState({ leader: undefined, configuration }))?.advice ?? '',
+      deriveWaiting(nodeState({ leader: undefined, configuration }))?.advice ?? '',
       /^b, the only voter, is alive but is not the leader; /,
     );
   });
 
   it('reports missing members while no node has a cluster', () => {
-    const waiting = waitingOf(nodeState({ clusterId: undefined, leader: undefined, expect: 3 }));
+    const waiting = deriveWaiting(nodeState({ clusterId: undefined, leader: undefined, expect: 3 }));
     assert.equal(waiting?.reason, 'members');
     assert.deepEqual(waiting?.nodes, [], 'those that are here are not waited for');
     assert.match(waiting?.advice ?? '', /^one more node is needed: 2 of 3 expected nodes are present \(a, b\); start /);
-    assert.equal(waitingOf(nodeState({ clusterId: undefined, now: 1_000 })), undefined);
+    assert.equal(deriveWaiting(nodeState({ clusterId: undefined, now: 1_000 })), undefined);
   });
 
   it('names the missing founders', () => {
     const founders = ['a', 'c', 'd'] as NodeId[];
-    const waiting = waitingOf(nodeState({ clusterId: undefined, leader: undefined, founders }));
+    const waiting = deriveWaiting(nodeState({ clusterId: undefined, leader: undefined, founders }));
     assert.match(waiting?.advice ?? '', /^2 of the 3 nodes of --initial-cluster .* missing: c, d; start them/);
   });
 
   it('does not advise starting a voter whose address refuses gossip, because a node is running there', () => {
     const refusals = (): string[] => ['10.0.0.2:7946: the gossip keys differ'];
-    const waiting = waitingOf(nodeState({ leader: undefined, aliveOthers: () => [], refusals }));
+    const waiting = deriveWaiting(nodeState({ leader: undefined, aliveOthers: () => [], refusals }));
     assert.deepEqual(waiting?.nodes, ['b']);
     assert.doesNotMatch(waiting?.advice ?? '', /start b/);
     assert.match(waiting?.advice ?? '', /^one more voter is needed, .*; 10\.0\.0\.2:7946: the gossip keys differ$/);
@@ -201,13 +212,15 @@ describe('the waiting status', () => {
 
   it('reports refused gossip if only Raft reaches the node', () => {
     const refusals = (): string[] => ['10.0.0.2:7946: the gossip keys differ'];
-    const waiting = waitingOf(nodeState({ isInMap: false, aliveOthers: () => [], refusals }));
+    const waiting = deriveWaiting(nodeState({ isInMap: false, aliveOthers: () => [], refusals }));
     assert.equal(waiting?.advice, 'no other node is gossiping with this one; 10.0.0.2:7946: the gossip keys differ');
-    assert.notEqual(waitingOf(nodeState({ isInMap: false, refusals }))?.reason, 'members');
+    assert.notEqual(deriveWaiting(nodeState({ isInMap: false, refusals }))?.reason, 'members');
   });
 
   it('refers the operator to a voter if a new node does not know the voters yet', () => {
-    const waiting = waitingOf(nodeState({ leader: undefined, isInGroup: false, configuration: EMPTY_CONFIGURATION }));
+    const waiting = deriveWaiting(
+      nodeState({ leader: undefined, isInGroup: false, configuration: EMPTY_CONFIGURATION }),
+    );
     assert.equal(waiting?.reason, 'leader');
     assert.match(waiting?.advice ?? '', /funkctl status on one of its voters to see what is missing$/);
   });

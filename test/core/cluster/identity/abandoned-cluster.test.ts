@@ -18,7 +18,7 @@ import { tempDir } from '../../../support/temp-dir.ts';
 
 const CLUSTER = 'MMMMMMMMMMMMMMMMMMMMMA' as ClusterId;
 
-function cutApart(simulation: Simulation, one: readonly Machine[], other: readonly Machine[]): void {
+function partitionMachines(simulation: Simulation, one: readonly Machine[], other: readonly Machine[]): void {
   for (const a of one)
     for (const b of other) {
       simulation.network.cut(a.number, b.number, ['gossip', 'peer']);
@@ -34,7 +34,7 @@ function leftOver(seed: number): { simulation: Simulation; creator: Machine; lea
   const simulation = new Simulation(quietOptions(seed, { votersWanted: 3 }), new Trace());
   const all = Array.from({ length: 6 }, () => simulation.addMachine('voter'));
   const [ours, theirs] = [all.slice(0, 3), all.slice(3)];
-  cutApart(simulation, ours, theirs);
+  partitionMachines(simulation, ours, theirs);
   for (const machine of all) simulation.start(machine);
   const isCreator = (machine: Machine): boolean => simulation.view(machine)?.role === 'Leader';
   mustBecome(simulation, 'creation', () => (ours.some(isCreator) ? undefined : 'nobody leads'), 10_000);
@@ -51,7 +51,7 @@ function leftOver(seed: number): { simulation: Simulation; creator: Machine; lea
   assert.equal(votersOf(creator.directory.durable).length, 1, 'what the creator has told is not on its own disk');
   // The creator restarts on the other cluster's side of the partition.
   simulation.network.heal();
-  cutApart(simulation, learners, [creator, ...theirs]);
+  partitionMachines(simulation, learners, [creator, ...theirs]);
   simulation.start(creator);
   const isOne = (): boolean => creator.process?.cluster.clusterId === theirs[0]?.process?.cluster.clusterId;
   mustBecome(simulation, 'dissolving', () => (isOne() ? undefined : 'it has its old cluster'), 30_000);

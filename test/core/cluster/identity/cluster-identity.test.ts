@@ -41,7 +41,7 @@ function peer(name: string, clusterId: ClusterId | undefined, dataId = '0'): Pee
 }
 
 /** A test harness that holds one node's knowledge and evaluates the resulting decisions. */
-class Bench {
+class Harness {
   readonly clusterIdentity: ClusterIdentity;
   peers: readonly Peer[] = [];
   voters: readonly MemberId[] = [];
@@ -116,60 +116,60 @@ class Bench {
 
 describe('a node without a cluster', () => {
   it('creates one if no other node has one and its ID is the smallest', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.peers = [peer('n', undefined)];
     assert.deepEqual(bench.look(1_000)[0], { kind: 'create' });
   });
 
   it('follows a cluster that is advertised in gossip', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.peers = [peer('a', undefined), peer('n', LARGER)];
     assert.deepEqual(bench.look(), [{ kind: 'follow', clusterId: LARGER }]);
   });
 
   it('follows the cluster with the most nodes, breaking ties by the smallest ID', () => {
-    const most = new Bench();
+    const most = new Harness();
     most.peers = [peer('a', SMALLER), peer('b', LARGER), peer('c', LARGER)];
     assert.deepEqual(most.look(), [{ kind: 'follow', clusterId: LARGER }]);
-    const equal = new Bench();
+    const equal = new Harness();
     equal.peers = [peer('a', LARGER), peer('b', SMALLER)];
     assert.deepEqual(equal.look(), [{ kind: 'follow', clusterId: SMALLER }]);
   });
 
   it('does not create one as a non-voter or with --join alone', () => {
-    assert.deepEqual(new Bench(ZEROCONF, 'non-voter').look(20_000), []);
-    assert.deepEqual(new Bench(NEVER).look(20_000), []);
+    assert.deepEqual(new Harness(ZEROCONF, 'non-voter').look(20_000), []);
+    assert.deepEqual(new Harness(NEVER).look(20_000), []);
   });
 
   it('waits for the cluster that it followed before a restart, unless it has --bootstrap', () => {
-    const bench = new Bench(ZEROCONF, 'voter', { followed: OURS });
+    const bench = new Harness(ZEROCONF, 'voter', { followed: OURS });
     assert.deepEqual(bench.look(60_000), []);
     assert.equal(bench.clusterIdentity.awaited, OURS);
     bench.peers = [peer('a', OURS)];
     assert.deepEqual(bench.look(100)[0], { kind: 'follow', clusterId: OURS });
-    const told = new Bench({ ...NEVER, isBootstrap: true }, 'voter', { followed: OURS });
+    const told = new Harness({ ...NEVER, isBootstrap: true }, 'voter', { followed: OURS });
     assert.deepEqual(told.look()[0], { kind: 'create' });
   });
 
   it('follows another cluster if it cannot find the one that it followed before a restart', () => {
-    const bench = new Bench(ZEROCONF, 'voter', { followed: OURS });
+    const bench = new Harness(ZEROCONF, 'voter', { followed: OURS });
     bench.peers = [peer('a', LARGER)];
     assert.deepEqual(bench.look()[0], { kind: 'follow', clusterId: LARGER });
   });
 
   it('creates one if it has abandoned the cluster that it followed', () => {
     const past = { followed: OURS, abandoned: [{ clusterId: OURS, member: SELF }] };
-    assert.ok(new Bench(ZEROCONF, 'voter', past).look(2_000).some(({ kind }) => kind === 'create'));
+    assert.ok(new Harness(ZEROCONF, 'voter', past).look(2_000).some(({ kind }) => kind === 'create'));
   });
 
   it('does not rejoin a cluster that it abandoned before a restart', () => {
-    const bench = new Bench(ZEROCONF, 'voter', { abandoned: [{ clusterId: OURS, member: SELF }] });
+    const bench = new Harness(ZEROCONF, 'voter', { abandoned: [{ clusterId: OURS, member: SELF }] });
     bench.peers = [peer('a', OURS), peer('b', OURS), peer('c', LARGER)];
     assert.deepEqual(bench.look()[0], { kind: 'follow', clusterId: LARGER });
   });
 
   it('does not rejoin the cluster that it has just abandoned', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.clusterIdentity.bind(OURS);
     bench.clusterIdentity.onReset();
     bench.peers = [peer('n', OURS)];
@@ -180,8 +180,8 @@ describe('a node without a cluster', () => {
 });
 
 describe('a node that follows a cluster without being bound to it', () => {
-  function following(): Bench {
-    const bench = new Bench();
+  function following(): Harness {
+    const bench = new Harness();
     bench.clusterIdentity.follow(OURS);
     return bench;
   }
@@ -193,7 +193,7 @@ describe('a node that follows a cluster without being bound to it', () => {
   });
 
   it('forgets it if only non-voters remain and other nodes have a different cluster', () => {
-    const bench = new Bench(ZEROCONF, 'non-voter');
+    const bench = new Harness(ZEROCONF, 'non-voter');
     bench.clusterIdentity.follow(OURS);
     bench.peers = [{ ...peer('a', OURS), kind: 'non-voter' }, peer('n', SMALLER)];
     assert.equal(bench.look(2_000)[0]?.kind, 'forget');
@@ -220,15 +220,15 @@ describe('a node that follows a cluster without being bound to it', () => {
 });
 
 describe('when two clusters with the same name meet', () => {
-  function bound(voters: readonly MemberId[] = [SELF]): Bench {
-    const bench = new Bench();
+  function bound(voters: readonly MemberId[] = [SELF]): Harness {
+    const bench = new Harness();
     bench.clusterIdentity.bind(OURS);
     bench.voters = voters;
     return bench;
   }
 
   /** Sets up an encounter with a cluster of an older version, which responds with a description. */
-  function described(theirs: ClusterId, voters: number, isEmpty = true): Bench {
+  function described(theirs: ClusterId, voters: number, isEmpty = true): Harness {
     const bench = bound();
     bench.peers = [peer('n', theirs)];
     bench.onAsk = () => bench.clusterIdentity.onDescription({ clusterId: theirs, voters, isEmpty }, bench.now);
@@ -236,7 +236,7 @@ describe('when two clusters with the same name meet', () => {
   }
 
   /** Sets up an encounter with a cluster that makes the given claim. */
-  function claimed(claim: Partial<ClusterClaim>): Bench {
+  function claimed(claim: Partial<ClusterClaim>): Harness {
     const bench = bound();
     const theirs: ClusterClaim = {
       clusterId: SMALLER,
@@ -337,10 +337,10 @@ describe('when two clusters with the same name meet', () => {
 
   it('a node whose cluster had stopped does not serve after a restart', () => {
     const yielded = { ours: OURS, to: SMALLER, node: 'n' as NodeId, gossip: undefined };
-    const bench = new Bench(ZEROCONF, 'voter', { yielded });
+    const bench = new Harness(ZEROCONF, 'voter', { yielded });
     bench.clusterIdentity.bind(OURS);
     assert.deepEqual(bench.look(), [{ kind: 'yield', yielded }]);
-    const other = new Bench(ZEROCONF, 'voter', { yielded });
+    const other = new Harness(ZEROCONF, 'voter', { yielded });
     other.clusterIdentity.bind(LARGER);
     assert.deepEqual(other.look(), [], 'its data belongs to another cluster now');
   });
@@ -368,7 +368,7 @@ describe('when two clusters with the same name meet', () => {
     const later = peer('a', SMALLER, '1').member;
 
     /** The learner's log ends with a change that promotes it to voter, which the only voter never committed. */
-    function leftOver(): Bench {
+    function leftOver(): Harness {
       const bench = bound([former, SELF]);
       bench.votersOutgoing = [former];
       bench.peers = [peer('a', SMALLER, '1')];
@@ -408,7 +408,7 @@ describe('when two clusters with the same name meet', () => {
     });
 
     it('can query the former voter about the last eight clusters that it abandoned', () => {
-      const { clusterIdentity } = new Bench();
+      const { clusterIdentity } = new Harness();
       for (const [i, letter] of [...'ABCDEFGHI'].entries()) {
         const clusterId = letter.repeat(22) as ClusterId;
         clusterIdentity.bind(clusterId);

@@ -35,7 +35,7 @@ function form(simulation: Simulation): void {
 }
 
 /** Sends requests that write to the log in the same turn in which a node moves its data aside. */
-class AskingAtTheWorstTime extends Simulation {
+class RequestsDuringReset extends Simulation {
   readonly answers: ClusterOutcome[] = [];
   asked = 0;
   writtenAfter: string[] = [];
@@ -63,7 +63,7 @@ class AskingAtTheWorstTime extends Simulation {
 
 describe('abandoning a cluster', () => {
   it('writes nothing more to the log that is moved aside, and responds to requests that arrive in the meantime', () => {
-    const simulation = new AskingAtTheWorstTime(quietOptions(1, { diskMs: 20 }), new Trace());
+    const simulation = new RequestsDuringReset(quietOptions(1, { diskMs: 20 }), new Trace());
     const [a, b] = machines(simulation, 2) as [Machine, Machine];
     simulation.network.cut(a.number, b.number, ['gossip', 'peer']);
     simulation.network.cut(b.number, a.number, ['gossip', 'peer']);
@@ -119,10 +119,10 @@ describe('a node that followed the log before it became a member', () => {
     }
     // The snapshot starts while the disk is nearly full, and is saved once there is more free space.
     machine.slowness = 100;
-    machine.directory.setRoom('low');
+    machine.directory.setFreeSpace('low');
     simulation.run(2);
     machine.slowness = 0;
-    machine.directory.setRoom('enough');
+    machine.directory.setFreeSpace('enough');
     simulation.run(200);
     assert.equal(machine.directory.durable.snapshot, undefined);
     simulation.network.heal();

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { StartCheck } from '../../../../src/core/cluster/identity/start-check.ts';
 import { fakeContext } from '../fake-context.ts';
 
-interface Around {
+interface Environment {
   isNameInDoubt: boolean;
   isSearchOver: boolean;
   isNamed: boolean;
@@ -16,13 +16,13 @@ interface Around {
 
 /** The returned `isOpen` reports whether the log is open at a given time. */
 function bench(seekers: { zeroconf: boolean; join: boolean }): {
-  around: Around;
+  around: Environment;
   nodeState: { state: string };
   check: StartCheck;
   isOpen: (now: number) => boolean;
 } {
   const nodeState = { leader: undefined, state: 'Starting' };
-  const around: Around = {
+  const around: Environment = {
     isNameInDoubt: false,
     isSearchOver: false,
     isNamed: false,

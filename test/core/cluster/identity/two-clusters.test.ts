@@ -19,7 +19,7 @@ import { Trace } from '../../../sim/trace.ts';
 const SHARDS = 48;
 const FORCED = 'FFFFFFFFFFFFFFFFFFFFFA' as ClusterId;
 
-function cutApart(simulation: Simulation, one: readonly Machine[], other: readonly Machine[]): void {
+function partitionMachines(simulation: Simulation, one: readonly Machine[], other: readonly Machine[]): void {
   for (const a of one)
     for (const b of other) {
       simulation.network.cut(a.number, b.number, ['gossip', 'peer']);
@@ -73,7 +73,7 @@ function servedTwice(simulation: Simulation): string | undefined {
 }
 
 /** Runs for `forMs`, and checks that no shard is served by two nodes. */
-function staysSingle(simulation: Simulation, forMs: number): void {
+function assertSingleOwner(simulation: Simulation, forMs: number): void {
   let found: string | undefined;
   const isBroken = (): boolean => {
     found = servedTwice(simulation);
@@ -100,7 +100,7 @@ function twoClusters(
   const simulation = new Simulation(quietOptions(seed, { votersWanted: 3, shards: SHARDS }), new Trace());
   const groups = sizes.map((size) => Array.from({ length: size }, () => simulation.addMachine('voter')));
   const [ours, theirs] = groups as [Machine[], Machine[]];
-  cutApart(simulation, ours, theirs);
+  partitionMachines(simulation, ours, theirs);
   for (const machine of simulation.machines) simulation.start(machine);
   const isFormed = (group: readonly Machine[]): boolean =>
     group.every((machine) => {
@@ -127,15 +127,15 @@ describe('when two clusters with the same name meet', () => {
     assert.equal(put(simulation, loser, 'late').kind, 'refused');
     assert.equal(read(simulation, loser, 'k'), 1, 'its data can still be read');
     for (let i = 0; i < 4; i++) {
-      cutApart(simulation, [winner], [loser]);
-      staysSingle(simulation, 7_000);
+      partitionMachines(simulation, [winner], [loser]);
+      assertSingleOwner(simulation, 7_000);
       if (i === 1) {
         simulation.crash(loser, 'killed');
         simulation.start(loser);
-        staysSingle(simulation, 5_000);
+        assertSingleOwner(simulation, 5_000);
       }
       simulation.network.heal();
-      staysSingle(simulation, 5_000);
+      assertSingleOwner(simulation, 5_000);
       assert.ok(serves(winner), 'the same one goes on');
     }
     // Simulate the command that the node prints.
@@ -160,7 +160,7 @@ describe('when two clusters with the same name meet', () => {
     simulation.network.heal();
     const isWhole = (): boolean => three.every((machine) => simulation.view(machine)?.state === 'Operational');
     assert.equal(simulation.runUntil(() => !serves(one), 4_000) === undefined, false);
-    staysSingle(simulation, 10_000);
+    assertSingleOwner(simulation, 10_000);
     assert.ok(isWhole() && three.every(serves));
     const lowest = Math.min(...Array.from({ length: SHARDS }, (_, shard) => epochOf(simulation, shard)));
     assert.ok(lowest > highest, `fencing tokens go on from ${highest}, at ${lowest}`);
@@ -170,13 +170,13 @@ describe('when two clusters with the same name meet', () => {
     const [simulation, ours, theirs] = twoClusters(3, [3, 3]);
     const [one, other] = [simulation.addMachine('non-voter'), simulation.addMachine('non-voter')];
     const followers = [one, other];
-    cutApart(simulation, [one, ...ours], [other, ...theirs]);
+    partitionMachines(simulation, [one, ...ours], [other, ...theirs]);
     for (const follower of followers) simulation.start(follower);
     const isIn = (): boolean => followers.every(serves);
     mustBecome(simulation, 'following', () => (isIn() ? undefined : 'not yet'), 20_000);
     simulation.network.heal();
     mustBecome(simulation, 'one owner', () => servedTwice(simulation), 6_000);
-    staysSingle(simulation, 20_000);
+    assertSingleOwner(simulation, 20_000);
     const winners = ours.some(serves) ? ours : theirs;
     const losers = winners === ours ? theirs : ours;
     assert.ok(winners.every(serves));
@@ -189,7 +189,7 @@ describe('when two clusters with the same name meet', () => {
     const [simulation] = twoClusters(5, [3, 3], false);
     simulation.network.heal();
     mustBecome(simulation, 'one owner', () => servedTwice(simulation), 6_000);
-    staysSingle(simulation, 10_000);
+    assertSingleOwner(simulation, 10_000);
     mustBecome(simulation, 'becoming one', () => missing(simulation), 60_000);
   });
 
@@ -201,7 +201,7 @@ describe('when two clusters with the same name meet', () => {
     mustBecome(simulation, 'meeting', () => (knows(a, b) && knows(b, a) ? undefined : 'not yet'), 20_000);
     simulation.network.cut(a.number, b.number, ['gossip']);
     mustBecome(simulation, 'one owner', () => servedTwice(simulation), 20_000);
-    staysSingle(simulation, 10_000);
+    assertSingleOwner(simulation, 10_000);
   });
 });
 
@@ -256,7 +256,7 @@ describe('lost machines that return after a new cluster was forced', () => {
       () => lost.find((machine) => simulation.view(machine)?.waiting?.reason !== 'conflict')?.nodeId,
       5_000,
     );
-    staysSingle(simulation, 20_000);
+    assertSingleOwner(simulation, 20_000);
     assert.ok(serves(survivor) && epochOf(simulation, 7) > 1_000_000);
     for (const machine of lost)
       assert.match(simulation.view(machine)?.waiting?.advice ?? '', /recover rejoin|restart it/);

@@ -37,11 +37,11 @@ export function store(operation: StoreOperation, consistency: KvConsistency = 'l
   return { kind: 'store', operation, consistency };
 }
 
-export function putOf(key: string, value: string, lease?: string): StoreOperation {
+export function putOperation(key: string, value: string, lease?: string): StoreOperation {
   return { kind: 'put', key: utf8(key), value: utf8(value), prevKv: false, ...(lease !== undefined && { lease }) };
 }
 
-export function getOf(key: string, revision = 0): StoreOperation {
+export function getOperation(key: string, revision = 0): StoreOperation {
   return { kind: 'range', ...one(key), limit: 0, keysOnly: false, countOnly: false, revision };
 }
 
@@ -74,7 +74,7 @@ export function valueIn(answer: StoreAnswer): string | undefined {
 }
 
 /** Returns the outcome of a request, such as `done`, or the reason or code if it was refused. */
-export function fateOf(answer: StoreAnswer): string {
+export function describeOutcome(answer: StoreAnswer): string {
   if (answer.kind !== 'refused') return answer.kind;
   return answer.code === 'INVALID' ? answer.reason : answer.code;
 }

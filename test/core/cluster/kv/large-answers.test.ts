@@ -10,7 +10,17 @@ import type { StoreOperation } from '../../../../src/model/kv.ts';
 import type { StoreAnswer } from '../../../../src/model/store-request.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
-import { askStore, cluster, fateOf, getOf, leaderOf, putOf, resultOf, store, valueIn } from './asking.ts';
+import {
+  askStore,
+  cluster,
+  describeOutcome,
+  getOperation,
+  leaderOf,
+  putOperation,
+  resultOf,
+  store,
+  valueIn,
+} from './asking.ts';
 
 const JOBS = { key: utf8('jobs/'), rangeEnd: utf8('jobs0') } as const;
 const LIST: StoreOperation = { kind: 'range', ...JOBS, limit: 0, keysOnly: false, countOnly: false };
@@ -19,14 +29,17 @@ const MEGABYTE = 1_000_000;
 
 function fill(simulation: Simulation, megabytes: number): void {
   for (let at = 0; at < megabytes; at++)
-    resultOf(askStore(simulation, leaderOf(simulation), store(putOf(`jobs/${at}`, `${at}`.repeat(MEGABYTE)))), 'put');
+    resultOf(
+      askStore(simulation, leaderOf(simulation), store(putOperation(`jobs/${at}`, `${at}`.repeat(MEGABYTE)))),
+      'put',
+    );
 }
 
 function putAndLists(lists: number): StoreOperation {
   return {
     kind: 'txn',
     compares: [],
-    success: [putOf('a', '1'), ...Array<StoreOperation>(lists).fill(LIST)],
+    success: [putOperation('a', '1'), ...Array<StoreOperation>(lists).fill(LIST)],
     failure: [],
   };
 }
@@ -67,23 +80,23 @@ describe('large results', () => {
     const leader = leaderOf(simulation);
     fill(simulation, 1);
     for (const machine of simulation.machines)
-      assert.equal(fateOf(askStore(simulation, machine, store(putAndLists(127)))), 'TOO_LARGE');
-    assert.equal(valueIn(askStore(simulation, leader, store(getOf('a')))), undefined);
+      assert.equal(describeOutcome(askStore(simulation, machine, store(putAndLists(127)))), 'TOO_LARGE');
+    assert.equal(valueIn(askStore(simulation, leader, store(getOperation('a')))), undefined);
     const lastIndex = (): number => leader.process?.cluster.stats().raft?.lastIndex ?? 0;
     const before = lastIndex();
-    const answers = askAll(simulation, leader, [putAndLists(35), putAndLists(35), putOf('a', 'last')]);
-    assert.deepEqual(answers.map(fateOf), ['done', 'done', 'done']);
+    const answers = askAll(simulation, leader, [putAndLists(35), putAndLists(35), putOperation('a', 'last')]);
+    assert.deepEqual(answers.map(describeOutcome), ['done', 'done', 'done']);
     assert.equal(lastIndex(), before + 2);
-    assert.equal(valueIn(askStore(simulation, leader, store(getOf('a')))), 'last');
+    assert.equal(valueIn(askStore(simulation, leader, store(getOperation('a')))), 'last');
   });
 
   it('report a write as committed if its result outgrew the estimate', () => {
     const simulation = cluster(33);
     const follower = simulation.machines.find((machine) => machine !== leaderOf(simulation)) as Machine;
-    const success = [putOf('jobs/0', 'x'.repeat(MEGABYTE)), ...Array<StoreOperation>(127).fill(LIST)];
+    const success = [putOperation('jobs/0', 'x'.repeat(MEGABYTE)), ...Array<StoreOperation>(127).fill(LIST)];
     const answer = askStore(simulation, follower, store({ kind: 'txn', compares: [], success, failure: [] }));
     assert(answer.kind === 'unknown' && answer.isCommitted === true, answer.kind);
-    assert.equal(valueIn(askStore(simulation, follower, store(getOf('jobs/0'))))?.length, MEGABYTE);
+    assert.equal(valueIn(askStore(simulation, follower, store(getOperation('jobs/0'))))?.length, MEGABYTE);
   });
 
   it('report a write as committed if the leader dies while it sends the result', () => {
@@ -110,12 +123,12 @@ describe('the leader', () => {
   it('spreads puts that copy their value over several entries', () => {
     const simulation = cluster(35, { voters: 1 });
     const leader = leaderOf(simulation);
-    askStore(simulation, leader, store(putOf('a', '1')));
+    askStore(simulation, leader, store(putOperation('a', '1')));
     const batches = (): number => leader.process?.cluster.stats().kv.batches ?? 0;
     const before = batches();
-    const copy = { ...putOf('a', ''), ignoreValue: true };
+    const copy = { ...putOperation('a', ''), ignoreValue: true };
     const answers = askAll(simulation, leader, Array<StoreOperation>(100).fill(copy));
-    assert.deepEqual([new Set(answers.map(fateOf)), batches() - before], [new Set(['done']), 3]);
+    assert.deepEqual([new Set(answers.map(describeOutcome)), batches() - before], [new Set(['done']), 3]);
   });
 
   it('rejects names that are too long or would not survive a snapshot unchanged', () => {
@@ -126,7 +139,7 @@ describe('the leader', () => {
           { kind: 'addUser', user: name, passwordHash: '' },
           { kind: 'addRole', role: name },
         ] as const
-      ).map((change) => fateOf(askStore(simulation, leaderOf(simulation), { kind: 'changeAuth', change })));
+      ).map((change) => describeOutcome(askStore(simulation, leaderOf(simulation), { kind: 'changeAuth', change })));
     assert.deepEqual(add('n'.repeat(128)), ['done', 'done']);
     for (const fate of add('é'.repeat(65))) assert.match(fate, /name is too long: the limit is 128 bytes/);
     for (const fate of add('\uFEFF\uFEFFroot')) assert.match(fate, /name starts with a byte order mark/);

@@ -5,7 +5,17 @@ import type { LeaseId } from '../../../../src/model/kv.ts';
 import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import type { Machine, Simulation } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
-import { askStore, cluster, fateOf, getOf, leaderOf, putOf, resultOf, store, valueIn } from './asking.ts';
+import {
+  askStore,
+  cluster,
+  describeOutcome,
+  getOperation,
+  leaderOf,
+  putOperation,
+  resultOf,
+  store,
+  valueIn,
+} from './asking.ts';
 
 interface Granted {
   readonly id: LeaseId;
@@ -15,7 +25,7 @@ interface Granted {
 /** Grants a lease, and attaches a key that is named after the lease ID. */
 function grant(simulation: Simulation, machine: Machine, ttlSeconds: number, id = '0'): Granted {
   const lease = resultOf(askStore(simulation, machine, { kind: 'grantLease', id, ttlSeconds }), 'lease');
-  assert.equal(fateOf(askStore(simulation, machine, store(putOf(lease.id, 'held', lease.id)))), 'done');
+  assert.equal(describeOutcome(askStore(simulation, machine, store(putOperation(lease.id, 'held', lease.id)))), 'done');
   return lease;
 }
 
@@ -28,11 +38,11 @@ function remaining(simulation: Simulation, machine: Machine, id: LeaseId): numbe
 }
 
 function isHeld(simulation: Simulation, machine: Machine, id: LeaseId): boolean {
-  return valueIn(askStore(simulation, machine, store(getOf(id)))) === 'held';
+  return valueIn(askStore(simulation, machine, store(getOperation(id)))) === 'held';
 }
 
 /** Returns the time from now until the lease expires. */
-function lifeOf(simulation: Simulation, machine: Machine, id: LeaseId, withinMs: number): number {
+function timeUntilExpiry(simulation: Simulation, machine: Machine, id: LeaseId, withinMs: number): number {
   const since = simulation.now;
   mustBecome(
     simulation,
@@ -60,11 +70,14 @@ describe('a lease', () => {
         simulation.run(1_500);
         assert.equal(renew(simulation, machine, id), 2);
       }
-      const lifeMs = lifeOf(simulation, machine, id, 4_000);
+      const lifeMs = timeUntilExpiry(simulation, machine, id, 4_000);
       assert(lifeMs >= 1_900 && lifeMs < 2_600, `it lasted ${lifeMs} ms`);
       assert.equal(renew(simulation, machine, id), -1);
       assert.equal(remaining(simulation, machine, id), -1);
-      assert.equal(fateOf(askStore(simulation, machine, { kind: 'revokeLease', id })), STORE_ERRORS.leaseNotFound);
+      assert.equal(
+        describeOutcome(askStore(simulation, machine, { kind: 'revokeLease', id })),
+        STORE_ERRORS.leaseNotFound,
+      );
     }
   });
 
@@ -86,9 +99,9 @@ describe('a lease', () => {
       const id = `${at - 2 ** 40}`;
       grant(simulation, machine, 60, id);
       const again = askStore(simulation, first, { kind: 'grantLease', id, ttlSeconds: 2 });
-      assert.equal(fateOf(again), STORE_ERRORS.leaseExists);
+      assert.equal(describeOutcome(again), STORE_ERRORS.leaseExists);
       assert(remaining(simulation, first, id) > 50, 'it keeps its time');
-      askStore(simulation, first, store(putOf('a', '', id)));
+      askStore(simulation, first, store(putOperation('a', '', id)));
       const read = resultOf(askStore(simulation, machine, { kind: 'readLease', id, withKeys: true }), 'lease');
       assert.deepEqual(
         read.keys.map((key) => Buffer.from(key).toString()),
@@ -96,7 +109,7 @@ describe('a lease', () => {
       );
       assert(read.remainingSeconds >= 58 && read.remainingSeconds <= 60);
       assert.deepEqual(resultOf(askStore(simulation, machine, { kind: 'listLeases' }), 'leases').ids, [id]);
-      assert.equal(fateOf(askStore(simulation, machine, { kind: 'revokeLease', id })), 'done');
+      assert.equal(describeOutcome(askStore(simulation, machine, { kind: 'revokeLease', id })), 'done');
       assert.equal(isHeld(simulation, first, id), false);
       assert.deepEqual(resultOf(askStore(simulation, machine, { kind: 'listLeases' }), 'leases').ids, []);
     }
@@ -107,7 +120,7 @@ describe('a lease', () => {
     const { id } = grant(simulation, leaderOf(simulation), 3);
     simulation.run(2_500);
     const next = kill(simulation, leaderOf(simulation));
-    const lifeMs = lifeOf(simulation, next, id, 10_000);
+    const lifeMs = timeUntilExpiry(simulation, next, id, 10_000);
     assert(lifeMs >= 2_900 && lifeMs < 5_000, `it lasted ${lifeMs} ms`);
   });
 
@@ -147,8 +160,8 @@ describe('a lease', () => {
       { kind: 'readLease', id, withKeys: false } as const,
       { kind: 'listLeases' } as const,
     ])
-      assert.equal(fateOf(askStore(simulation, leader, request)), 'NO_LEADER');
-    assert.equal(valueIn(askStore(simulation, leader, store(getOf(id), 'stale'))), 'held');
+      assert.equal(describeOutcome(askStore(simulation, leader, request)), 'NO_LEADER');
+    assert.equal(valueIn(askStore(simulation, leader, store(getOperation(id), 'stale'))), 'held');
   });
 
   it('expires in batches of at most 100 leases', () => {

@@ -7,7 +7,18 @@ import { STORE_ERRORS } from '../../../../src/wire/kv/store-errors.ts';
 import { missing } from '../../../sim/health.ts';
 import type { Machine } from '../../../sim/simulation.ts';
 import { mustBecome } from '../../../sim/swarm.ts';
-import { askStore, cluster, fateOf, getOf, leaderOf, one, putOf, resultOf, store, valueIn } from './asking.ts';
+import {
+  askStore,
+  cluster,
+  describeOutcome,
+  getOperation,
+  leaderOf,
+  one,
+  putOperation,
+  resultOf,
+  store,
+  valueIn,
+} from './asking.ts';
 
 describe('etcd client requests', () => {
   it('can be sent to any node, including reads of old revisions', () => {
@@ -15,33 +26,44 @@ describe('etcd client requests', () => {
     const { machines } = simulation;
     let revision = 1;
     for (const [at, machine] of machines.entries()) {
-      const answer = askStore(simulation, machine, store(putOf('a', `${at}`)));
+      const answer = askStore(simulation, machine, store(putOperation('a', `${at}`)));
       revision += 1;
       assert(answer.kind === 'done');
       assert.equal(answer.revision, revision);
-      for (const other of machines) assert.equal(valueIn(askStore(simulation, other, store(getOf('a')))), `${at}`);
+      for (const other of machines)
+        assert.equal(valueIn(askStore(simulation, other, store(getOperation('a')))), `${at}`);
     }
     for (const machine of machines) {
-      assert.equal(valueIn(askStore(simulation, machine, store(getOf('a', 2)))), '0');
-      assert.equal(valueIn(askStore(simulation, machine, store(getOf('a', 4)))), '2');
+      assert.equal(valueIn(askStore(simulation, machine, store(getOperation('a', 2)))), '0');
+      assert.equal(valueIn(askStore(simulation, machine, store(getOperation('a', 4)))), '2');
     }
   });
 
   it('support nested transactions, compaction and deletion', () => {
     const simulation = cluster(12, { nonVoters: 1 });
     for (const machine of simulation.machines) {
-      const inner = { kind: 'txn', compares: [], success: [putOf('b', '1'), getOf('b')], failure: [] } as const;
+      const inner = {
+        kind: 'txn',
+        compares: [],
+        success: [putOperation('b', '1'), getOperation('b')],
+        failure: [],
+      } as const;
       const isThere = { ...one('a'), target: 'version', relation: 'greater', operand: 0 } as const;
-      const txn = store({ kind: 'txn', compares: [isThere], success: [inner], failure: [putOf('a', '1'), inner] });
+      const txn = store({
+        kind: 'txn',
+        compares: [isThere],
+        success: [inner],
+        failure: [putOperation('a', '1'), inner],
+      });
       assert.equal(resultOf(askStore(simulation, machine, txn), 'txn').succeeded, false);
       const second = askStore(simulation, machine, txn);
       assert.equal(resultOf(second, 'txn').succeeded, true);
       assert(second.kind === 'done');
       const compact: StoreRequest = { kind: 'compact', revision: second.revision };
       assert.equal(resultOf(askStore(simulation, machine, compact), 'done').kind, 'done');
-      assert.equal(fateOf(askStore(simulation, machine, compact)), STORE_ERRORS.compacted);
+      assert.equal(describeOutcome(askStore(simulation, machine, compact)), STORE_ERRORS.compacted);
       assert.equal(
-        fateOf(askStore(simulation, machine, store(getOf('a', second.revision - 1)))),
+        describeOutcome(askStore(simulation, machine, store(getOperation('a', second.revision - 1)))),
         STORE_ERRORS.compacted,
       );
       const everything = { key: utf8('\0'), rangeEnd: new Uint8Array(1) };
@@ -53,19 +75,19 @@ describe('etcd client requests', () => {
   it('add no log entry if they only read, and share one entry per turn if they write', () => {
     const simulation = cluster(13);
     const leader = leaderOf(simulation);
-    askStore(simulation, leader, store(putOf('a', '1')));
+    askStore(simulation, leader, store(putOperation('a', '1')));
     const lastIndex = (): number => leader.process?.cluster.stats().raft?.lastIndex ?? 0;
     const before = lastIndex();
-    const reading = store({ kind: 'txn', compares: [], success: [getOf('a')], failure: [getOf('b')] });
+    const reading = store({ kind: 'txn', compares: [], success: [getOperation('a')], failure: [getOperation('b')] });
     assert.equal(resultOf(askStore(simulation, leader, reading), 'txn').succeeded, true);
     assert.equal(lastIndex(), before);
-    for (let i = 0; i < 50; i++) leader.process?.askStore(store(putOf('a', `${i}`)), () => undefined);
+    for (let i = 0; i < 50; i++) leader.process?.askStore(store(putOperation('a', `${i}`)), () => undefined);
     simulation.run(100);
     assert.equal(lastIndex(), before + 1);
     // While two entries are in flight, new requests are batched into the next one.
     let answers = 0;
     for (let i = 0; i < 50; i++) {
-      leader.process?.askStore(store(putOf('a', `${i}`)), () => answers++);
+      leader.process?.askStore(store(putOperation('a', `${i}`)), () => answers++);
       simulation.run(0.1);
     }
     simulation.run(100);
@@ -75,38 +97,38 @@ describe('etcd client requests', () => {
 
   it('are rejected with etcd’s error messages, and never reach the log if replicas could not decode them', () => {
     const simulation = cluster(14, { nonVoters: 1 });
-    const many = Array.from({ length: 129 }, (_, i) => putOf(`${i}`, ''));
+    const many = Array.from({ length: 129 }, (_, i) => putOperation(`${i}`, ''));
     const nested = (depth: number): StoreRequest => {
-      let operation = putOf('a', '1');
+      let operation = putOperation('a', '1');
       for (let i = 0; i < depth; i++) operation = { kind: 'txn', compares: [], success: [operation], failure: [] };
       return store(operation);
     };
     const cases: readonly (readonly [StoreRequest, string])[] = [
-      [store(putOf('', '1')), STORE_ERRORS.emptyKey],
-      [store(getOf('')), STORE_ERRORS.emptyKey],
-      [store(getOf('a', 1_000_000)), STORE_ERRORS.futureRevision],
+      [store(putOperation('', '1')), STORE_ERRORS.emptyKey],
+      [store(getOperation('')), STORE_ERRORS.emptyKey],
+      [store(getOperation('a', 1_000_000)), STORE_ERRORS.futureRevision],
       [store({ kind: 'txn', compares: [], success: many, failure: [] }), STORE_ERRORS.tooManyOperations],
       [nested(129), STORE_ERRORS.tooManyOperations],
-      [store(putOf('a', '1', '77')), STORE_ERRORS.leaseNotFound],
+      [store(putOperation('a', '1', '77')), STORE_ERRORS.leaseNotFound],
       [{ kind: 'revokeLease', id: '77' }, STORE_ERRORS.leaseNotFound],
       [{ kind: 'grantLease', id: '0', ttlSeconds: 9_000_000_001 }, STORE_ERRORS.leaseTooLong],
       [{ kind: 'compact', revision: -1 }, STORE_ERRORS.compacted],
       [{ kind: 'compact', revision: 1_000_000 }, STORE_ERRORS.futureRevision],
     ];
     for (const machine of simulation.machines)
-      for (const [request, text] of cases) assert.equal(fateOf(askStore(simulation, machine, request)), text);
+      for (const [request, text] of cases) assert.equal(describeOutcome(askStore(simulation, machine, request)), text);
     for (const machine of simulation.machines)
-      assert.equal(fateOf(askStore(simulation, machine, store(putOf('a', '1')))), 'done');
+      assert.equal(describeOutcome(askStore(simulation, machine, store(putOperation('a', '1')))), 'done');
   });
 
   it('return users and roles on every node, including one that was killed after they changed', () => {
     const simulation = cluster(16, { nonVoters: 1 });
     for (const [at, machine] of simulation.machines.entries()) {
       const change = { kind: 'addRole', role: `role${at}` } as const;
-      assert.equal(fateOf(askStore(simulation, machine, { kind: 'changeAuth', change })), 'done');
+      assert.equal(describeOutcome(askStore(simulation, machine, { kind: 'changeAuth', change })), 'done');
       const permission = { ...one('a'), allows: 'readWrite' } as const;
       const grant = { kind: 'grantPermission', role: `role${at}`, permission } as const;
-      assert.equal(fateOf(askStore(simulation, machine, { kind: 'changeAuth', change: grant })), 'done');
+      assert.equal(describeOutcome(askStore(simulation, machine, { kind: 'changeAuth', change: grant })), 'done');
       for (const other of simulation.machines) {
         const { auth } = resultOf(askStore(simulation, other, { kind: 'readAuth' }), 'auth');
         assert.deepEqual(auth.roles.at(-1), { name: `role${at}`, permissions: [permission] });
@@ -114,7 +136,7 @@ describe('etcd client requests', () => {
     }
     const [first, killed] = simulation.machines as [Machine, Machine];
     simulation.crash(killed, 'killed');
-    askStore(simulation, first, store(putOf('b', '1')));
+    askStore(simulation, first, store(putOperation('b', '1')));
     simulation.start(killed);
     mustBecome(simulation, 'being whole', () => missing(simulation), 60_000);
     const states = simulation.machines.map((machine) => {
@@ -128,7 +150,7 @@ describe('etcd client requests', () => {
   it('need no leader for stale reads and checksums, which match on all members', () => {
     const simulation = cluster(15);
     const [first, ...others] = simulation.machines as [Machine, Machine, Machine];
-    for (let i = 0; i < 5; i++) askStore(simulation, first, store(putOf(`${i % 3}`, `${i}`)));
+    for (let i = 0; i < 5; i++) askStore(simulation, first, store(putOperation(`${i % 3}`, `${i}`)));
     simulation.run(500);
     const hashes = (revision: number): unknown[] =>
       simulation.machines.map((machine) => resultOf(askStore(simulation, machine, { kind: 'hash', revision }), 'hash'));
@@ -138,9 +160,9 @@ describe('etcd client requests', () => {
     assert.notDeepEqual(newest[0], old[0]);
     assert.deepEqual(hashes(6), newest);
     for (const other of others) simulation.crash(other, 'killed');
-    assert.equal(valueIn(askStore(simulation, first, store(getOf('1'), 'stale'), 100)), '4');
-    assert.equal(fateOf(askStore(simulation, first, { kind: 'hash', revision: 0 }, 100)), 'done');
-    assert.equal(fateOf(askStore(simulation, first, store(getOf('1')), 5_000)), 'NO_LEADER');
+    assert.equal(valueIn(askStore(simulation, first, store(getOperation('1'), 'stale'), 100)), '4');
+    assert.equal(describeOutcome(askStore(simulation, first, { kind: 'hash', revision: 0 }, 100)), 'done');
+    assert.equal(describeOutcome(askStore(simulation, first, store(getOperation('1')), 5_000)), 'NO_LEADER');
   });
 });
 
@@ -148,12 +170,12 @@ it('are not served by a removed node until it is added again', () => {
   const simulation = cluster(19, { nonVoters: 1 });
   const leader = leaderOf(simulation);
   const removed = simulation.machines.find((machine) => machine !== leader) as Machine;
-  askStore(simulation, leader, store(putOf('a', '1')));
+  askStore(simulation, leader, store(putOperation('a', '1')));
   const outcomes: string[] = [];
   removed.process?.watches.watch({ ...one('a'), startRevision: 0, prevKv: false }, ({ kind }) => outcomes.push(kind));
   const fates = (): string[] =>
-    [store(getOf('a'), 'stale'), store(getOf('a')), store(putOf('b', '1'))].map((request) =>
-      fateOf(askStore(simulation, removed, request)),
+    [store(getOperation('a'), 'stale'), store(getOperation('a')), store(putOperation('b', '1'))].map((request) =>
+      describeOutcome(askStore(simulation, removed, request)),
     );
   const change = (kind: 'removeNode' | 'addNode'): void => {
     simulation.request(leader, { kind, node: removed.nodeId });

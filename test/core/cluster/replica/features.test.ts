@@ -28,7 +28,7 @@ import { encodeCommand } from '../../../../src/wire/command/command.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
 import { FEATURES } from '../../../../src/model/features.ts';
 import { ByteWriter } from '../../../../src/base/bytes.ts';
-import { fakeContext, replicaOf } from '../fake-context.ts';
+import { fakeContext, createReplica } from '../fake-context.ts';
 
 const SELF = 'a@0000000000000000' as MemberId;
 const B = 'b@0000000000000000' as MemberId;
@@ -54,7 +54,7 @@ function peer(member: MemberId, fields: Partial<Peer> = {}): Peer {
 }
 
 /** The leader of a single-voter cluster, with a fake gossip view of other nodes. */
-class Bench {
+class Harness {
   readonly features: Features;
   readonly replica: Replica;
   readonly #effects: ClusterEffect[] = [];
@@ -63,7 +63,7 @@ class Bench {
   #now = 1;
 
   constructor() {
-    this.replica = replicaOf(OURS, {
+    this.replica = createReplica(OURS, {
       features: { isWithheld: () => false, isKeptOut: () => false },
       onRaftReply: (requestId: RequestId, outcome: RaftOutcome) => this.features.onRaftReply(requestId, outcome),
     });
@@ -119,7 +119,7 @@ class Bench {
 
 describe('a leader that needs to write a new type of entry', () => {
   it('first appends a single entry that enables the feature', () => {
-    const bench = new Bench().gossip(peer(B), peer(C, { kind: 'non-member', reads: 0 }));
+    const bench = new Harness().gossip(peer(B), peer(C, { kind: 'non-member', reads: 0 }));
     const before = bench.replica.raft?.lastIndex ?? 0;
     assert.deepEqual([bench.features.needed, bench.features.states()[0]?.isOn], [0, false]);
     assert.equal(bench.enable(), undefined);
@@ -134,7 +134,7 @@ describe('a leader that needs to write a new type of entry', () => {
   });
 
   it('refuses while a node with an older version is alive or may return, and names the node and the remedy', () => {
-    const bench = new Bench().gossip(peer(B, { reads: 0 }), peer(C, { reads: 0, isAlive: false }));
+    const bench = new Harness().gossip(peer(B, { reads: 0 }), peer(C, { reads: 0, isAlive: false }));
     const reason = bench.enable() ?? '';
     assert.match(
       reason,
@@ -150,14 +150,14 @@ describe('a leader that needs to write a new type of entry', () => {
   });
 
   it('does not wait for nodes that have left or belong to other clusters', () => {
-    const bench = new Bench().gossip(peer(B, { reads: 0, isAlive: false }), peer(C, { reads: 0, clusterId: OTHER }));
+    const bench = new Harness().gossip(peer(B, { reads: 0, isAlive: false }), peer(C, { reads: 0, clusterId: OTHER }));
     bench.leave(B);
     assert.equal(bench.enable(), undefined);
   });
 
   it('waits for a node that is about to join', () => {
     assert.match(
-      new Bench().gossip(peer(B, { reads: 0, clusterId: undefined })).enable() ?? '',
+      new Harness().gossip(peer(B, { reads: 0, clusterId: undefined })).enable() ?? '',
       /b runs an older version/,
     );
   });
@@ -165,7 +165,7 @@ describe('a leader that needs to write a new type of entry', () => {
 
 describe('a node with an older version that joins after a feature was enabled', () => {
   it('is kept out until it is upgraded, with a single warning', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.enable();
     bench.run();
     assert.deepEqual(bench.warnings(), []);
@@ -178,7 +178,7 @@ describe('a node with an older version that joins after a feature was enabled', 
     const asks = (reads: number) => (effects: ClusterEffect[]) =>
       assert.equal(bench.features.mayFollow(B, reads, effects), reads > 0);
     assert.deepEqual([bench.warnings(), bench.warnings(asks(0)), bench.warnings(asks(1))], [[], [], []]);
-    assert.equal(bench.features.isKeptOut(B), true);
+    assert.equal(bench.features.isLockedOut(B), true);
     assert.deepEqual(bench.features.states()[0]?.lagging, ['b']);
     const append = {
       kind: 'appendReq',
@@ -192,7 +192,7 @@ describe('a node with an older version that joins after a feature was enabled', 
     assert.equal(bench.features.isWithheld({ kind: 'send', to: B, message: append }), true);
     assert.equal(bench.features.isWithheld({ kind: 'send', to: B, message: { ...append, entries: [] } }), false);
     bench.gossip(peer(B));
-    assert.deepEqual([bench.warnings(), bench.features.isKeptOut(B)], [[], false]);
+    assert.deepEqual([bench.warnings(), bench.features.isLockedOut(B)], [[], false]);
     bench.gossip(peer(B, { reads: 0 }));
     assert.equal(bench.warnings().length, 1, 'it was taken back a step');
   });

@@ -9,7 +9,7 @@ import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
 import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type Entry } from '../../../../src/model/log.ts';
 import { encodeConfiguration } from '../../../../src/wire/raft/entry.ts';
-import { replicaOf } from '../fake-context.ts';
+import { createReplica } from '../fake-context.ts';
 
 const SELF = 'a@0123456789abcdef' as MemberId;
 const LEADER = 'b@0123456789abcdef' as MemberId;
@@ -27,7 +27,7 @@ function entries(): Entry[] {
 
 describe('a learner that previously followed a voter', () => {
   it('does not snapshot entries that are not yet durable in its own log', () => {
-    const replica = replicaOf('AAAAAAAAAAAAAAAAAAAAAA' as ClusterId);
+    const replica = createReplica('AAAAAAAAAAAAAAAAAAAAAA' as ClusterId);
     const log = entries();
     const effects: ClusterEffect[] = [];
     replica.follow({ known: [LEADER], possible: [LEADER], answeredAt: 0 }, 0, effects);

@@ -8,16 +8,16 @@ import { SnapshotReceiver } from '../../../../src/core/cluster/replica/snapshot-
 import type { ClusterId, LogIndex, MemberId, Term } from '../../../../src/model/ids.ts';
 import { EMPTY_CONFIGURATION, EMPTY_RECOVERED_LOG, type Entry } from '../../../../src/model/log.ts';
 import { decodePeerFrame, encodePeerFrame } from '../../../../src/wire/peer/peer-message.ts';
-import { replicaOf } from '../fake-context.ts';
+import { createReplica } from '../fake-context.ts';
 
 const SELF = 'a@0123456789abcdef' as MemberId;
 const LEADER = 'b@0123456789abcdef' as MemberId;
-const STRANGER = 'c@0123456789abcdef' as MemberId;
+const OTHER_MEMBER = 'c@0123456789abcdef' as MemberId;
 const CLUSTER = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;
 const TERM = 4 as Term;
 
 function learner(effects: ClusterEffect[]): Replica {
-  const replica = replicaOf(CLUSTER);
+  const replica = createReplica(CLUSTER);
   replica.open(SELF, EMPTY_RECOVERED_LOG, 0, effects);
   const heartbeat = {
     kind: 'heartbeat',
@@ -60,7 +60,7 @@ describe('an unreadable snapshot', () => {
   it('is dropped if it comes from any other node', () => {
     const effects: ClusterEffect[] = [];
     const replica = learner(effects);
-    sendGarbage(replica, STRANGER, effects);
+    sendGarbage(replica, OTHER_MEMBER, effects);
     assert.equal(replica.stopReason, undefined);
     assert.equal(replica.messagesDropped, 1);
   });

@@ -10,21 +10,21 @@ import type { ClusterEffect } from '../../../../src/core/cluster/messages.ts';
 import type { Replica } from '../../../../src/core/cluster/replica/replica.ts';
 import type { ClusterId, LogIndex, MemberId, NodeId, Term } from '../../../../src/model/ids.ts';
 import { EMPTY_CONFIGURATION, type Entry } from '../../../../src/model/log.ts';
-import { replicaOf } from '../fake-context.ts';
+import { createReplica } from '../fake-context.ts';
 
 const SELF = 'a@0000000000000000' as MemberId;
 const OTHER = 'b@0000000000000000' as MemberId;
 const CLUSTER = 'AAAAAAAAAAAAAAAAAAAAAA' as ClusterId;
 
 /** The only voter of a cluster, which requested entries from another node before its log was open. */
-class Bench {
+class Harness {
   readonly replica: Replica;
   readonly #effects: ClusterEffect[] = [];
   applied = 0;
   images = 0;
 
   constructor() {
-    this.replica = replicaOf(CLUSTER, {
+    this.replica = createReplica(CLUSTER, {
       onApplied: (index: LogIndex) => {
         this.applied = index;
       },
@@ -76,7 +76,7 @@ class Bench {
 
 describe('a response to a follow request', () => {
   it('has no effect on a leader', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.lead();
     const before = bench.replica.state.appliedIndex;
     bench.answer(before + 1);
@@ -86,7 +86,7 @@ describe('a response to a follow request', () => {
   });
 
   it('is applied by a node without a leader', () => {
-    const bench = new Bench();
+    const bench = new Harness();
     bench.answer(1);
     assert.equal(bench.applied, 1);
     bench.image(7);

@@ -5,8 +5,8 @@ import { concatBytes, utf8 } from '../../../../src/base/bytes.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { DecodeError } from '../../../../src/base/errors.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
-import { ReplicatedState, creationIn } from '../../../../src/core/cluster/replica/replicated-state.ts';
-import { continuing, FollowClient, FollowServer } from '../../../../src/core/cluster/replica/following.ts';
+import { ReplicatedState, findCreationRecord } from '../../../../src/core/cluster/replica/replicated-state.ts';
+import { entriesAfterApplied, FollowClient, FollowServer } from '../../../../src/core/cluster/replica/following.ts';
 import { logOfNewCluster } from '../../../../src/core/cluster/identity/cluster-creation.ts';
 import {
   type SnapshotChunk,
@@ -60,9 +60,12 @@ describe('the replicated state', () => {
     const after = new ReplicatedState();
     after.restore(metaOf(2), bytes);
     assert.deepEqual(after.creation, creation);
-    assert.deepEqual(creationIn({ ...EMPTY_RECOVERED_LOG, snapshot: { meta: metaOf(2), bytes } })?.timing, timing);
-    assert.deepEqual(creationIn(logOfNewCluster(A, creation))?.timing, timing);
-    assert.equal(creationIn(EMPTY_RECOVERED_LOG), undefined);
+    assert.deepEqual(
+      findCreationRecord({ ...EMPTY_RECOVERED_LOG, snapshot: { meta: metaOf(2), bytes } })?.timing,
+      timing,
+    );
+    assert.deepEqual(findCreationRecord(logOfNewCluster(A, creation))?.timing, timing);
+    assert.equal(findCreationRecord(EMPTY_RECOVERED_LOG), undefined);
   });
 
   it('preserves the restart permit in an image, and grants it only to the first holder', () => {
@@ -265,11 +268,11 @@ describe('following', () => {
 
   it('applies contiguous entries, and skips those that were already applied', () => {
     assert.deepEqual(
-      continuing(log, 3 as LogIndex).map(({ index }) => index),
+      entriesAfterApplied(log, 3 as LogIndex).map(({ index }) => index),
       [4, 5],
     );
-    assert.deepEqual(continuing(log.slice(3), 1 as LogIndex), []);
-    assert.deepEqual(continuing(log, 5 as LogIndex), []);
+    assert.deepEqual(entriesAfterApplied(log.slice(3), 1 as LogIndex), []);
+    assert.deepEqual(entriesAfterApplied(log, 5 as LogIndex), []);
   });
 
   it('sends each follower its missing entries, resends lost ones, and falls back to a snapshot', () => {

@@ -16,7 +16,7 @@ import { EMPTY_RECOVERED_LOG, type SnapshotMeta } from '../../../../src/model/lo
 import { encodeKvCommand } from '../../../../src/wire/command/command.ts';
 import { encodeKvItem } from '../../../../src/wire/kv/batch.ts';
 import type { PeerMessage } from '../../../../src/wire/peer/peer-message.ts';
-import { fakeContext, replicaOf } from '../fake-context.ts';
+import { fakeContext, createReplica } from '../fake-context.ts';
 
 const SELF = 'a@0000000000000000' as MemberId;
 const FIRST = 'b@0000000000000000' as MemberId;
@@ -43,7 +43,7 @@ class Leader {
 
   constructor() {
     const router = { send: (to: MemberId, message: PeerMessage) => this.sent.push({ to, message }) };
-    this.replica = replicaOf(CLUSTER, {}, { router });
+    this.replica = createReplica(CLUSTER, {}, { router });
     this.replica.open(
       SELF,
       logOfNewCluster(SELF, { clusterName: 'home', createdMs: 1, shardCount: 4 }),
@@ -155,7 +155,7 @@ describe('an image with many keys', () => {
     const bytes = source.state.image(NO_SHARDS);
     const sent: PeerMessage[] = [];
     const router = { send: (_to: MemberId, message: PeerMessage) => sent.push(message) };
-    const follower = replicaOf(CLUSTER, {}, { router });
+    const follower = createReplica(CLUSTER, {}, { router });
     const effects: ClusterEffect[] = [];
     follower.follow({ known: [FIRST], possible: [FIRST], answeredAt: 0 }, 0, effects);
     sent.length = 0;
@@ -201,7 +201,7 @@ describe('when two snapshots arrive in quick succession', () => {
     const { replica: source } = new Leader();
     const bytes = source.state.image(NO_SHARDS);
     const effects: ClusterEffect[] = [];
-    const learner = replicaOf(CLUSTER);
+    const learner = createReplica(CLUSTER);
     learner.open(SELF, EMPTY_RECOVERED_LOG, 0, effects);
     const head = { kind: 'snapshotChunk', forRaft: true, offset: 0, size: bytes.length, bytes } as const;
     for (const { from, term, index } of given) {

@@ -19,7 +19,7 @@ const shards = (...ids: number[]): ShardId[] => ids as ShardId[];
 const text = (bytes: Uint8Array | undefined): string | undefined =>
   bytes === undefined ? undefined : Buffer.from(bytes).toString();
 
-class End {
+class TransferPeer {
   readonly sent: { readonly to: NodeId; readonly message: PeerMessage }[] = [];
   readonly core: ShardStateTransfer;
 
@@ -61,7 +61,7 @@ class End {
 }
 
 /** Delivers messages and acknowledgements until none remain, and returns the number of messages. */
-function carry(from: End, to: End, now = 1): number {
+function deliverAll(from: TransferPeer, to: TransferPeer, now = 1): number {
   let count = 0;
   for (let messages = from.takeSent(); messages.length > 0; messages = from.takeSent()) {
     for (const message of messages) {
@@ -79,10 +79,10 @@ function carry(from: End, to: End, now = 1): number {
 
 describe("the sender of a shard's state", () => {
   it('reports the release to the leader once all state has arrived', () => {
-    const [a, b] = [new End(A).release(7, [1, 2]), new End(B)];
+    const [a, b] = [new TransferPeer(A).release(7, [1, 2]), new TransferPeer(B)];
     assert.equal(a.begin(7, { 1: 'one', 2: 'two' }), true);
     assert.equal(a.core.tick(1, NO_EFFECTS), undefined, 'nobody has answered');
-    assert.equal(carry(a, b), 1, 'small states travel together');
+    assert.equal(deliverAll(a, b), 1, 'small states travel together');
     assert.equal(a.core.tick(2, NO_EFFECTS), 7);
     assert.equal(a.core.tick(3, NO_EFFECTS), undefined, 'once');
     assert.equal(a.core.nextDeadline(), Number.POSITIVE_INFINITY);
@@ -91,7 +91,7 @@ describe("the sender of a shard's state", () => {
   });
 
   it('reports the release to the leader 25 ms before the deadline, even if state is still missing', () => {
-    const a = new End(A).release(7, [1]);
+    const a = new TransferPeer(A).release(7, [1]);
     a.begin(7, { 1: 'one' });
     assert.equal(a.core.tick(374, NO_EFFECTS), undefined);
     assert.equal(a.core.tick(375, NO_EFFECTS), 7);
@@ -99,7 +99,7 @@ describe("the sender of a shard's state", () => {
   });
 
   it('resends an unacknowledged message', () => {
-    const [a, b] = [new End(A).release(7, [1]), new End(B)];
+    const [a, b] = [new TransferPeer(A).release(7, [1]), new TransferPeer(B)];
     a.begin(7, { 1: 'one' });
     const lost = a.takeSent();
     assert.equal(a.core.nextDeadline(), 50);
@@ -108,29 +108,29 @@ describe("the sender of a shard's state", () => {
       a.sent.map(({ message }) => message),
       lost,
     );
-    carry(a, b, 51);
+    deliverAll(a, b, 51);
     assert.equal(a.core.tick(52, NO_EFFECTS), 7);
   });
 
   it('sends one message at a time, so that heartbeats are not delayed', () => {
-    const [a, b] = [new End(A).release(7, [1, 2]), new End(B)];
+    const [a, b] = [new TransferPeer(A).release(7, [1, 2]), new TransferPeer(B)];
     a.begin(7, { 1: 'x'.repeat(1024 * 1024), 2: 'two' });
     assert.equal(a.sent.length, 1);
-    assert.equal(carry(a, b), 5);
+    assert.equal(deliverAll(a, b), 5);
     b.start(7, [1, 2]);
     assert.deepEqual([b.fetched(1)?.length, b.fetched(2)], [1024 * 1024, 'two']);
   });
 
   it('does not wait if there is no state, no next owner or no time left', () => {
-    assert.equal(new End(A).release(7, [1]).begin(7, {}), false);
-    assert.equal(new End(A).release(7, [1], A).begin(7, { 1: 'one' }), false, 'there is no other owner');
-    assert.equal(new End(A).release(7, [1]).begin(7, { 1: 'one' }, 376), false);
-    assert.equal(new End(A).release(7, [1]).begin(6, { 1: 'one' }), false, 'of an older release');
-    assert.equal(new End(A).release(7, [1]).begin(7, { 3: 'not of this release' }), false);
+    assert.equal(new TransferPeer(A).release(7, [1]).begin(7, {}), false);
+    assert.equal(new TransferPeer(A).release(7, [1], A).begin(7, { 1: 'one' }), false, 'there is no other owner');
+    assert.equal(new TransferPeer(A).release(7, [1]).begin(7, { 1: 'one' }, 376), false);
+    assert.equal(new TransferPeer(A).release(7, [1]).begin(6, { 1: 'one' }), false, 'of an older release');
+    assert.equal(new TransferPeer(A).release(7, [1]).begin(7, { 3: 'not of this release' }), false);
   });
 
   it('enforces the limits of 1 MiB per shard and 16 MiB in total', () => {
-    const a = new End(A).release(
+    const a = new TransferPeer(A).release(
       7,
       Array.from({ length: 20 }, (_, i) => i),
     );
@@ -142,7 +142,7 @@ describe("the sender of a shard's state", () => {
   });
 
   it('O-6: restores the state of a shard that does not move after all', () => {
-    const a = new End(A).release(7, [1, 2]);
+    const a = new TransferPeer(A).release(7, [1, 2]);
     a.begin(7, { 1: 'one' });
     a.core.onReleaseOver(at(7));
     assert.equal(a.core.tick(400, NO_EFFECTS), undefined, 'a void release is not told');
@@ -151,7 +151,7 @@ describe("the sender of a shard's state", () => {
   });
 
   it('does not restore the state if another node owned the shard in between', () => {
-    const a = new End(A).release(7, [1]);
+    const a = new TransferPeer(A).release(7, [1]);
     a.begin(7, { 1: 'one' });
     a.core.onMaps(at(7), () => false);
     a.core.onStart({ shards: shards(1), epoch: at(5), from: [undefined], isResumed: true }, at(3));
@@ -160,10 +160,10 @@ describe("the sender of a shard's state", () => {
 });
 
 describe("the receiver of a shard's state", () => {
-  function arrived(version = 7): End {
-    const [a, b] = [new End(A).release(version, [1]), new End(B)];
+  function arrived(version = 7): TransferPeer {
+    const [a, b] = [new TransferPeer(A).release(version, [1]), new TransferPeer(B)];
     a.begin(version, { 1: 'one' });
-    carry(a, b);
+    deliverAll(a, b);
     return b;
   }
 
@@ -194,25 +194,25 @@ describe("the receiver of a shard's state", () => {
   });
 
   it('replaces state from an older proposal with newer state, but never the reverse', () => {
-    const [a, b] = [new End(A), new End(B)];
+    const [a, b] = [new TransferPeer(A), new TransferPeer(B)];
     a.release(7, [1]).begin(7, { 1: 'old' });
     const [old] = a.takeSent();
     a.release(8, [1]).begin(8, { 1: 'new' });
-    carry(a, b);
+    deliverAll(a, b);
     b.core.onPieces(A.node, old as StateMessage, NO_EFFECTS);
     assert.equal(b.start(8, [1]).fetched(1), 'new');
   });
 
   it('drops state that is addressed to an earlier run of this node', () => {
-    const [a, b] = [new End(A).release(7, [1]), new End({ ...B, boot: 3 as Boot })];
+    const [a, b] = [new TransferPeer(A).release(7, [1]), new TransferPeer({ ...B, boot: 3 as Boot })];
     a.begin(7, { 1: 'one' });
-    carry(a, b);
+    deliverAll(a, b);
     assert.equal(b.sent.length, 0);
     assert.equal(b.start(7, [1]).fetched(1), undefined);
   });
 
   it('does not deliver incomplete state', () => {
-    const [a, b] = [new End(A).release(7, [1]), new End(B)];
+    const [a, b] = [new TransferPeer(A).release(7, [1]), new TransferPeer(B)];
     a.begin(7, { 1: 'x'.repeat(300_000) });
     const [first] = a.takeSent();
     b.core.onPieces(A.node, first as StateMessage, NO_EFFECTS);
@@ -220,7 +220,7 @@ describe("the receiver of a shard's state", () => {
   });
 
   it('ignores duplicate pieces', () => {
-    const [a, b] = [new End(A).release(7, [1]), new End(B)];
+    const [a, b] = [new TransferPeer(A).release(7, [1]), new TransferPeer(B)];
     a.begin(7, { 1: 'one' });
     const [first] = a.takeSent();
     for (let i = 0; i < 3; i++) b.core.onPieces(A.node, first as StateMessage, NO_EFFECTS);
@@ -229,15 +229,15 @@ describe("the receiver of a shard's state", () => {
   });
 
   it('stores nothing and acknowledges immediately if there is no acquire hook', () => {
-    const [a, b] = [new End(A).release(7, [1]), new End(B, false)];
+    const [a, b] = [new TransferPeer(A).release(7, [1]), new TransferPeer(B, false)];
     a.begin(7, { 1: 'one' });
-    carry(a, b);
+    deliverAll(a, b);
     assert.equal(a.core.tick(2, NO_EFFECTS), 7);
     assert.equal(b.start(7, [1]).fetched(1), undefined);
   });
 
   it('buffers at most 32 MiB for shards that it does not own yet', () => {
-    const b = new End(B);
+    const b = new TransferPeer(B);
     for (let shard = 0; shard < 40; shard++) {
       const piece = { shard: shard as ShardId, epoch: at(5), offset: 0, size: 1024 * 1024, bytes: new Uint8Array(1) };
       const message = { kind: 'handOver', version: at(7), seq: shard, fromBoot: A.boot, toBoot: B.boot } as const;

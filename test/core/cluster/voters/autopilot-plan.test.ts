@@ -29,7 +29,8 @@ const [A, B, C, D, E, F] = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => member(n
   MemberId,
 ];
 
-interface Scene extends Partial<Omit<AutopilotInput, 'configuration' | 'candidates' | 'isCaughtUp' | 'absentForMs'>> {
+interface Scenario
+  extends Partial<Omit<AutopilotInput, 'configuration' | 'candidates' | 'isCaughtUp' | 'absentForMs'>> {
   readonly voters?: readonly MemberId[];
   readonly learners?: readonly MemberId[];
   /** The nodes that are alive and eligible to vote, longest uptime first. */
@@ -38,8 +39,8 @@ interface Scene extends Partial<Omit<AutopilotInput, 'configuration' | 'candidat
   readonly absent?: Readonly<Record<string, number>>;
 }
 
-function facts(scene: Scene): AutopilotInput {
-  const { voters = [A], learners = [], alive = [A], caughtUp = [], absent = {}, ...rest } = scene;
+function facts(scenario: Scenario): AutopilotInput {
+  const { voters = [A], learners = [], alive = [A], caughtUp = [], absent = {}, ...rest } = scenario;
   return {
     self: A,
     now: NOW,
@@ -63,8 +64,8 @@ function facts(scene: Scene): AutopilotInput {
   };
 }
 
-function change(scene: Scene): MembershipChange | undefined {
-  return nextChange(facts(scene));
+function change(scenario: Scenario): MembershipChange | undefined {
+  return nextChange(facts(scenario));
 }
 
 function after(configuration: Configuration, change: MembershipChange): Configuration {
@@ -81,7 +82,7 @@ function after(configuration: Configuration, change: MembershipChange): Configur
   return { ...configuration, voters: voters.sort(), learners: learners.sort() };
 }
 
-function storyOf(change: MembershipChange): string {
+function formatChange(change: MembershipChange): string {
   if (change.kind !== 'exchange') return `${change.kind} ${nodeIdOf(change.member)}`;
   const signed = [
     ...change.promote.map((one) => `+${nodeIdOf(one)}`),
@@ -91,13 +92,13 @@ function storyOf(change: MembershipChange): string {
 }
 
 /** Runs the planner until it is stable, assuming that every change takes effect and every learner catches up. */
-function settle(scene: Scene): { readonly configuration: Configuration; readonly steps: readonly string[] } {
-  let current = facts(scene);
+function settle(scenario: Scenario): { readonly configuration: Configuration; readonly steps: readonly string[] } {
+  let current = facts(scenario);
   const steps: string[] = [];
   for (let i = 0; i < 40; i++) {
     const next = nextChange({ ...current, isCaughtUp: () => true });
     if (next === undefined) return { configuration: current.configuration, steps };
-    steps.push(storyOf(next));
+    steps.push(formatChange(next));
     current = { ...current, configuration: after(current.configuration, next) };
   }
   throw new Error(`it never rests: ${steps.join(', ')}`);
@@ -129,14 +130,14 @@ describe('growing the group', () => {
   });
 
   it('defers a node added by an operator while there are enough learners, without blocking their promotion', () => {
-    const scene: Scene = { learners: [B, C, D, E], alive: [A, B, C, D, E, F], wanted: new Set(['f' as NodeId]) };
-    assert.equal(change(scene), undefined);
-    assert.deepEqual(change({ ...scene, caughtUp: [B, C, D, E] }), {
+    const scenario: Scenario = { learners: [B, C, D, E], alive: [A, B, C, D, E, F], wanted: new Set(['f' as NodeId]) };
+    assert.equal(change(scenario), undefined);
+    assert.deepEqual(change({ ...scenario, caughtUp: [B, C, D, E] }), {
       kind: 'exchange',
       promote: [B, C, D, E],
       remove: [],
     });
-    assert.deepEqual(change({ ...scene, voters: [A, B, C, D, E], learners: [] }), { kind: 'addLearner', member: F });
+    assert.deepEqual(change({ ...scenario, voters: [A, B, C, D, E], learners: [] }), { kind: 'addLearner', member: F });
   });
 
   it('stops at the desired number of voters', () => {
@@ -145,9 +146,9 @@ describe('growing the group', () => {
   });
 
   it('promotes a pair in one step, and only after both have caught up', () => {
-    const scene: Scene = { alive: [A, B, C], learners: [B, C] };
-    assert.equal(change({ ...scene, caughtUp: [B] }), undefined);
-    assert.deepEqual(change({ ...scene, caughtUp: [B, C] }), { kind: 'exchange', promote: [B, C], remove: [] });
+    const scenario: Scenario = { alive: [A, B, C], learners: [B, C] };
+    assert.equal(change({ ...scenario, caughtUp: [B] }), undefined);
+    assert.deepEqual(change({ ...scenario, caughtUp: [B, C] }), { kind: 'exchange', promote: [B, C], remove: [] });
   });
 
   it('promotes a single learner if the number of voters is even', () => {
@@ -159,20 +160,20 @@ describe('growing the group', () => {
   });
 
   it('waits between changes and for learners to be stable once the cluster is a minute old', () => {
-    const scene: Scene = {
+    const scenario: Scenario = {
       alive: [A, B, C, D, E],
       voters: [A, B, C],
       learners: [D, E],
       caughtUp: [D, E],
       isNewCluster: false,
     };
-    assert.equal(change({ ...scene, lastChangeAt: NOW - 29_000 }), undefined);
-    assert.deepEqual(change({ ...scene, lastChangeAt: NOW - 31_000 }), {
+    assert.equal(change({ ...scenario, lastChangeAt: NOW - 29_000 }), undefined);
+    assert.deepEqual(change({ ...scenario, lastChangeAt: NOW - 31_000 }), {
       kind: 'exchange',
       promote: [D, E],
       remove: [],
     });
-    const young = facts({ ...scene, lastChangeAt: NOW - 31_000 });
+    const young = facts({ ...scenario, lastChangeAt: NOW - 31_000 });
     const candidates = young.candidates.map((one) => ({ ...one, aliveSince: NOW - 5_000 }));
     assert.equal(nextChange({ ...young, candidates }), undefined);
   });
@@ -184,33 +185,33 @@ describe('growing the group', () => {
 
 describe('a node added by an operator', () => {
   it('becomes a learner and then a voter, even without auto-join', () => {
-    const scene: Scene = { alive: [A, B], isAutoJoin: false, wanted: new Set(['b' as NodeId]) };
-    assert.deepEqual(change(scene), { kind: 'addLearner', member: B });
-    assert.equal(change({ ...scene, learners: [B] }), undefined);
-    assert.deepEqual(change({ ...scene, learners: [B], caughtUp: [B] }), { kind: 'promote', member: B });
-    assert.equal(change({ ...scene, voters: [A, B] }), undefined);
+    const scenario: Scenario = { alive: [A, B], isAutoJoin: false, wanted: new Set(['b' as NodeId]) };
+    assert.deepEqual(change(scenario), { kind: 'addLearner', member: B });
+    assert.equal(change({ ...scenario, learners: [B] }), undefined);
+    assert.deepEqual(change({ ...scenario, learners: [B], caughtUp: [B] }), { kind: 'promote', member: B });
+    assert.equal(change({ ...scenario, voters: [A, B] }), undefined);
   });
 });
 
 describe('shrinking the group', () => {
   it('removes an excluded voter even below the declared minimum, but not a voter that is merely stopping', () => {
-    const scene: Scene = { alive: [A, B, C], voters: [A, B, C], retiring: new Set([B]), votersMin: 3 };
-    assert.equal(change(scene), undefined);
-    assert.deepEqual(change({ ...scene, excluded: new Set([B]) }), {
+    const scenario: Scenario = { alive: [A, B, C], voters: [A, B, C], retiring: new Set([B]), votersMin: 3 };
+    assert.equal(change(scenario), undefined);
+    assert.deepEqual(change({ ...scenario, excluded: new Set([B]) }), {
       kind: 'remove',
       member: B,
     });
   });
 
   it('keeps an excluded voter if removing it would break the quorum', () => {
-    const scene: Scene = {
+    const scenario: Scenario = {
       alive: [A, B],
       voters: [A, B, C],
       retiring: new Set([B]),
       excluded: new Set([B]),
       absent: { [C]: 5_000 },
     };
-    assert.notEqual(change(scene)?.kind, 'remove');
+    assert.notEqual(change(scenario)?.kind, 'remove');
   });
 
   it('immediately removes a learner that is stopping, but never the leader itself', () => {
@@ -222,14 +223,14 @@ describe('shrinking the group', () => {
   });
 
   it('demotes the newest of an even number of voters after two seconds, but never the leader', () => {
-    const scene: Scene = { alive: [B, A], voters: [A, B], learners: [] };
-    assert.equal(change({ ...scene, evenSince: NOW - 1_000 }), undefined);
-    assert.deepEqual(change({ ...scene, evenSince: NOW - 2_000 }), { kind: 'demote', member: B });
+    const scenario: Scenario = { alive: [B, A], voters: [A, B], learners: [] };
+    assert.equal(change({ ...scenario, evenSince: NOW - 1_000 }), undefined);
+    assert.deepEqual(change({ ...scenario, evenSince: NOW - 2_000 }), { kind: 'demote', member: B });
   });
 
   it('keeps an even number of voters at or below the declared minimum', () => {
     assert.equal(change({ alive: [B, A], voters: [A, B], evenSince: NOW - 60_000, votersMin: 3 }), undefined);
-    const dead: Scene = { alive: [A, B, C], voters: [A, B, C, D], absent: { [D]: 120_000 }, isNewCluster: false };
+    const dead: Scenario = { alive: [A, B, C], voters: [A, B, C, D], absent: { [D]: 120_000 }, isNewCluster: false };
     assert.deepEqual(change({ ...dead, votersMin: 3 }), { kind: 'remove', member: D });
     assert.equal(change({ ...dead, votersMin: 5 }), undefined);
   });
@@ -246,15 +247,21 @@ describe('shrinking the group', () => {
 
 describe('a sole voter that is stopping', () => {
   it('looks for a successor, even if no more voters are wanted', () => {
-    const scene: Scene = { alive: [A, B], votersWanted: 1, retiring: new Set([A]) };
-    assert.deepEqual(change(scene), { kind: 'addLearner', member: B });
-    assert.equal(successor(facts({ ...scene, learners: [B] })), undefined);
-    assert.equal(successor(facts({ ...scene, learners: [B], caughtUp: [B] })), B);
+    const scenario: Scenario = { alive: [A, B], votersWanted: 1, retiring: new Set([A]) };
+    assert.deepEqual(change(scenario), { kind: 'addLearner', member: B });
+    assert.equal(successor(facts({ ...scenario, learners: [B] })), undefined);
+    assert.equal(successor(facts({ ...scenario, learners: [B], caughtUp: [B] })), B);
   });
 
   it('does not choose a successor that is also stopping', () => {
-    const scene: Scene = { alive: [A, B], votersWanted: 1, retiring: new Set([A, B]), learners: [B], caughtUp: [B] };
-    assert.equal(successor(facts(scene)), undefined);
+    const scenario: Scenario = {
+      alive: [A, B],
+      votersWanted: 1,
+      retiring: new Set([A, B]),
+      learners: [B],
+      caughtUp: [B],
+    };
+    assert.equal(successor(facts(scenario)), undefined);
   });
 });
 
@@ -262,15 +269,15 @@ describe('a node that returned with an empty data directory', () => {
   const fresh = member('b', '1');
 
   it("becomes a learner, and then takes over its old member's vote in one step", () => {
-    const scene: Scene = { alive: [A, fresh, C], voters: [A, B, C], absent: { [B]: 1_000 } };
-    assert.deepEqual(change(scene), { kind: 'addLearner', member: fresh });
-    assert.equal(change({ ...scene, learners: [fresh] }), undefined);
-    assert.deepEqual(change({ ...scene, learners: [fresh], caughtUp: [fresh] }), {
+    const scenario: Scenario = { alive: [A, fresh, C], voters: [A, B, C], absent: { [B]: 1_000 } };
+    assert.deepEqual(change(scenario), { kind: 'addLearner', member: fresh });
+    assert.equal(change({ ...scenario, learners: [fresh] }), undefined);
+    assert.deepEqual(change({ ...scenario, learners: [fresh], caughtUp: [fresh] }), {
       kind: 'exchange',
       promote: [fresh],
       remove: [B],
     });
-    assert.deepEqual(change({ ...scene, voters: [A, B, C, fresh] }), { kind: 'remove', member: B });
+    assert.deepEqual(change({ ...scenario, voters: [A, B, C, fresh] }), { kind: 'remove', member: B });
   });
 
   it('has its old member removed first if that member is a learner', () => {
@@ -279,29 +286,29 @@ describe('a node that returned with an empty data directory', () => {
 });
 
 describe('a dead voter', () => {
-  const scene: Scene = { alive: [A, B, D], voters: [A, B, C], isNewCluster: false, votersWanted: 3 };
+  const scenario: Scenario = { alive: [A, B, D], voters: [A, B, C], isNewCluster: false, votersWanted: 3 };
 
   it('is replaced after two minutes by a learner that has been alive for a while', () => {
-    assert.equal(change({ ...scene, absent: { [C]: 119_000 } }), undefined);
-    assert.deepEqual(change({ ...scene, absent: { [C]: 120_000 } }), { kind: 'addLearner', member: D });
-    assert.deepEqual(change({ ...scene, learners: [D], caughtUp: [D], absent: { [C]: 120_000 } }), {
+    assert.equal(change({ ...scenario, absent: { [C]: 119_000 } }), undefined);
+    assert.deepEqual(change({ ...scenario, absent: { [C]: 120_000 } }), { kind: 'addLearner', member: D });
+    assert.deepEqual(change({ ...scenario, learners: [D], caughtUp: [D], absent: { [C]: 120_000 } }), {
       kind: 'exchange',
       promote: [D],
       remove: [C],
     });
-    assert.deepEqual(change({ ...scene, voters: [A, B, C, D], absent: { [C]: 120_000 } }), {
+    assert.deepEqual(change({ ...scenario, voters: [A, B, C, D], absent: { [C]: 120_000 } }), {
       kind: 'remove',
       member: C,
     });
   });
 
   it('remains if no node can replace it', () => {
-    assert.equal(change({ ...scene, alive: [A, B], absent: { [C]: 900_000 } }), undefined);
+    assert.equal(change({ ...scenario, alive: [A, B], absent: { [C]: 900_000 } }), undefined);
   });
 });
 
 describe('a voter that has left gossip', () => {
-  const scene: Scene = {
+  const scenario: Scenario = {
     alive: [A, B, D],
     voters: [A, B, C],
     absent: { [C]: 1_000 },
@@ -312,8 +319,8 @@ describe('a voter that has left gossip', () => {
   };
 
   it('is replaced as soon as a spare node has caught up', () => {
-    assert.deepEqual(change(scene), { kind: 'addLearner', member: D });
-    assert.deepEqual(change({ ...scene, learners: [D], caughtUp: [D] }), {
+    assert.deepEqual(change(scenario), { kind: 'addLearner', member: D });
+    assert.deepEqual(change({ ...scenario, learners: [D], caughtUp: [D] }), {
       kind: 'exchange',
       promote: [D],
       remove: [C],
@@ -321,19 +328,19 @@ describe('a voter that has left gossip', () => {
   });
 
   it('keeps its vote during a pause, and when there is no spare node', () => {
-    assert.equal(change({ ...scene, learners: [D], caughtUp: [D], isPaused: true }), undefined);
-    assert.equal(change({ ...scene, alive: [A, B] }), undefined);
+    assert.equal(change({ ...scenario, learners: [D], caughtUp: [D], isPaused: true }), undefined);
+    assert.equal(change({ ...scenario, alive: [A, B] }), undefined);
   });
 });
 
 describe('a voter that is stopping', () => {
-  const stop = (scene: Scene, request: Partial<StoppingVoter> = {}): string => {
-    const input = facts({ voters: [A, B, C], alive: [A, B, C], retiring: new Set([B]), ...scene });
+  const stop = (scenario: Scenario, request: Partial<StoppingVoter> = {}): string => {
+    const input = facts({ voters: [A, B, C], alive: [A, B, C], retiring: new Set([B]), ...scenario });
     const plan = planStops(input, [{ member: B, waitingForMs: 0, hasSuccessor: false, ...request }]);
-    return plan.kind === 'change' ? `${storyOf(plan.change)}${plan.shrinks ? ', shrinking' : ''}` : plan.kind;
+    return plan.kind === 'change' ? `${formatChange(plan.change)}${plan.shrinks ? ', shrinking' : ''}` : plan.kind;
   };
-  const spare: Scene = { alive: [A, B, C, D], learners: [D] };
-  const thirdDown: Scene = { absent: { [C]: 1 } };
+  const spare: Scenario = { alive: [A, B, C, D], learners: [D] };
+  const thirdDown: Scenario = { absent: { [C]: 1 } };
 
   it('keeps its vote as long as the other voters form a majority', () => {
     assert.equal(stop({}), 'keepVotes');
@@ -399,7 +406,7 @@ describe('the plan for any situation', () => {
         if (before.every((voter) => rest.includes(voter))) return;
         assert.ok(
           isViable(situation, rest) || rest.length === before.length,
-          `${storyOf(next)} of ${before.join(' ')}`,
+          `${formatChange(next)} of ${before.join(' ')}`,
         );
         assert.ok(rest.includes(A), 'the leader keeps its vote');
       }),
@@ -422,13 +429,13 @@ describe('the plan for any situation', () => {
 
 describe('failed learners', () => {
   it('do not prevent live nodes from becoming learners', () => {
-    const scene = { learners: [B, D], alive: [A, B, C], absent: { [D]: 1 } };
-    assert.deepEqual(change(scene), { kind: 'addLearner', member: C });
+    const scenario = { learners: [B, D], alive: [A, B, C], absent: { [D]: 1 } };
+    assert.deepEqual(change(scenario), { kind: 'addLearner', member: C });
   });
 
   it('are removed early only if a live node needs their slot', () => {
-    const scene = { learners: [B, C, D, E], absent: { [B]: 1, [C]: 1, [D]: 1, [E]: 1 } };
-    assert.equal(change(scene), undefined);
-    assert.deepEqual(change({ ...scene, alive: [A, F] }), { kind: 'remove', member: B });
+    const scenario = { learners: [B, C, D, E], absent: { [B]: 1, [C]: 1, [D]: 1, [E]: 1 } };
+    assert.equal(change(scenario), undefined);
+    assert.deepEqual(change({ ...scenario, alive: [A, F] }), { kind: 'remove', member: B });
   });
 });

@@ -20,13 +20,13 @@ test('two of three founders create the cluster, the third joins them, and an unl
     mustBecome(simulation, `voters ${wanted.join()}`, lacking, 30_000);
   };
   // The unlisted node has the smallest ID, so it would otherwise create the cluster.
-  const [stranger, first, second, third] = ['a', ...names].map((name) => simulation.addMachine('voter', name));
-  assert(stranger !== undefined && first !== undefined && second !== undefined && third !== undefined);
-  simulation.start(stranger);
+  const [unlisted, first, second, third] = ['a', ...names].map((name) => simulation.addMachine('voter', name));
+  assert(unlisted !== undefined && first !== undefined && second !== undefined && third !== undefined);
+  simulation.start(unlisted);
   simulation.start(third);
   simulation.run(10_000);
   assert.deepEqual(
-    [stranger, third].map((machine) => machine.process?.cluster.clusterId),
+    [unlisted, third].map((machine) => machine.process?.cluster.clusterId),
     [undefined, undefined],
   );
   simulation.start(second);

@@ -10,7 +10,7 @@ import { type ShardingConfig, shardingConfig } from '../../../../src/core/shardi
 import type { ShardCommit, ShardingEffect } from '../../../../src/core/sharding/messages.ts';
 import { OWNERSHIP_RULES, type OwnershipRules } from '../../../../src/core/sharding/rules.ts';
 import type { Disk } from './consensus.ts';
-import { Member, type Surroundings } from './member.ts';
+import { Member, type ModelEnvironment } from './member.ts';
 import { CALM, Network, Timeline } from './world.ts';
 
 const VOTERS = ['v1', 'v2', 'v3'];
@@ -46,7 +46,7 @@ export function runSeed(options: RunOptions): RunReport {
   return cluster.report();
 }
 
-export class Cluster implements Surroundings {
+export class Cluster implements ModelEnvironment {
   readonly timeline: Timeline;
   readonly network: Network;
   readonly leaders: Map<Term, string> = new Map();

@@ -110,7 +110,7 @@ export class Consensus {
   onAppend(append: Append): void {
     const { disk } = this;
     if (append.term < disk.term) {
-      this.#tellTerm(append.leader);
+      this.#sendTerm(append.leader);
       return;
     }
     if (append.term > disk.term || this.leading !== undefined) this.#stepDown(append.term);
@@ -347,7 +347,7 @@ export class Consensus {
     this.#member.relay(this.#member.name);
   }
 
-  #tellTerm(leader: string): void {
+  #sendTerm(leader: string): void {
     const { term } = this.disk;
     this.#send(leader, (peer) => peer.consensus.onTerm(term));
   }

@@ -12,10 +12,10 @@ import { Consensus, type Disk } from './consensus.ts';
 import type { Term } from '../../../../src/model/ids.ts';
 import { Host, type Network, type Timeline } from './world.ts';
 
-const VIA_PATIENCE_MS = 180;
+const RELAY_TIMEOUT_MS = 180;
 
 /** The environment that a member shares with the rest of its cluster. */
-export interface Surroundings {
+export interface ModelEnvironment {
   readonly timeline: Timeline;
   readonly network: Network;
   readonly leaders: Map<Term, string>;
@@ -44,11 +44,11 @@ export class Member {
   #via: string;
   #viaSince = 0;
   readonly #routes: Map<NodeId, string> = new Map();
-  readonly #world: Surroundings;
+  readonly #world: ModelEnvironment;
   #wakeAt = Number.POSITIVE_INFINITY;
 
   constructor(
-    world: Surroundings,
+    world: ModelEnvironment,
     identity: { readonly name: string; readonly boot: number; readonly rate: number; readonly disk: Disk },
   ) {
     const { timeline } = world;
@@ -241,7 +241,7 @@ export class Member {
       if (!this.host.isAlive) return;
       this.host.run(() => {
         const now = this.host.mono();
-        if (now - Math.max(this.machine.answeredAt, this.#viaSince) > VIA_PATIENCE_MS) {
+        if (now - Math.max(this.machine.answeredAt, this.#viaSince) > RELAY_TIMEOUT_MS) {
           const { voters } = this.#world;
           this.#via = voters[(voters.indexOf(this.#via) + 1) % voters.length] as string;
           this.#viaSince = now;

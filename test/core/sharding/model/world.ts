@@ -4,7 +4,7 @@
  */
 import { randomBetween, SeededRandom } from '../../../../src/base/random.ts';
 
-interface Happening {
+interface ScheduledEvent {
   readonly at: number;
   readonly order: number;
   readonly run: () => void;
@@ -14,7 +14,7 @@ interface Happening {
 export class Timeline {
   readonly random: SeededRandom;
   now = 0;
-  #heap: Happening[] = [];
+  #heap: ScheduledEvent[] = [];
 
   constructor(seed: number) {
     this.random = new SeededRandom(seed);
@@ -27,8 +27,8 @@ export class Timeline {
     heap.push(item);
     while (i > 0) {
       const parent = (i - 1) >> 1;
-      if (!before(item, heap[parent] as Happening)) break;
-      heap[i] = heap[parent] as Happening;
+      if (!before(item, heap[parent] as ScheduledEvent)) break;
+      heap[i] = heap[parent] as ScheduledEvent;
       i = parent;
     }
     heap[i] = item;
@@ -49,22 +49,23 @@ export class Timeline {
 
   #pop(): void {
     const heap = this.#heap;
-    const last = heap.pop() as Happening;
+    const last = heap.pop() as ScheduledEvent;
     if (heap.length === 0) return;
     let i = 0;
     for (;;) {
       let child = 2 * i + 1;
       if (child >= heap.length) break;
-      if (child + 1 < heap.length && before(heap[child + 1] as Happening, heap[child] as Happening)) child += 1;
-      if (!before(heap[child] as Happening, last)) break;
-      heap[i] = heap[child] as Happening;
+      if (child + 1 < heap.length && before(heap[child + 1] as ScheduledEvent, heap[child] as ScheduledEvent))
+        child += 1;
+      if (!before(heap[child] as ScheduledEvent, last)) break;
+      heap[i] = heap[child] as ScheduledEvent;
       i = child;
     }
     heap[i] = last;
   }
 }
 
-function before(a: Happening, b: Happening): boolean {
+function before(a: ScheduledEvent, b: ScheduledEvent): boolean {
   return a.at < b.at || (a.at === b.at && a.order < b.order);
 }
 
@@ -152,7 +153,7 @@ export class Host {
   }
 }
 
-export interface Weather {
+export interface NetworkConditions {
   loss: number;
   duplicates: number;
   /** The probability that a message is delayed by up to `slowMs`. */
@@ -160,13 +161,13 @@ export interface Weather {
   slowMs: number;
 }
 
-export const CALM: Weather = { loss: 0, duplicates: 0, slow: 0, slowMs: 0 };
+export const CALM: NetworkConditions = { loss: 0, duplicates: 0, slow: 0, slowMs: 0 };
 
 /** Links between named hosts. Each direction is independent. */
 export class Network {
   readonly #timeline: Timeline;
   readonly #cuts: Set<string> = new Set();
-  weather: Weather = CALM;
+  weather: NetworkConditions = CALM;
 
   constructor(timeline: Timeline) {
     this.#timeline = timeline;

@@ -15,7 +15,7 @@ import { inspect } from 'node:util';
 import { FunkNode, formatEndpoint, type NodeOptions } from '../../../../src/index.ts';
 import { HttpRouting, type ShardId, ShardRouter } from '../../../../src/routing.ts';
 import { WordServer } from '../../../servers/routing/grpc-rig.ts';
-import { pairsOf } from '../../../../src/servers/routing/http-headers.ts';
+import { toHeaderPairs } from '../../../../src/servers/routing/http-headers.ts';
 import { until } from '../../../support/until.ts';
 import { followGrpcPlans } from '../grpc-plans.ts';
 import { followHttpPlan, followUpgradePlan, PlannedError } from '../http-plans.ts';
@@ -78,7 +78,7 @@ const fetchStyle = await listen(async (request, response) => {
   response.once('close', () => gone.abort());
   const { method = 'GET', url = '', rawHeaders } = request;
   const body = method === 'GET' || method === 'HEAD' ? null : Readable.from(request);
-  const init = { method, headers: pairsOf(rawHeaders), body, duplex: 'half', signal: gone.signal } as const;
+  const init = { method, headers: toHeaderPairs(rawHeaders), body, duplex: 'half', signal: gone.signal } as const;
   const answer = await serveFetch(new Request(`http://shop${url}`, init), request.socket);
   response.writeHead(answer.status, {
     'x-seen': answer.headers.get('x-seen') ?? '',

@@ -44,7 +44,7 @@ for (const seed of fuzzSeeds([1, 2])) {
     process.stdout.write(`seed ${seed}, ${security}, ${name}: `);
     const [result] = await Promise.allSettled([fuzz(target, new AwkwardValues(seed))]);
     // If a node has exited, that explains any other failure.
-    await target.assertUnharmed();
+    await target.assertHealthy();
     if (result.status === 'rejected') throw result.reason;
     const outcome = result.value;
     console.log(JSON.stringify(outcome instanceof Map ? Object.fromEntries(outcome) : (outcome ?? 'done')));

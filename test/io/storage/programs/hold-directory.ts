@@ -15,7 +15,7 @@ const [first = '', base = '', cluster = ''] = process.argv.slice(2);
 
 try {
   const directory = first === '--slot' ? await openDefaultDataDirectory(base, cluster) : await openDataDirectory(first);
-  await foundWhenNew(directory);
+  await bootstrapIfNew(directory);
   const { path, nodeId, dataId, hasVote, isNew } = directory;
   process.stdout.write(`${JSON.stringify({ path, nodeId, dataId, hasVote, isNew })}\n`);
   process.stdin.resume().on('end', () => {
@@ -27,7 +27,7 @@ try {
   process.exitCode = error.exitCode;
 }
 
-async function foundWhenNew({ isNew, log, memberId }: DataDirectory): Promise<void> {
+async function bootstrapIfNew({ isNew, log, memberId }: DataDirectory): Promise<void> {
   if (!isNew) return;
   await log.identify(CLUSTER);
   const data = encodeConfiguration({ ...CONFIGURATION, voters: [memberId] });

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
 import { type Action, actionsFor, weightAction } from '../../../../src/servers/console/view/actions.ts';
-import { rowsOf } from '../../../../src/servers/console/view/member-rows.ts';
+import { toMemberRows } from '../../../../src/servers/console/view/member-rows.ts';
 import {
   defaultWeightAction,
   endResizeAction,
@@ -14,18 +14,18 @@ import {
   releaseAction,
   resizeAction,
   resumeAction,
-  spanIn,
+  parseShardSpan,
   unpinAction,
 } from '../../../../src/servers/console/view/placement-actions.ts';
 import { DEFAULT_SHARD_SETTINGS } from '../../../../src/model/shard-settings.ts';
 import { type FakeCall, FakeNodeHandle, fakeView } from '../../../fake-node-handle.ts';
 import { type ServedNode, serve } from '../../management/cluster-of-two.ts';
-import { again } from '../../../cmd/funkctl-program.ts';
+import { runHosted } from '../../../cmd/funkctl-program.ts';
 import { pictureOf } from './pictures.ts';
 import { shellWord } from '../../../../src/model/text/printed-text.ts';
 
 const view = fakeView({ id: 'n1', leader: 'n1' });
-const [row] = rowsOf(pictureOf(view));
+const [row] = toMemberRows(pictureOf(view));
 const asker = { address: '127.0.0.1:5', certificate: undefined, sent: () => undefined };
 const READS = ['planShards', 'copy'];
 
@@ -70,7 +70,7 @@ describe('console actions', () => {
       const [program, ...args] = words.trimEnd().split('\n');
       assert.equal(program, 'funkctl');
       const byCommand = await changesOf(async () => {
-        const { code, err } = await again(['-e', node.address, '--timeout', '60s', ...args]);
+        const { code, err } = await runHosted(['-e', node.address, '--timeout', '60s', ...args]);
         assert.equal(code, 0, `${command}: ${err}`);
       });
       const byPage = await changesOf(async () => {
@@ -104,9 +104,10 @@ describe('console actions', () => {
   });
 
   it('parse shard ranges as users type them, and quote names for the shell', () => {
-    assert.deepEqual(spanIn(' 0 - 99', 100), { from: 0, to: 99 });
-    assert.deepEqual(spanIn('7', 100), { from: 7, to: 7 });
-    for (const wrong of ['', 'x', '9-7', '100', '5-100', '-1']) assert.equal(spanIn(wrong, 100), undefined, wrong);
+    assert.deepEqual(parseShardSpan(' 0 - 99', 100), { from: 0, to: 99 });
+    assert.deepEqual(parseShardSpan('7', 100), { from: 7, to: 7 });
+    for (const wrong of ['', 'x', '9-7', '100', '5-100', '-1'])
+      assert.equal(parseShardSpan(wrong, 100), undefined, wrong);
     assert.equal(shellWord("it's"), `"it's"`);
   });
 });

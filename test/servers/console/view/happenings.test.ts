@@ -1,7 +1,7 @@
 /** Tests the entries of the timeline. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { happenedBetween } from '../../../../src/servers/console/view/happenings.ts';
+import { timelineEventsBetween } from '../../../../src/servers/console/view/happenings.ts';
 import type { NodeView } from '../../../../src/model/node-view.ts';
 import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
 import { pictureOf } from './pictures.ts';
@@ -9,12 +9,12 @@ import { pictureOf } from './pictures.ts';
 const view = fakeView({ id: 'n1', leader: 'n2' });
 
 function linesAfter(change: Partial<NodeView>): string[] {
-  return happenedBetween(pictureOf(view), pictureOf({ ...view, ...change })).map(({ text }) => text);
+  return timelineEventsBetween(pictureOf(view), pictureOf({ ...view, ...change })).map(({ text }) => text);
 }
 
 describe('the timeline between two cluster states', () => {
   it('is empty if the page has just been opened or nothing has changed', () => {
-    assert.deepEqual(happenedBetween(undefined, pictureOf(view)), []);
+    assert.deepEqual(timelineEventsBetween(undefined, pictureOf(view)), []);
     assert.deepEqual(linesAfter({}), []);
   });
 

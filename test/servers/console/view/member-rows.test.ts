@@ -1,10 +1,10 @@
 /** Tests filtering and sorting of the member list. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { filtered, rowsOf, sorted } from '../../../../src/servers/console/view/member-rows.ts';
+import { filterMemberRows, toMemberRows, sortMemberRows } from '../../../../src/servers/console/view/member-rows.ts';
 import { fakePicture } from './pictures.ts';
 
-const rows = rowsOf(
+const rows = toMemberRows(
   fakePicture({
     id: 'n1',
     leader: 'n1',
@@ -15,7 +15,7 @@ const rows = rowsOf(
     ],
   }),
 );
-const named = (text: string): string[] => filtered(rows, text).map(({ name }) => name);
+const named = (text: string): string[] => filterMemberRows(rows, text).map(({ name }) => name);
 
 describe('member rows', () => {
   it('can be filtered by text, column and tag, and by negation', () => {
@@ -34,7 +34,7 @@ describe('member rows', () => {
       ['web', { version: '0.9.0', loopDelayMs: 1 }],
     ]);
     const orders = [false, true].map((isDown) =>
-      sorted(rows, { column: 'version', isDown }, known)
+      sortMemberRows(rows, { column: 'version', isDown }, known)
         .map(({ name }) => name)
         .join(),
     );
@@ -43,7 +43,7 @@ describe('member rows', () => {
 
   it('are sorted by a column, with ties broken by name', () => {
     assert.deepEqual(
-      sorted(rows, { column: 'shards', isDown: true }).map(({ name, shards }) => [name, shards]),
+      sortMemberRows(rows, { column: 'shards', isDown: true }).map(({ name, shards }) => [name, shards]),
       [
         ['n2', 50],
         ['n1', 50],

@@ -1,7 +1,7 @@
 /** What the console treats as an outage, and the colors that it reserves for one. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { Colours } from '../../../../src/servers/console/view/colours.ts';
+import { OwnerColors } from '../../../../src/servers/console/view/colours.ts';
 import { findOutage, findUnservingOwners, isLeaderless } from '../../../../src/servers/console/view/outage.ts';
 import { fakeView } from '../../../fake-node-handle.ts';
 import { pictureOf } from './pictures.ts';
@@ -35,7 +35,7 @@ describe('outage detection', () => {
 
 describe('owner colors', () => {
   it('are distinct, and never red or amber', () => {
-    const colours = new Colours();
+    const colours = new OwnerColors();
     const styles = Array.from({ length: 200 }, (_, owner) => colours.of(`n${owner}`));
     assert.equal(new Set(styles).size, styles.length);
     for (const style of styles) {

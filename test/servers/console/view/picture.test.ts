@@ -1,8 +1,8 @@
 /** Tests the path from a node's view, through the messages to the console, to the console's cluster state. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { factsOf, shardAt, withMessage } from '../../../../src/servers/console/view/picture.ts';
-import { findingsOf } from '../../../../src/model/verdict.ts';
+import { toClusterFacts, shardAt, withMessage } from '../../../../src/servers/console/view/picture.ts';
+import { diagnoseCluster } from '../../../../src/model/verdict.ts';
 import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
 import { fakePicture, pictureOf } from './pictures.ts';
 
@@ -20,7 +20,7 @@ describe("the console's cluster state", () => {
 
   it('provides the facts for the verdict', () => {
     const members = [{ name: 'n1' }, { name: 'n2', status: 'failed' as const }, { name: 'n3' }];
-    const facts = factsOf(fakePicture({ id: 'n1', leader: 'n1', members, shardCount: 99 }));
+    const facts = toClusterFacts(fakePicture({ id: 'n1', leader: 'n1', members, shardCount: 99 }));
     assert.equal(facts.unserved, 33);
     assert.deepEqual(
       facts.members.map(({ name, isVoter }) => [name, isVoter]),
@@ -30,14 +30,14 @@ describe("the console's cluster state", () => {
         ['n3', true],
       ],
     );
-    assert.equal(findingsOf(facts)[0].severity, 'fault');
+    assert.equal(diagnoseCluster(facts)[0].severity, 'fault');
   });
 
   it('reports a leader failure and its impact before gossip detects it', () => {
     const before = fakePicture({ id: 'n1', leader: 'n2', shardCount: 99 });
     const between = withMessage(before, { now: 1, wall: 1, node: { ...before.node, leader: '' } });
     const after = withMessage(between, { now: 2, wall: 2, node: { ...before.node, leader: 'n3', silent: ['n2'] } });
-    assert.deepEqual(after && findingsOf(factsOf(after)).map(({ text }) => text), [
+    assert.deepEqual(after && diagnoseCluster(toClusterFacts(after)).map(({ text }) => text), [
       '33 of 99 shards are not served.',
       'The previous leader, n2, is down: n3 is now the leader. The cluster cannot tolerate another voter failure.',
     ]);
@@ -45,7 +45,7 @@ describe("the console's cluster state", () => {
 
   it('counts a voter that is unknown to gossip as lost', () => {
     const view = fakeView({ id: 'n1', leader: 'n1' });
-    const facts = factsOf(pictureOf({ ...view, members: view.members.filter(({ name }) => name !== 'n3') }));
+    const facts = toClusterFacts(pictureOf({ ...view, members: view.members.filter(({ name }) => name !== 'n3') }));
     assert.deepEqual(facts.members.at(-1), { name: 'n3', status: '', isVoter: true, room: '', ailment: '' });
   });
 });

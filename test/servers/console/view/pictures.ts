@@ -1,29 +1,29 @@
 /** Builds the cluster state that the console would have for a node with a given view. */
-import type { PictureMessage } from '../../../../src/servers/console/view/messages.ts';
-import { type Picture, withMessage } from '../../../../src/servers/console/view/picture.ts';
+import type { ClusterStateMessage } from '../../../../src/servers/console/view/messages.ts';
+import { type ClusterState, withMessage } from '../../../../src/servers/console/view/picture.ts';
 import type { NodeView } from '../../../../src/model/node-view.ts';
-import { PictureFeed } from '../../../../src/servers/console/picture-feed.ts';
+import { ClusterStateFeed } from '../../../../src/servers/console/picture-feed.ts';
 import { FakeNodeHandle, type FakeViewOptions, fakeView } from '../../../fake-node-handle.ts';
 import { failTest } from '../../../fake-failures.ts';
 
 export const WALL = 1_700_000_000_000;
 
-export function pictureOf(view: NodeView): Picture {
-  const feed = new PictureFeed({
+export function pictureOf(view: NodeView): ClusterState {
+  const feed = new ClusterStateFeed({
     handle: new FakeNodeHandle(view),
     reportFailure: failTest,
     wall: () => WALL,
     reach: () => Promise.resolve(true),
     facts: () => ({ version: '1.2.3', certificate: null }),
   });
-  let picture: Picture | undefined;
+  let picture: ClusterState | undefined;
   feed.open((message) => {
-    picture = withMessage(picture, JSON.parse(message) as PictureMessage);
+    picture = withMessage(picture, JSON.parse(message) as ClusterStateMessage);
   })();
   if (picture === undefined) throw new Error('the feed begins with the whole picture');
   return picture;
 }
 
-export function fakePicture(options: FakeViewOptions): Picture {
+export function fakePicture(options: FakeViewOptions): ClusterState {
   return pictureOf(fakeView(options));
 }

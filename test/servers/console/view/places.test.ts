@@ -1,12 +1,12 @@
 /** Tests how lock holders and waiters are derived from the keys in the store. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { roomsIn } from '../../../../src/servers/console/view/places.ts';
+import { findResources } from '../../../../src/servers/console/view/places.ts';
 
 /** The keys are given in creation order. */
 function standingsOf(...keys: readonly string[]): readonly string[] {
   const leased = keys.map((key, at) => ({ key, createRevision: at + 2, lease: key.endsWith('last') ? '0' : '255' }));
-  return roomsIn(leased.reverse()).map(
+  return findResources(leased.reverse()).map(
     ({ kind, name, places }) => `${kind} ${name}: ${places.map(({ standing }) => standing).join()}`,
   );
 }

@@ -7,7 +7,7 @@ import type { ClusterId, NodeId, Term } from '../../../../src/model/ids.ts';
 import type { KeyValue } from '../../../../src/model/kv.ts';
 import { writeKvReply } from '../../../../src/servers/etcd-api/codec/kv-replies.ts';
 import { readDelete, readPut, readRange, readTransaction } from '../../../../src/servers/etcd-api/codec/kv-requests.ts';
-import { decodeMessage, encodeMessage, type Given } from '../../../../src/wire/etcd/message-codec.ts';
+import { decodeMessage, encodeMessage, type MessageInit } from '../../../../src/wire/etcd/message-codec.ts';
 import { MessageWriter } from '../../../../src/wire/etcd/message-writer.ts';
 import { encodeEvent, encodeWatchId, encodeWatchReply } from '../../../../src/servers/etcd-api/codec/watch-replies.ts';
 import { EtcdError } from '../../../../src/servers/etcd-api/etcd-error.ts';
@@ -26,7 +26,7 @@ const kv = (key: string, modRevision: number, more: Partial<KeyValue> = {}): Key
   ...more,
 });
 /** Converts a key-value pair to its message form. */
-const told = ({ key, value, createRevision, modRevision, version, lease = '0' }: KeyValue): object => ({
+const toWireKeyValue = ({ key, value, createRevision, modRevision, version, lease = '0' }: KeyValue): object => ({
   key,
   createRevision,
   modRevision,
@@ -76,7 +76,7 @@ test('decodes nested transactions', () => {
 });
 
 test('a transaction may read stale data only if the client requested that', () => {
-  const consistencyOf = (transaction: Given<TxnRequest>): string =>
+  const consistencyOf = (transaction: MessageInit<TxnRequest>): string =>
     readTransaction(encodeMessage('etcdserverpb.TxnRequest', transaction)).consistency;
   const [fresh, stale] = [false, true].map((serializable) => ({ requestRange: { key: utf8('k'), serializable } }));
   assert(fresh !== undefined && stale !== undefined);
@@ -105,20 +105,20 @@ test('encodes replies', () => {
   const range = writeKvReply(out, header, 9, { kind: 'range', kvs: [leased, kv('b', 6)], more: true, count: 7 });
   assert.deepEqual(decodeMessage('etcdserverpb.RangeResponse', range), {
     header: header.at(9),
-    kvs: [told(leased), told(kv('b', 6))],
+    kvs: [toWireKeyValue(leased), toWireKeyValue(kv('b', 6))],
     more: true,
     count: 7,
   });
   const put = writeKvReply(out, header, 2 ** 40, { kind: 'put', prev: leased });
   assert.deepEqual(decodeMessage('etcdserverpb.PutResponse', put), {
     header: header.at(2 ** 40),
-    prevKv: told(leased),
+    prevKv: toWireKeyValue(leased),
   });
   const removed = writeKvReply(out, header, 9, { kind: 'delete', deleted: 1, prevs: [leased] });
   assert.deepEqual(decodeMessage('etcdserverpb.DeleteRangeResponse', removed), {
     header: header.at(9),
     deleted: 1,
-    prevKvs: [told(leased)],
+    prevKvs: [toWireKeyValue(leased)],
   });
 });
 
@@ -152,7 +152,7 @@ test('encodes events', () => {
   const reply = decodeMessage('etcdserverpb.WatchResponse', message);
   assert.deepEqual([reply.header, reply.watchId, reply.fragment], [header.at(7), 3, false]);
   assert.deepEqual(reply.events, [
-    { type: 'PUT', kv: told(kv('a', 6)), prevKv: undefined },
-    { type: 'DELETE', kv: told(deleted), prevKv: told(kv('a', 6)) },
+    { type: 'PUT', kv: toWireKeyValue(kv('a', 6)), prevKv: undefined },
+    { type: 'DELETE', kv: toWireKeyValue(deleted), prevKv: toWireKeyValue(kv('a', 6)) },
   ]);
 });

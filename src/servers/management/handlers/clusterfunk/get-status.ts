@@ -6,7 +6,7 @@ import { errorMessage } from '../../../../model/text/error-text.ts';
 import { aliveCount, raftStates } from '../../clusterfunk-messages.ts';
 import { NotOperationalError } from '../../../../api/management/errors.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
-import { isForeseen, managepbError } from '../../../../api/management/status.ts';
+import { isExpectedError, managepbError } from '../../../../api/management/status.ts';
 
 export async function getStatus(
   context: HandlerContext,
@@ -59,7 +59,7 @@ async function counts(
     return { leaderNodeId, raftNodeCount, serfNodeCount };
   } catch (error) {
     // If the leader does not respond, this node's own counts are more useful than an error.
-    if (!isForeseen(error) || call.signal.aborted) throw error;
+    if (!isExpectedError(error) || call.signal.aborted) throw error;
     context.logger?.log('debug', 'leaderSilent', { error: errorMessage(error) });
     return local;
   }

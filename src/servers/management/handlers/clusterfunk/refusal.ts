@@ -1,6 +1,6 @@
 /** clusterfunk's services report errors in a field of the response, not as a gRPC status. */
 import type { Error as ManagepbError } from '../../../../gen/managepb/Error.ts';
-import { type HandlerContext, reportUnforeseen, type UnaryCall } from '../../rpc.ts';
+import { type HandlerContext, reportIfUnexpected, type UnaryCall } from '../../rpc.ts';
 import { managepbError } from '../../../../api/management/status.ts';
 
 export interface Refusal {
@@ -19,7 +19,7 @@ export async function orRefusal<Answer>(
   } catch (error) {
     // The caller has disconnected. Rethrow so that `unary` counts the call.
     if (call.signal.aborted) throw error;
-    reportUnforeseen(context, 'managepb.ClusterManagement', error);
+    reportIfUnexpected(context, 'managepb.ClusterManagement', error);
     return { nodeId: context.handle.view().id, error: managepbError(error) };
   }
 }

@@ -9,13 +9,13 @@ import type { KvExchangeResponse } from '../../../../gen/funk/v1/KvExchangeRespo
 import type { KvTold } from '../../../../gen/funk/v1/KvTold.ts';
 import { BusyError } from '../../../../api/kv/kv-errors.ts';
 import type { Caller } from '../../../../model/access.ts';
-import { errorAnswer, answerOf } from '../../../../api/management/kv-replies.ts';
-import { requestOf } from '../../../../api/management/kv-requests.ts';
+import { errorAnswer, toKvResponseMessage } from '../../../../api/management/kv-replies.ts';
+import { fromKvRequestMessage } from '../../../../api/management/kv-requests.ts';
 import type { StreamRegistry } from '../../stream-registry.ts';
 import { askKv } from '../../guarded-kv.ts';
 import { whileAllowed } from '../../method-rights.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../../../api/management/status.ts';
-import { callerOf, failStream, type HandlerContext, reportUnforeseen, streamLimit } from '../../rpc.ts';
+import { callerOf, failStream, type HandlerContext, reportIfUnexpected, streamLimit } from '../../rpc.ts';
 import { contained } from '../../../../model/contained-failures.ts';
 import { InvalidRequestError } from '../../../../api/management/errors.ts';
 import type { KvOperationResult } from '../../../../gen/funk/v1/KvOperationResult.ts';
@@ -28,7 +28,7 @@ const OPEN_MAX = 2_048;
  * Real requests are larger than 16 bytes, so a message cannot hold more than this. Rejecting millions of empty requests
  * one by one would stall the node.
  */
-const ASKS_PER_MESSAGE_MAX: number = REQUEST_BYTES_MAX / 16;
+const REQUESTS_PER_MESSAGE_MAX: number = REQUEST_BYTES_MAX / 16;
 /** This response is created once, because an error with a stack trace costs more than a request. */
 const BUSY: KvTold = errorAnswer(new BusyError(`${OPEN_MAX} requests are already pending on this stream`));
 /** Responses share a message up to about this size. Messages are encoded one at a time, as the client reads them. */
@@ -64,7 +64,7 @@ class Exchange {
   /** Whether the client has finished sending requests. */
   #isHalfClosed = false;
   /** The error with which the stream ends once its pending requests have completed. */
-  #cutBy: Error | undefined;
+  #abortError: Error | undefined;
   readonly #flushSafely: () => void;
 
   constructor(context: HandlerContext, call: Call, leave: () => void) {
@@ -78,11 +78,11 @@ class Exchange {
 
   begin(): void {
     const call = this.#call;
-    this.#forget = whileAllowed(this.#context.access, this.#caller, METHOD, (error) => this.#cut(error));
+    this.#forget = whileAllowed(this.#context.access, this.#caller, METHOD, (error) => this.#abort(error));
     call.on('data', (message: KvExchangeRequest__Output) => {
-      if (this.#isOver || this.#cutBy !== undefined) return;
-      if (message.asks.length > ASKS_PER_MESSAGE_MAX)
-        this.#cut(new InvalidRequestError(`a message may hold at most ${ASKS_PER_MESSAGE_MAX} requests`));
+      if (this.#isOver || this.#abortError !== undefined) return;
+      if (message.asks.length > REQUESTS_PER_MESSAGE_MAX)
+        this.#abort(new InvalidRequestError(`a message may hold at most ${REQUESTS_PER_MESSAGE_MAX} requests`));
       else for (const [position, ask] of message.asks.entries()) this.#ask(ask, position);
     });
     call.on('drain', () => call.resume());
@@ -102,10 +102,10 @@ class Exchange {
       return;
     }
     try {
-      const request = requestOf(ask);
+      const request = fromKvRequestMessage(ask);
       const options = ask.leaderWaitMs === 0 ? {} : { leaderWaitMs: ask.leaderWaitMs };
       askKv(this.#context, this.#caller, request, options)
-        .then((done) => this.#answer({ ...answerOf(request, done), id: ask.id }))
+        .then((done) => this.#answer({ ...toKvResponseMessage(request, done), id: ask.id }))
         .catch((error: unknown) => this.#refuse(ask.id, error));
     } catch (error) {
       this.#refuse(ask.id, error);
@@ -113,7 +113,7 @@ class Exchange {
   }
 
   #refuse(id: number, error: unknown): void {
-    reportUnforeseen(this.#context, METHOD, error);
+    reportIfUnexpected(this.#context, METHOD, error);
     this.#answer({ ...errorAnswer(error), id });
   }
 
@@ -134,8 +134,8 @@ class Exchange {
 
   #endWhenAnswered(): void {
     if (this.#open > 0 || this.#answers.length > 0 || this.#isOver) return;
-    if (this.#cutBy !== undefined) {
-      const response = statusResponse(this.#cutBy);
+    if (this.#abortError !== undefined) {
+      const response = statusResponse(this.#abortError);
       this.#finish(status[response.code ?? status.UNKNOWN] ?? 'UNKNOWN');
       this.#call.emit('error', response);
     } else if (this.#isHalfClosed) {
@@ -148,8 +148,8 @@ class Exchange {
    * Ends the stream with an error's status. Clients treat that status as a rejection, so writes in progress get their
    * responses first.
    */
-  #cut(error: Error): void {
-    this.#cutBy ??= error;
+  #abort(error: Error): void {
+    this.#abortError ??= error;
     this.#endWhenAnswered();
   }
 

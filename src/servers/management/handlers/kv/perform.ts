@@ -1,8 +1,8 @@
 /** Performs a single `funk.v1.Kv` request. */
 import type { KvAsk__Output } from '../../../../gen/funk/v1/KvAsk.ts';
 import type { KvTold } from '../../../../gen/funk/v1/KvTold.ts';
-import { answerOf } from '../../../../api/management/kv-replies.ts';
-import { requestOf } from '../../../../api/management/kv-requests.ts';
+import { toKvResponseMessage } from '../../../../api/management/kv-replies.ts';
+import { fromKvRequestMessage } from '../../../../api/management/kv-requests.ts';
 import { leftMsUntil } from '../../../../io/deadlines.ts';
 import { askKv } from '../../guarded-kv.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
@@ -18,8 +18,8 @@ export async function perform(
   ask: Omit<KvAsk__Output, 'id' | 'leaderWaitMs'>,
   { signal, deadline, caller }: Pick<UnaryCall<unknown>, 'signal' | 'deadline' | 'caller'>,
 ): Promise<KvTold> {
-  const request = requestOf(ask);
-  return answerOf(
+  const request = fromKvRequestMessage(ask);
+  return toKvResponseMessage(
     request,
     await askKv(context, caller, request, { signal, leaderWaitMs: LEADER_WAIT_PART * leftMsUntil(deadline) }),
   );

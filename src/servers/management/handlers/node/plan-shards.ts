@@ -6,7 +6,7 @@ import type { PlanShardsResponse } from '../../../../gen/funk/v1/PlanShardsRespo
 import { requireNodeId } from '../../arguments.ts';
 import { atLeader } from '../../leader-forwarder.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
-import { changeOfMessage, planMessage } from '../../shard-messages.ts';
+import { parseSettingsChange, planMessage } from '../../shard-messages.ts';
 
 export function planShards(
   context: HandlerContext,
@@ -17,7 +17,7 @@ export function planShards(
   const question = {
     without: without.map(requireNodeId),
     joined: joined.map(requireNodeId),
-    change: changeOfMessage(change),
+    change: parseSettingsChange(change),
   };
   return atLeader(
     context,

@@ -15,7 +15,7 @@ export async function query(
   call: ServerWritableStream<QueryRequest__Output, QueryResponse>,
   signal: AbortSignal,
 ): Promise<void> {
-  const answers = askQuery(handle, parametersOf(call.request), { signal });
+  const answers = askQuery(handle, toQueryParameters(call.request), { signal });
   for (;;) {
     const { done, value } = await answers.next();
     if (done === true) {
@@ -27,7 +27,7 @@ export async function query(
   }
 }
 
-function parametersOf(request: QueryRequest__Output): QueryParameters {
+function toQueryParameters(request: QueryRequest__Output): QueryParameters {
   const { name, payload, nodes, tags, wantsAck, relayFactor, timeoutMs } = request;
   return {
     name,

@@ -10,7 +10,7 @@ import { StoppedError } from '../../../../api/handle-errors.ts';
 import { StreamLimitError } from '../../../../api/management/errors.ts';
 import { whileAllowed } from '../../method-rights.ts';
 import type { StreamRegistry } from '../../stream-registry.ts';
-import { callerOf, failStream, type HandlerContext, reportUnforeseen, streamLimit } from '../../rpc.ts';
+import { callerOf, failStream, type HandlerContext, reportIfUnexpected, streamLimit } from '../../rpc.ts';
 import { statusResponse } from '../../../../api/management/status.ts';
 import { WatchState, type MapFormat } from '../../watch-state.ts';
 import { contained } from '../../../../model/contained-failures.ts';
@@ -156,7 +156,7 @@ class Watcher {
       for (const message of this.#state.bringUpTo(view, handle.now())) isOpen = this.#call.write(message);
       if (!isOpen) this.#blockedSince = performance.now();
     } catch (error) {
-      reportUnforeseen(this.#context, METHOD, error);
+      reportIfUnexpected(this.#context, METHOD, error);
       this.#finish('INTERNAL');
       this.#call.emit('error', statusResponse(error));
     }

@@ -1,7 +1,7 @@
 /** Implements funk.v1 ReadEvents, which returns this node's event history. */
 import type { ReadEventsRequest__Output } from '../../../../gen/funk/v1/ReadEventsRequest.ts';
 import type { ReadEventsResponse } from '../../../../gen/funk/v1/ReadEventsResponse.ts';
-import { toldEvents } from '../../../../api/told-events.ts';
+import { queryEventHistory } from '../../../../api/told-events.ts';
 import { SystemClock } from '../../../../io/system-clock.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 
@@ -12,6 +12,6 @@ export async function readEvents(
   const nowMs = new SystemClock().wall();
   const { sinceMs, kinds, limit } = request;
   const from = sinceMs === 0 ? 0 : nowMs - sinceMs;
-  const events = await toldEvents(history, { access, caller }, { from, kinds, limit });
+  const events = await queryEventHistory(history, { access, caller }, { from, kinds, limit });
   return { nodeId: handle.view().id, nowMs, events };
 }

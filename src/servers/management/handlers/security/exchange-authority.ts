@@ -17,7 +17,7 @@ import type { NodeView } from '../../../../model/node-view.ts';
 import { TAG_ROLE } from '../../../../model/tags.ts';
 import { atLeader } from '../../leader-forwarder.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
-import { revokeTokensOfOthers } from './tokens.ts';
+import { revokeTokensOfOtherCAs } from './tokens.ts';
 
 type Request = ExchangeAuthorityRequest__Output;
 
@@ -40,7 +40,7 @@ export function exchangeAuthority(
   });
 }
 
-interface Parts {
+interface RotationContext {
   readonly store: StoreAccess;
   readonly issuer: CertificateIssuer;
   readonly domain: string;
@@ -48,45 +48,45 @@ interface Parts {
 }
 
 async function step(
-  parts: Parts,
+  rotation: RotationContext,
   { exchange: wanted, dropsFormer }: Request,
   exchange: AuthorityExchange | undefined,
 ): Promise<ExchangeAuthorityResponse> {
-  const { store } = parts;
+  const { store } = rotation;
   if (exchange === undefined) {
-    if (wanted === '') return answer(parts, await begin(parts));
+    if (wanted === '') return answer(rotation, await startRotation(rotation));
     // Revoke the tokens here too, in case the leader changed between the two store updates.
-    await revokeTokensOfOthers(store, wanted);
-    return { exchange: wanted, phase: 'ended', ...progress(parts, undefined) };
+    await revokeTokensOfOtherCAs(store, wanted);
+    return { exchange: wanted, phase: 'ended', ...progress(rotation, undefined) };
   }
   const { phase, next } = exchange;
   if (wanted !== '' && wanted !== fingerprintOf(next))
     throw new RefusedError('another CA rotation has started in the meantime: run the command again to continue it');
-  const { waitingFor } = progress(parts, exchange);
-  if (phase === 'trusting' && isLost(parts, exchange)) return answer(parts, await begin(parts));
-  if (waitingFor.length > 0 || (phase === 'signing' && !dropsFormer)) return answer(parts, exchange);
+  const { waitingFor } = progress(rotation, exchange);
+  if (phase === 'trusting' && isNextKeyLost(rotation, exchange)) return answer(rotation, await startRotation(rotation));
+  if (waitingFor.length > 0 || (phase === 'signing' && !dropsFormer)) return answer(rotation, exchange);
   if (phase === 'trusting') {
     await changeAuth(store, { kind: 'signByNextAuthority', next });
-    return answer(parts, { ...exchange, phase: 'signing' });
+    return answer(rotation, { ...exchange, phase: 'signing' });
   }
   await changeAuth(store, { kind: 'endAuthorityExchange', next });
-  await revokeTokensOfOthers(store, fingerprintOf(next));
-  return { exchange: fingerprintOf(next), phase: 'ended', ...progress(parts, undefined) };
+  await revokeTokensOfOtherCAs(store, fingerprintOf(next));
+  return { exchange: fingerprintOf(next), phase: 'ended', ...progress(rotation, undefined) };
 }
 
 /**
  * Returns whether the new CA's key is lost, because the only voter that had it is gone and no other voter has fetched
  * it.
  */
-function isLost(parts: Parts, exchange: AuthorityExchange): boolean {
-  const { issuer, view } = parts;
+function isNextKeyLost(rotation: RotationContext, exchange: AuthorityExchange): boolean {
+  const { issuer, view } = rotation;
   if (issuer.nextAuthority?.certificate === exchange.next) return false;
-  const { waitingFor } = progress(parts, exchange);
+  const { waitingFor } = progress(rotation, exchange);
   const voters = view.members.filter(({ status, tags }) => status === 'alive' && tags.get(TAG_ROLE) === 'voter');
   return voters.every(({ name }) => waitingFor.includes(name));
 }
 
-async function begin({ store, issuer, domain, view }: Parts): Promise<AuthorityExchange> {
+async function startRotation({ store, issuer, domain, view }: RotationContext): Promise<AuthorityExchange> {
   const { authority: former } = issuer;
   if (former === undefined || issuer.prepareAuthority === undefined)
     throw new RefusedError('the leader does not have the CA key');
@@ -100,12 +100,12 @@ async function begin({ store, issuer, domain, view }: Parts): Promise<AuthorityE
   return { phase: 'trusting', ...exchange };
 }
 
-function answer(parts: Parts, exchange: AuthorityExchange): ExchangeAuthorityResponse {
-  return { exchange: fingerprintOf(exchange.next), phase: exchange.phase, ...progress(parts, exchange) };
+function answer(rotation: RotationContext, exchange: AuthorityExchange): ExchangeAuthorityResponse {
+  return { exchange: fingerprintOf(exchange.next), phase: exchange.phase, ...progress(rotation, exchange) };
 }
 
 function progress(
-  { view, issuer }: Parts,
+  { view, issuer }: RotationContext,
   exchange: AuthorityExchange | undefined,
 ): { readonly waitingFor: string[]; readonly away: string[] } {
   const { waitingFor, away } = exchangeProgress(exchange, view.members, (node) => issuer.isRemoved(node));

@@ -9,12 +9,12 @@ import { RefusedError } from '../../../../api/handle-errors.ts';
 import type { StoreAccess } from '../../../../api/store-access.ts';
 import { issueCertificate as sign } from '../../../../io/tls/authority.ts';
 import type { CertificateIssuer } from '../../../../io/tls/certificate-issuer.ts';
-import { authorityText } from '../../../../io/tls/identity-folder.ts';
+import { serializeAuthority } from '../../../../io/tls/identity-folder.ts';
 import { SystemClock } from '../../../../io/system-clock.ts';
-import { isRightSecret, parseToken } from '../../../../io/tls/token-text.ts';
+import { verifySecret, parseToken } from '../../../../io/tls/token-text.ts';
 import type { Caller } from '../../../../model/access.ts';
-import { type AccessToken, type AuthUser, isOfUser } from '../../../../model/auth.ts';
-import { type Identity, mayBe } from '../../../../model/identity.ts';
+import { type AccessToken, type AuthUser, belongsToUser } from '../../../../model/auth.ts';
+import { type Identity, allowsRole } from '../../../../model/identity.ts';
 import { type ClusterId, isNodeId } from '../../../../model/ids.ts';
 import { removedText } from '../../../../model/removal.ts';
 import { BadTokenError, InvalidRequestError } from '../../../../api/management/errors.ts';
@@ -24,7 +24,7 @@ import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 type Request = IssueCertificateRequest__Output;
 
 const METHOD = `${SECURITY_SERVICE}/IssueCertificate`;
-const MAKE_ANOTHER = 'create a new one with "funkctl token create"';
+const NEW_TOKEN_ADVICE = 'create a new one with "funkctl token create"';
 
 export async function issueCertificate(
   context: HandlerContext,
@@ -53,13 +53,13 @@ async function issue(context: HandlerContext, call: UnaryCall<Request>): Promise
     throw new RefusedError('only voters renew certificates: send the request to a voter');
   if (authority === undefined)
     return await forwarder.forward(call, handle.view().leader, protos.security.IssueCertificate, request);
-  const shown = request.token === '' ? undefined : await tokenOf(store, request.token);
-  const token = shown?.token;
+  const verified = request.token === '' ? undefined : await verifyToken(store, request.token);
+  const token = verified?.token;
   const named =
-    shown === undefined
-      ? await ownerOf(store, issuer, call.caller, domain)
-      : identityFor(context, shown, domain, request);
-  refuseOther(request, clusterName, handle.view().clusterId);
+    verified === undefined
+      ? await verifyCertificateOwner(store, issuer, call.caller, domain)
+      : identityFor(context, verified, domain, request);
+  rejectOtherCluster(request, clusterName, handle.view().clusterId);
   // Sign before the token is used up, because signing fails for an invalid key or host.
   const certificate = sign(authority, {
     identity: named,
@@ -76,7 +76,7 @@ async function issue(context: HandlerContext, call: UnaryCall<Request>): Promise
     certificate,
     authorities: [...material.authorities],
     authorityKey: isVoter ? authority.key : '',
-    nextAuthority: isVoter && issuer.nextAuthority !== undefined ? authorityText(issuer.nextAuthority) : '',
+    nextAuthority: isVoter && issuer.nextAuthority !== undefined ? serializeAuthority(issuer.nextAuthority) : '',
     gossipKeys: isNode ? issuer.gossipKeys.map((key) => Buffer.from(key)) : [],
     clusterName,
     plainConnections: identity.plain,
@@ -84,7 +84,7 @@ async function issue(context: HandlerContext, call: UnaryCall<Request>): Promise
 }
 
 /** Rejects a node that is configured for another cluster, because it would be isolated even with the certificate. */
-function refuseOther(request: Request, clusterName: string, clusterId: ClusterId | undefined): void {
+function rejectOtherCluster(request: Request, clusterName: string, clusterId: ClusterId | undefined): void {
   if (request.clusterName !== '' && request.clusterName !== clusterName)
     throw new InvalidRequestError(
       `the token is for the cluster "${clusterName}", not for "${request.clusterName}": start the node with --cluster-name ${clusterName}`,
@@ -95,7 +95,7 @@ function refuseOther(request: Request, clusterName: string, clusterId: ClusterId
     );
 }
 
-interface Shown {
+interface VerifiedToken {
   readonly token: AccessToken;
   /** The user, if this is a login token. */
   readonly user: AuthUser | undefined;
@@ -103,22 +103,22 @@ interface Shown {
   readonly revision: number;
 }
 
-async function tokenOf(store: StoreAccess, text: string): Promise<Shown> {
+async function verifyToken(store: StoreAccess, text: string): Promise<VerifiedToken> {
   const parts = parseToken(text);
   if (typeof parts === 'string') throw new BadTokenError(`the token ${parts}`);
   const { tokens, users, revision } = await readAuth(store);
   const token = tokens.find(({ id }) => id === parts.id);
-  if (token === undefined || !isRightSecret(parts.secret, token.secretHash))
+  if (token === undefined || !verifySecret(parts.secret, token.secretHash))
     throw new BadTokenError(
-      `the cluster does not know this token: it was used, was revoked, or has expired; ${MAKE_ANOTHER}`,
+      `the cluster does not know this token: it was used, was revoked, or has expired; ${NEW_TOKEN_ADVICE}`,
     );
-  if (token.endsAt <= new SystemClock().wall()) throw new BadTokenError(`this token has expired; ${MAKE_ANOTHER}`);
+  if (token.endsAt <= new SystemClock().wall()) throw new BadTokenError(`this token has expired; ${NEW_TOKEN_ADVICE}`);
   const { use } = token;
   return { token, user: use.kind === 'login' ? users.find(({ name }) => name === use.user) : undefined, revision };
 }
 
 /** Returns the identity in the connection's certificate. A deleted user cannot renew their certificate. */
-async function ownerOf(
+async function verifyCertificateOwner(
   store: StoreAccess,
   issuer: CertificateIssuer,
   { identity, removed }: Caller,
@@ -131,13 +131,13 @@ async function ownerOf(
     throw new RefusedError(removedText({ node: identity.nodeId, by: '' }));
   }
   const { users } = await readAuth(store);
-  if (users.some((user) => isOfUser(identity, user))) return identity;
+  if (users.some((user) => belongsToUser(identity, user))) return identity;
   throw new BadTokenError(`user ${identity.user} no longer exists`);
 }
 
 function identityFor(
   { handle }: HandlerContext,
-  { token: { use }, user, revision }: Shown,
+  { token: { use }, user, revision }: VerifiedToken,
   domain: string,
   { nodeId, nodeRole }: Request,
 ): Identity {
@@ -146,7 +146,7 @@ function identityFor(
       throw new BadTokenError(
         'this is a user token, for use with "funkctl login"; a node needs a token from "funkctl token create"',
       );
-    if (user === undefined) throw new BadTokenError(`user ${use.user} no longer exists; ${MAKE_ANOTHER}`);
+    if (user === undefined) throw new BadTokenError(`user ${use.user} no longer exists; ${NEW_TOKEN_ADVICE}`);
     return { kind: 'user', domain, user: user.name, since: user.since };
   }
   if (nodeId === '')
@@ -161,7 +161,7 @@ function identityFor(
     throw new RefusedError(`a node named ${nodeId} is alive in this cluster: give the new node a different --node-id`);
   const role = (['voter', 'non-voter', 'non-member'] as const).find((kind) => kind === (nodeRole || use.role));
   if (role === undefined) throw new InvalidRequestError("a node's role must be voter, non-voter or non-member");
-  if (!mayBe(use.role, role))
+  if (!allowsRole(use.role, role))
     throw new BadTokenError(
       `this token is for a ${use.role}, but the node is a ${role}: ` +
         `create a matching token with "funkctl token create --node-role ${role}"`,
@@ -175,7 +175,7 @@ async function spend(store: StoreAccess, { id }: AccessToken): Promise<void> {
     await changeAuth(store, { kind: 'deleteToken', id });
   } catch (error) {
     if (error instanceof RefusedError)
-      throw new BadTokenError(`this single-use token has already been used; ${MAKE_ANOTHER}`);
+      throw new BadTokenError(`this single-use token has already been used; ${NEW_TOKEN_ADVICE}`);
     throw error;
   }
 }

@@ -14,18 +14,18 @@ const ALLOWED: Readonly<Record<KeyPermission['allows'], string>> = {
  * excluding `c`.
  */
 export function keysText({ allows, key, rangeEnd }: KeyPermission): string {
-  const from = textOf(key);
+  const from = formatKey(key);
   if (rangeEnd.length === 0) return `${ALLOWED[allows]} ${from}`;
   if (rangeEnd.length === 1 && rangeEnd[0] === 0) {
     const isAll = key.length === 0 || (key.length === 1 && key[0] === 0);
     return `${ALLOWED[allows]} ${isAll ? '*' : `${from}..`}`;
   }
   const isPrefix = compareBytes(rangeEnd, prefixRange(key).rangeEnd) === 0;
-  return `${ALLOWED[allows]} ${isPrefix ? `${from}*` : `${from}..${textOf(rangeEnd)}`}`;
+  return `${ALLOWED[allows]} ${isPrefix ? `${from}*` : `${from}..${formatKey(rangeEnd)}`}`;
 }
 
 /** Formats a key, escaping non-printable bytes in the form `\xff`. */
-function textOf(key: Uint8Array): string {
+function formatKey(key: Uint8Array): string {
   const text = Buffer.from(key).toString();
   if (/^[^\p{C}\ufffd]*$/u.test(text)) return text;
   return binaryText(key).replace(

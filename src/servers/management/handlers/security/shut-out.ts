@@ -12,12 +12,12 @@ function storeOf({ store, identity }: HandlerContext): HandlerContext['store'] {
   return identity?.material.domain === undefined ? undefined : store;
 }
 
-export async function shutOut(context: HandlerContext, removal: Removal): Promise<void> {
+export async function revokeNodeCertificate(context: HandlerContext, removal: Removal): Promise<void> {
   const store = storeOf(context);
   if (store !== undefined) await changeAuth(store, { kind: 'shutOutNode', ...removal });
 }
 
-export async function letIn(context: HandlerContext, node: NodeId): Promise<void> {
+export async function reinstateNodeCertificate(context: HandlerContext, node: NodeId): Promise<void> {
   const store = storeOf(context);
   if (store === undefined || !(await readAuth(store)).shutOut.some((one) => one.node === node)) return;
   await changeAuth(store, { kind: 'letInNode', node });

@@ -22,8 +22,8 @@ import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 import { addUser, grantRoles } from './users.ts';
 
 const HOUR_MS = 3_600_000;
-const LASTS_MS: number = 24 * HOUR_MS;
-const LASTS_MAX_MS: number = 366 * 24 * HOUR_MS;
+const DEFAULT_VALIDITY_MS: number = 24 * HOUR_MS;
+const MAX_VALIDITY_MS: number = 366 * 24 * HOUR_MS;
 const USER_BYTES_MAX = 128;
 const NODE_KINDS: readonly NodeKind[] = ['voter', 'non-voter', 'non-member'];
 
@@ -33,10 +33,10 @@ export async function createToken(
   context: HandlerContext,
   { request }: UnaryCall<Request>,
 ): Promise<CreateTokenResponse> {
-  const { store, identity } = securedParts(context);
-  const use = useOf(request, identity);
-  const lastsMs = request.lastsMs === 0 ? LASTS_MS : request.lastsMs;
-  if (lastsMs > LASTS_MAX_MS) throw new InvalidRequestError('a token can be valid for at most 366d');
+  const { store, identity } = requireSecured(context);
+  const use = parseTokenUse(request, identity);
+  const lastsMs = request.lastsMs === 0 ? DEFAULT_VALIDITY_MS : request.lastsMs;
+  if (lastsMs > MAX_VALIDITY_MS) throw new InvalidRequestError('a token can be valid for at most 366d');
   const auth = await readAuth(store);
   if (use.kind === 'login') await prepareUser(store, auth, { user: use.user, roles: request.roles });
   const now = new SystemClock().wall();
@@ -45,7 +45,7 @@ export async function createToken(
   const { text, ...made } = newToken(authorityOf(identity));
   const token = { ...made, use, endsAt: now + lastsMs, isForOneUse: request.isForOneUse };
   await changeAuth(store, { kind: 'addToken', token });
-  return { token: text, created: messageOf(token, now) };
+  return { token: text, created: toTokenMessage(token, now) };
 }
 
 /** Lists the tokens that have not expired. */
@@ -53,13 +53,13 @@ export async function listTokens(
   context: HandlerContext,
   _call: UnaryCall<ListTokensRequest__Output>,
 ): Promise<ListTokensResponse> {
-  const { tokens } = await readAuth(securedParts(context).store);
+  const { tokens } = await readAuth(requireSecured(context).store);
   const now = new SystemClock().wall();
-  return { tokens: tokens.filter(({ endsAt }) => endsAt > now).map((token) => messageOf(token, now)) };
+  return { tokens: tokens.filter(({ endsAt }) => endsAt > now).map((token) => toTokenMessage(token, now)) };
 }
 
 /** Revokes the tokens that refer to a different CA. They are unusable because that CA is no longer trusted. */
-export async function revokeTokensOfOthers(store: StoreAccess, authority: string): Promise<void> {
+export async function revokeTokensOfOtherCAs(store: StoreAccess, authority: string): Promise<void> {
   const { tokens } = await readAuth(store);
   for (const token of tokens) if (token.authority !== authority) await revoke(store, token.id);
 }
@@ -68,13 +68,13 @@ export async function revokeTokens(
   context: HandlerContext,
   { request: { id } }: UnaryCall<RevokeTokensRequest__Output>,
 ): Promise<RevokeTokensResponse> {
-  const { store } = securedParts(context);
+  const { store } = requireSecured(context);
   if (id === '') await changeAuth(store, { kind: 'deleteAllTokens' });
   else await changeAuth(store, { kind: 'deleteToken', id });
   return {};
 }
 
-function securedParts({ store, identity }: HandlerContext): {
+function requireSecured({ store, identity }: HandlerContext): {
   readonly store: StoreAccess;
   readonly identity: TlsIdentity;
 } {
@@ -82,7 +82,7 @@ function securedParts({ store, identity }: HandlerContext): {
   throw new RefusedError('this cluster is not secured, so it does not use tokens');
 }
 
-function useOf({ nodeRole, user, roles }: Request, { material }: TlsIdentity): AccessToken['use'] {
+function parseTokenUse({ nodeRole, user, roles }: Request, { material }: TlsIdentity): AccessToken['use'] {
   if ((nodeRole === '') === (user === ''))
     throw new InvalidRequestError('a token must be for either a node role or a user');
   if (user !== '') {
@@ -126,7 +126,7 @@ function authorityOf({ material }: TlsIdentity): string {
   return chain.at(-1) ?? '';
 }
 
-function messageOf({ id, use, endsAt, isForOneUse }: AccessToken, now: number): Token {
+function toTokenMessage({ id, use, endsAt, isForOneUse }: AccessToken, now: number): Token {
   return {
     id,
     nodeRole: use.kind === 'join' ? use.role : '',

@@ -51,8 +51,8 @@ export async function changeUser(
     case 'add': {
       const auth = await readAuth(store);
       if (auth.users.some(({ name }) => name === user))
-        throw new RefusedError(wordsOf(AUTH_ERRORS.userExists, user, ''));
-      await addUser(store, auth, { user, roles, passwordHash: await hashOf(context, password) });
+        throw new RefusedError(describeAuthError(AUTH_ERRORS.userExists, user, ''));
+      await addUser(store, auth, { user, roles, passwordHash: await hashUserPassword(context, password) });
       break;
     }
     case 'delete':
@@ -65,7 +65,7 @@ export async function changeUser(
       for (const role of roles) await attempt(store, { kind: 'revokeRole', user, role });
       break;
     case 'password':
-      await attempt(store, { kind: 'setPassword', user, passwordHash: await hashOf(context, password) });
+      await attempt(store, { kind: 'setPassword', user, passwordHash: await hashUserPassword(context, password) });
       break;
     default:
       throw new InvalidRequestError('a user change must be add, delete, grant, revoke or password');
@@ -142,7 +142,7 @@ function checkName(what: 'user' | 'role', name: string): void {
     throw new InvalidRequestError(`a ${what} name must not exceed ${NAME_BYTES_MAX} bytes`);
 }
 
-async function hashOf({ access }: HandlerContext, password: string): Promise<string> {
+async function hashUserPassword({ access }: HandlerContext, password: string): Promise<string> {
   if (password === '') return '';
   if (access.hash === undefined) throw new RefusedError('this node does not accept passwords');
   return await access.hash(password);
@@ -160,7 +160,7 @@ async function attempt(store: StoreAccess, change: AuthChange): Promise<void> {
   } catch (error) {
     if (!(error instanceof RefusedError)) throw error;
     const [user, role] = ['user' in change ? change.user : '', 'role' in change ? change.role : ''];
-    throw new RefusedError(wordsOf(error.message, user, role), { cause: error });
+    throw new RefusedError(describeAuthError(error.message, user, role), { cause: error });
   }
 }
 
@@ -168,7 +168,7 @@ async function attempt(store: StoreAccess, change: AuthChange): Promise<void> {
  * Rewrites an etcd error message to name the user or role concerned. etcd clients rely on the fixed messages, but
  * people need the names.
  */
-function wordsOf(text: string, user: string, role: string): string {
+function describeAuthError(text: string, user: string, role: string): string {
   const words: Readonly<Record<string, string>> = {
     [AUTH_ERRORS.userExists]: `user ${user} already exists`,
     [AUTH_ERRORS.userNotFound]: `user ${user} does not exist`,
