@@ -12,7 +12,7 @@ import type { Funknode } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
 import { load, print, printHead } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const SETTLE_MS = 60_000;
 /** The time allowed for the initial elections and the first shard map. */

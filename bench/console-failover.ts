@@ -12,7 +12,7 @@ import type { Funknode } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const flags = parseOptions({
   trials: { fallback: 10, least: 1, most: 200 },

@@ -9,7 +9,7 @@ import { largeConsole } from '../test/e2e/large-console.ts';
 import { type Browser, type Page, startChromium } from '../test/e2e/chromium.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const flags = parseOptions({
   members: { fallback: 3_000, least: 3, most: 10_000 },

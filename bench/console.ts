@@ -15,7 +15,7 @@ import type { Funknode } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const FORM_MS = 120_000;
 /** The time allowed for garbage from startup to be collected. */

@@ -24,7 +24,7 @@ import { LeanClient } from './lib/lean-client.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
 import { medianOf, print, printHead } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const WARM_MS = 500;
 /** The retry delay after an error, such as a leader change. */

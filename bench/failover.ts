@@ -10,7 +10,7 @@ import { type Funknode, whenAll } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const SETTLE_MS = 30_000;
 const RECOVER_MS = 15_000;

@@ -9,7 +9,7 @@ import { formatLastStates, startCluster, whenOperational, whenSettled } from './
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
 import { print, printHead, printSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const FORM_MS = 30_000;
 /**

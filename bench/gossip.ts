@@ -10,7 +10,7 @@ import { inOwnNetwork, isOwnNetwork, loopbackTraffic, setPacketLoss } from './li
 import { AgentRpc, type Fields } from './lib/agent-rpc.ts';
 import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread, computeSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const FAIL_MS = 60_000;
 const QUIET_MS = 5_000;

@@ -12,7 +12,7 @@ import { startIdlePeers } from './lib/idle-peers.ts';
 import { inOwnNetwork, isOwnNetwork, loopbackTraffic } from './lib/own-network.ts';
 import { killAll, type Program, type ResourceUsage } from './lib/program.ts';
 import { load, medianOf, print, printHead } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const MAX_VOTERS = 5;
 const FORM_MS = 30_000;

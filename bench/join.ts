@@ -13,7 +13,7 @@ import { Funknode, whenAll } from './lib/funknode.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const SETTLE_MS = 60_000;
 /** The maximum random delay before a start, which makes its timing independent of the other nodes' ticks. */

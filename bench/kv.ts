@@ -20,7 +20,7 @@ import {
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll } from './lib/program.ts';
 import { medianOf, print, printHead } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const WARM_MS = 500;
 const CLIENTS: readonly number[] = [1, 16, 64, 256];

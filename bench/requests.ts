@@ -17,7 +17,7 @@ import { ECHO, ECHO_ENDPOINT, SAY } from './lib/echo.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll, Program, scratch } from './lib/program.ts';
 import { load, print, printHead, printSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const flags = parseOptions({
   scene: { choices: ['leader', 'rolling'] },

@@ -13,7 +13,7 @@ import { fileURLToPath } from 'node:url';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { Program, scratch, type ResourceUsage } from './lib/program.ts';
 import { print, printHead, printSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const OWN = fileURLToPath(new URL('../cmd/funknode/start.js', import.meta.url));
 const NOTHING = 'console.log(0); setInterval(() => undefined, 1e6)';

@@ -13,7 +13,7 @@ import type { LogIndex, Term } from '../src/model/ids.ts';
 import type { KvMutation, RangeQuery } from '../src/model/kv.ts';
 import { writeReply } from '../src/wire/kv/reply.ts';
 import { print, printHead } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const ROUNDS = 9;
 const REQUESTS = 10_000;

@@ -7,7 +7,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { printHead, printSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const ENTRY = new URL('../lib/testing.mjs', import.meta.url).href;
 

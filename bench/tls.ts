@@ -13,7 +13,7 @@ import { getMessages, KEYS, putMessages } from './lib/kv-servers.ts';
 import { LeanClient } from './lib/lean-client.ts';
 import { scratch } from './lib/program.ts';
 import { medianOf, print, printHead } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const OPS = [
   { name: 'write', path: '/etcdserverpb.KV/Put', messages: putMessages },

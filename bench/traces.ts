@@ -8,7 +8,7 @@ import { HttpRouting, ShardRouter } from '../src/routing.ts';
 import { FakeCluster } from '../test/servers/routing/fake-cluster.ts';
 import { RecordedSpans } from '../test/servers/routing/recorded-spans.ts';
 import { printHead, printSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const { requests, rounds } = parseOptions({
   requests: { fallback: 200_000, least: 1_000, most: 10_000_000 },

@@ -12,7 +12,7 @@ import { LeanClient } from './lib/lean-client.ts';
 import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll, Program } from './lib/program.ts';
 import { medianOf, print, printHead } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const WARM_MS = 300;
 const REQUEST: Buffer = Buffer.alloc(280, 'q');

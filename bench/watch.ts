@@ -17,7 +17,7 @@ import { inOwnNetwork } from './lib/own-network.ts';
 import { killAll, Program, scratch } from './lib/program.ts';
 import { ProtobufWriter } from './lib/protobuf.ts';
 import { medianOf, print, printHead, computeSpread } from './lib/report.ts';
-import { parseOptions } from './lib/words.ts';
+import { parseOptions } from './lib/options.ts';
 
 const WATCHES = 1_000;
 const CONNECTIONS = 10;

@@ -27,7 +27,7 @@ const files = protoFiles(join(root, 'proto'))
   .sort();
 rmSync(outDir, { recursive: true, force: true });
 mkdirSync(outDir, { recursive: true });
-// These options match those used at run time (src/servers/management/service-definition.ts), so that the types describe
+// These options match those used at run time (src/api/management/service-definition.ts), so that the types describe
 // the actual messages.
 const done = spawnSync(
   process.execPath,

@@ -27,7 +27,7 @@ export type {
 export type { EventFilter, EventQuestion, OperationsClient } from './client/operations-client.ts';
 export { logIn, type LoginOptions } from './client/login.ts';
 export { type Credential, CredentialFileError, readCredential } from './io/tls/credential-file.ts';
-export { NodeNotReachedError, WrongAuthorityError } from './io/tls/shown-authority.ts';
+export { NodeNotReachedError, WrongAuthorityError } from './io/tls/presented-authority.ts';
 export { connectKv, type ConnectKvOptions } from './client/kv-stream.ts';
 export type { KeyValue, KvCompare, KvMutation, KvOperation, KvResult, Revision } from './model/kv.ts';
 export type {

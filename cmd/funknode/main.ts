@@ -46,7 +46,7 @@ async function main(words: readonly string[]): Promise<number> {
       for (const warning of next.warnings) if (!settings.warnings.includes(warning)) warn(warning);
       return resolveSettings(next);
     };
-    const { runWithProgramTasks: runBeside } = await import('./commands/beside.ts');
+    const { runWithProgramTasks: runBeside } = await import('./commands/program-tasks.ts');
     return await runBeside(settings, config, (onRunning) =>
       runNode({ version, config, warnings: settings.warnings, readSettings, onRunning }),
     );

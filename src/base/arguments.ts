@@ -1,7 +1,7 @@
 /**
  * Validates the arguments that users pass to the library. The checks run in public methods and functions, so that
  * internal code can rely on the types. A class lists the arguments of its methods in one table
- * (`handle/checked-methods.ts`), and a function calls {@link checkCall}.
+ * (`api/checked-methods.ts`), and a function calls {@link checkCall}.
  */
 import { FunkError } from './errors.ts';
 import { TIMER_MS_MAX } from './timer-limit.ts';

@@ -11,7 +11,7 @@ import { grpcClient } from '../io/tls/grpc-client.ts';
 import { parseAuthority, certificatesIn } from '../io/tls/identity-folder.ts';
 import { SecureConnect } from '../io/tls/secure-connect.ts';
 import type { ClientMaterial } from '../io/tls/secure-options.ts';
-import { NodeNotReachedError, fetchPresentedAuthority } from '../io/tls/shown-authority.ts';
+import { NodeNotReachedError, fetchPresentedAuthority } from '../io/tls/presented-authority.ts';
 import type { PlainConnections, TlsMaterial } from '../io/tls/tls-identity.ts';
 import { parseToken } from '../io/tls/token-text.ts';
 import { type Endpoint, formatEndpoint, grpcTarget } from '../model/endpoint.ts';

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { SystemClock } from '../io/system-clock.ts';
 import { signerOf } from '../io/tls/authority-exchange.ts';
-import { clockProblem, fetchPresentedNode } from '../io/tls/shown-authority.ts';
+import { clockProblem, fetchPresentedNode } from '../io/tls/presented-authority.ts';
 import { type Endpoint, formatEndpoint } from '../model/endpoint.ts';
 import { CallRefusedError } from './client-errors.ts';
 import type { ClusterCredentials } from './client-options.ts';

@@ -9,7 +9,7 @@ import { type Credential, readCredentials, type StoredCredential } from '../io/t
 import { SystemClock } from '../io/system-clock.ts';
 import { identityIn } from '../io/tls/secure-names.ts';
 import { signerOf } from '../io/tls/authority-exchange.ts';
-import { NodeNotReachedError, fetchPresentedNode } from '../io/tls/shown-authority.ts';
+import { NodeNotReachedError, fetchPresentedNode } from '../io/tls/presented-authority.ts';
 import { type Endpoint, formatEndpoint, invalidEndpointMessage, parseEndpoint } from '../model/endpoint.ts';
 import { certificateByToken, requestRenewedCertificate } from './certificate-request.ts';
 import { MANAGEMENT_PORT } from './client.ts';

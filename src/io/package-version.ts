@@ -1,6 +1,6 @@
 /**
  * Reads the version from package.json, which is located above both `src/` and `dist/`. In the published package, a
- * generated module replaces this one (see `test/tools/bundle-code.mjs`).
+ * generated module replaces this one (see `scripts/bundle-code.mjs`).
  */
 import { readFileSync } from 'node:fs';
 

@@ -1,6 +1,6 @@
 /**
  * Locates the worker threads' code in a source checkout. In the published package, a generated module replaces this one
- * (see `test/tools/bundle-code.mjs`).
+ * (see `scripts/bundle-code.mjs`).
  */
 import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -3,7 +3,7 @@ import { EMPTY_BYTES } from '../base/bytes.ts';
 import { TimedOutError } from '../client/client-errors.ts';
 import type { Context } from './context.ts';
 import { LostError } from './errors.ts';
-import { joinWaitQueue } from './line.ts';
+import { joinWaitQueue } from './wait-queue.ts';
 import { putting, reading } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';
 

@@ -4,7 +4,7 @@ import type { Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import type { FollowOptions } from './follow.ts';
 import type { Hold } from './hold.ts';
-import { takeTurn } from './line.ts';
+import { takeTurn } from './wait-queue.ts';
 import { Mirror } from './mirror.ts';
 import type { WaitOptions } from './waiting.ts';
 

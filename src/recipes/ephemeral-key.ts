@@ -7,7 +7,7 @@ import type { Context } from './context.ts';
 import type { LostError } from './errors.ts';
 import { callGuarded } from './failure-reports.ts';
 import { Hold } from './hold.ts';
-import { pause } from './patience.ts';
+import { pause } from './outage-retry.ts';
 import type { Session } from './session.ts';
 import { created, putting, reading } from './store.ts';
 import { Waiting, type WaitOptions } from './waiting.ts';

@@ -6,7 +6,7 @@ import type * as grpc from '@grpc/grpc-js';
 import { backoffMs } from '../base/backoff.ts';
 import { UnreachableError } from '../client/client-errors.ts';
 import { OutcomeUnknownError } from '../api/handle-errors.ts';
-import { fetchPresentedNode } from '../io/tls/shown-authority.ts';
+import { fetchPresentedNode } from '../io/tls/presented-authority.ts';
 import { type EtcdMember, EtcdMembers, type HedgeTimeouts } from '../io/etcd-client/etcd-members.ts';
 import { type EtcdFailure, OLD_TOKEN } from '../io/etcd-client/etcd-failures.ts';
 import {

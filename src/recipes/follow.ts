@@ -8,9 +8,9 @@ import { toKvEntry, type KvText } from '../api/kv/kv-entries.ts';
 import type { KeyValue, Revision } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
-import { retryDuringOutage } from './patience.ts';
+import { retryDuringOutage } from './outage-retry.ts';
 import { isMissingRevision, reading, type StoreWatchOutcome } from './store.ts';
-import { ReportedState } from './told-state.ts';
+import { ReportedState } from './reported-state.ts';
 
 /** A key in the store, with the namespace removed. `keyText` and `text` are the key and the value as strings. */
 export type KeyEntry = KeyValue & KvText;

@@ -3,7 +3,7 @@ import { errorMessage } from '../model/text/error-text.ts';
 import type { Context } from './context.ts';
 import { StoreRefusedError } from './errors.ts';
 import type { FollowOptions } from './follow.ts';
-import { pause } from './patience.ts';
+import { pause } from './outage-retry.ts';
 import { reading } from './store.ts';
 
 const EVERY_MS = 5_000;

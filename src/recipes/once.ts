@@ -3,7 +3,7 @@ import { utf8 } from '../base/bytes.ts';
 import { toKvEntry } from '../api/kv/kv-entries.ts';
 import type { Context } from './context.ts';
 import { toLostError, type Term } from './hold.ts';
-import { takeTurn } from './line.ts';
+import { takeTurn } from './wait-queue.ts';
 import { created, putting, reading } from './store.ts';
 import type { WaitOptions } from './waiting.ts';
 

@@ -6,7 +6,7 @@ import { LostError, WorkFailedError } from './errors.ts';
 import { describeError, type ErrorListener } from './failure-reports.ts';
 import type { KeyEntry } from './follow.ts';
 import { type Hold, toLostError, type Term } from './hold.ts';
-import { isOutage } from './patience.ts';
+import { isOutage } from './outage-retry.ts';
 import { formatLog, type QueueKeys } from './queue-keys.ts';
 import { backoffMs, type RetryOptions } from './retry-policy.ts';
 import { deleting, putting, unchanged } from './store.ts';

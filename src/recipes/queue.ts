@@ -12,7 +12,7 @@ import type { Context } from './context.ts';
 import { errorReporter } from './failure-reports.ts';
 import { FOLLOW_OPTIONS, type FollowOptions } from './follow.ts';
 import { Hold } from './hold.ts';
-import { isOutage, retryDuringOutage } from './patience.ts';
+import { isOutage, retryDuringOutage } from './outage-retry.ts';
 import { QueueItem, type QueueSettings } from './queue-item.ts';
 import { formatLog, idIn, parseLog, queueKeys } from './queue-keys.ts';
 import type { RetryOptions } from './retry-policy.ts';

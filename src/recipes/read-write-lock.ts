@@ -4,7 +4,7 @@
  */
 import type { Context } from './context.ts';
 import type { Hold } from './hold.ts';
-import { takeTurn } from './line.ts';
+import { takeTurn } from './wait-queue.ts';
 import type { WaitOptions } from './waiting.ts';
 
 export function readLock(context: Context, name: string, options?: WaitOptions): Promise<Hold> {

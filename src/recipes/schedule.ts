@@ -8,7 +8,7 @@ import { StoreRefusedError, WorkFailedError } from './errors.ts';
 import { describeError, type ErrorListener, errorReporter } from './failure-reports.ts';
 import type { Term } from './hold.ts';
 import { JobTerm } from './job-term.ts';
-import { isOutage, pause } from './patience.ts';
+import { isOutage, pause } from './outage-retry.ts';
 import { backoffMs, type RetryOptions } from './retry-policy.ts';
 import { formatTime, RunArbiter } from './run-arbiter.ts';
 import { type RunRecord, spanBefore } from './run-record.ts';

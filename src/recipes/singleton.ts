@@ -2,8 +2,8 @@
 import type { Context } from './context.ts';
 import { errorReporter } from './failure-reports.ts';
 import type { Hold, Term } from './hold.ts';
-import { takeTurn } from './line.ts';
-import { isOutage, pause } from './patience.ts';
+import { takeTurn } from './wait-queue.ts';
+import { isOutage, pause } from './outage-retry.ts';
 import { backoffMs } from './retry-policy.ts';
 
 /**

@@ -9,7 +9,7 @@ import type { Revision, StoreOperation } from '../model/kv.ts';
 import type { Context } from './context.ts';
 import type { KeyEntry } from './follow.ts';
 import { type Hold, toLostError } from './hold.ts';
-import { pause } from './patience.ts';
+import { pause } from './outage-retry.ts';
 import { created, deleting, isMissingRevision, putting, reading, unchanged } from './store.ts';
 
 /** The initial back-off after a conflict, so that the competing transactions do not all retry at the same time. */

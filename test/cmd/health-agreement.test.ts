@@ -6,7 +6,7 @@ import { TopState } from '../../cmd/funkctl/top-screen.ts';
 import type { ClusterMember, NodeStatus, WatchChange } from '../../src/client.ts';
 import type { NodeView } from '../../src/model/node-view.ts';
 import { type Finding, diagnoseCluster } from '../../src/model/verdict.ts';
-import { toClusterFacts } from '../../src/servers/console/view/picture.ts';
+import { toClusterFacts } from '../../src/servers/console/view/cluster-state.ts';
 import { memberMessages, shardMapMessage, statusMessage } from '../../src/servers/management/node-messages.ts';
 import { type FakeMember, fakeShardMap, fakeView } from '../fake-node-handle.ts';
 import { pictureOf } from '../servers/console/view/pictures.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
-import { onlyVoterDirectory } from '../../cmd/funknode/commands/own-directories.ts';
+import { onlyVoterDirectory } from '../../cmd/funknode/commands/default-directories.ts';
 import { tempDir } from '../support/temp-dir.ts';
 
 const home = tempDir('state');

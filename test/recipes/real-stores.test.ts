@@ -10,7 +10,7 @@ import { describe, it } from 'node:test';
 import { type Endpoint, FunkNode, formatEndpoint } from '../../src/index.ts';
 import { coordination } from '../../src/recipes.ts';
 import { Scratch } from '../e2e/node-process.ts';
-import { SeverableProxy } from '../e2e/severable-line.ts';
+import { SeverableProxy } from '../e2e/severable-proxy.ts';
 import { EtcdMembers } from '../peers/etcd-members.ts';
 import { PeerProcess, skipWithout } from '../peers/peer.ts';
 import { until } from '../support/until.ts';

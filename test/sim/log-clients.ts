@@ -15,7 +15,7 @@ import {
   type RegisterInput,
   type RegisterOperation,
 } from './history/register.ts';
-import { askAnyNode } from './kv-asking.ts';
+import { askAnyNode } from './kv-calls.ts';
 import { KvRecord, type OpenKv } from './kv-record.ts';
 import { RandomKvClients } from './random-kv-clients.ts';
 import { StoreClients } from './store-clients.ts';

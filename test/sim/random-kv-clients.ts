@@ -15,7 +15,7 @@ import type {
 } from '../../src/model/kv.ts';
 import type { RangeQuery } from '../../src/model/kv.ts';
 import { Chance } from './chance.ts';
-import { askAnyNode } from './kv-asking.ts';
+import { askAnyNode } from './kv-calls.ts';
 import type { KvRecord, OpenKv } from './kv-record.ts';
 import type { Simulation } from './simulation.ts';
 

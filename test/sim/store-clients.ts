@@ -8,7 +8,7 @@ import type { ClusterId } from '../../src/model/ids.ts';
 import type { KvReply, KvResult, LeaseId, StoreOperation } from '../../src/model/kv.ts';
 import type { StoreAnswer, StoreRequest, StoreResult } from '../../src/model/store-request.ts';
 import { Chance } from './chance.ts';
-import { askAnyStore } from './kv-asking.ts';
+import { askAnyStore } from './kv-calls.ts';
 import type { KvRecord } from './kv-record.ts';
 import type { Simulation } from './simulation.ts';
 import { Violation } from './violation.ts';

@@ -31,8 +31,8 @@ import {
   inspectionLines,
   refuseWithoutYes,
   TOKEN_FLOOR_FLAG,
-} from './beginnings.ts';
-import { onlyVoterDirectory, WHERE_DATA_IS } from './own-directories.ts';
+} from './backup-restore.ts';
+import { onlyVoterDirectory, WHERE_DATA_IS } from './default-directories.ts';
 import { abbreviated } from '../../../src/model/text/printed-text.ts';
 import { printJson, printLine, printNotice, printProblem } from '../../terminal.ts';
 

@@ -14,7 +14,7 @@ import { errorMessage } from '../../../src/model/text/error-text.ts';
 import { runningProcess } from '../../../src/offline.ts';
 import { EXIT_DONE } from '../exit-codes.ts';
 import type { Log } from '../logging.ts';
-import { directoriesBelow } from './own-directories.ts';
+import { directoriesBelow } from './default-directories.ts';
 import { findUpgradeTarget } from './upgrade-target.ts';
 import { canSendSignals } from '../../../src/io/platform/signals.ts';
 

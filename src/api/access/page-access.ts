@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Caller, AccessRequirement, Peer } from '../../model/access.ts';
 import { type AccessControl, decide } from './access-control.ts';
-import { callerOf } from './passed-caller.ts';
+import { callerOf } from './forwarded-caller.ts';
 
 export interface RefusedPage {
   readonly status: 401 | 403;

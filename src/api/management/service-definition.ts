@@ -6,7 +6,7 @@ import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
 import protobuf from 'protobufjs/light.js';
 import { DEFINITIONS } from '../../gen/definitions.ts';
 
-/** The generated types assume these options. See `test/tools/generate-types.mjs`. */
+/** The generated types assume these options. See `scripts/generate-types.mjs`. */
 const CONVERSION_OPTIONS: protobuf.IConversionOptions = { longs: Number, enums: String, defaults: true, oneofs: true };
 
 const root: protobuf.Root = protobuf.Root.fromJSON(DEFINITIONS as protobuf.INamespace);

@@ -32,7 +32,7 @@ import { becomeFollower, onAppend, onHeartbeat } from './follower.ts';
 import type { RaftEffect, RaftInput, RaftMessage, RaftStatusView, RaftRole } from './messages.ts';
 import type { Held } from './outbox.ts';
 import { ForwardedReads } from './read-index.ts';
-import { computeRaftDigest, computeRaftStats } from './readings.ts';
+import { computeRaftDigest, computeRaftStats } from './stats.ts';
 import { beginInstall, onCompacted, onSnapshotInstalled, onSnapshotReceived } from './snapshot.ts';
 import { RaftState } from './state.ts';
 import { settleHandover } from './transfer.ts';

@@ -15,7 +15,7 @@ import { writeFileDurably } from './disk-files.ts';
 import { toLogFailure } from './disk-log-messages.ts';
 import type { LogFailure, LogOpening, LogReply, LogRequest } from './disk-log-messages.ts';
 import { Wal } from './disk-log-wal.ts';
-import { DiskSpaceBackoff } from './rarer-tries.ts';
+import { DiskSpaceBackoff } from './disk-space-backoff.ts';
 
 /** The maximum size of a merged write. It is large enough to be efficient and small enough to complete quickly. */
 const MERGED_BYTES_MAX: number = 4 * 1024 * 1024;

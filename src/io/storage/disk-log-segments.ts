@@ -15,7 +15,7 @@ import type { SegmentHeader } from '../../wire/raft/segment.ts';
 import { DiskFailedError, isDiskFull } from './disk-errors.ts';
 import { writeDraft, writeFully } from './disk-files.ts';
 import type { ReadSegment, SegmentName } from './disk-log-recovery.ts';
-import { DiskSpaceBackoff } from './rarer-tries.ts';
+import { DiskSpaceBackoff } from './disk-space-backoff.ts';
 
 /**
  * The size of a slice that is written and synced while batches may be waiting. It takes well under a millisecond on a

@@ -18,7 +18,7 @@ import type { Logger } from '../../model/ports/logger.ts';
 import { TAG_AUTHORITY } from '../../model/tags.ts';
 import { certificateByVoter } from './certificate-by-voter.ts';
 import type { CertificateRenewal } from './certificate-renewal.ts';
-import { findRejectionCause } from './why-refused.ts';
+import { findRejectionCause } from './rejection-cause.ts';
 import { type GossipKeys, findKeyByHash } from './gossip-keys.ts';
 import type { NodeSecurity } from './open-security.ts';
 

@@ -4,7 +4,7 @@
  * would silently drop the packets that it cannot decrypt.
  */
 import type { NodeHandle } from '../../api/node-handle.ts';
-import { NodeNotReachedError, fetchPresentedAuthority, WrongAuthorityError } from '../../io/tls/shown-authority.ts';
+import { NodeNotReachedError, fetchPresentedAuthority, WrongAuthorityError } from '../../io/tls/presented-authority.ts';
 import type { TlsIdentity } from '../../io/tls/tls-identity.ts';
 import { fingerprintOf } from '../../io/tls/token-text.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';

@@ -1,6 +1,6 @@
 /**
  * Reads the console's files in a source checkout. In the published package, a generated module replaces this one (see
- * `test/tools/bundle-code.mjs`).
+ * `scripts/bundle-code.mjs`).
  */
 import { readFile } from 'node:fs/promises';
 

@@ -9,8 +9,8 @@ import type { AccessControl } from '../../api/access/access-control.ts';
 import type { LocalCaller, CallManagement } from '../../api/local-calls.ts';
 import { findPolicy } from '../../api/management/methods.ts';
 import { accessTokenIn } from '../../api/access/authorization-header.ts';
-import { callerOf } from '../../api/access/passed-caller.ts';
-import { isLoopbackCaller } from './asking-browser.ts';
+import { callerOf } from '../../api/access/forwarded-caller.ts';
+import { isLoopbackCaller } from './request-origin.ts';
 import type { AskStatus } from './member-vitals.ts';
 import { isObject } from '../../base/arguments.ts';
 

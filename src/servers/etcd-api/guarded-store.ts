@@ -6,7 +6,7 @@
 import { EMPTY_BYTES } from '../../base/bytes.ts';
 import { unreachable } from '../../base/assert.ts';
 import { type AccessControl, decide, firstRefusal } from '../../api/access/access-control.ts';
-import { leasesOf, permissionsForOperation } from '../../api/access/key-needs.ts';
+import { leasesOf, permissionsForOperation } from '../../api/access/key-permissions.ts';
 import type { StoreAccess, StoreWatch, StoreWatchOutcome } from '../../api/store-access.ts';
 import type { Caller, AccessRequirement, Refusal } from '../../model/access.ts';
 import type { AuthView } from '../../model/auth.ts';

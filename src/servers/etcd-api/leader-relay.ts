@@ -1,7 +1,7 @@
 /** Forwards requests that only the leader can execute to the leader. */
 import type { Messages, Methods } from '../../gen/etcd-messages.ts';
 import { NotLeaderError } from '../../api/handle-errors.ts';
-import { callerOf, forwardingMetadata } from '../../api/access/passed-caller.ts';
+import { callerOf, forwardingMetadata } from '../../api/access/forwarded-caller.ts';
 import type { MessageInit } from '../../wire/etcd/message-codec.ts';
 import { EtcdError } from './etcd-error.ts';
 import { asEtcdError } from './node-errors.ts';

@@ -11,7 +11,7 @@ import { addHealth } from './health.ts';
 import { LeaderForwarder } from './leader-forwarder.ts';
 import { LocalMethods } from './local-methods.ts';
 import type { MapHistory } from './map-history.ts';
-import { createAuthInterceptor } from './method-rights.ts';
+import { createAuthInterceptor } from './method-permissions.ts';
 import { METHODS } from '../../api/management/methods.ts';
 import { loadProtos } from '../../api/management/protos.ts';
 import { addReflection } from './reflection.ts';

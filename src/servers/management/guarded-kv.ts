@@ -1,7 +1,7 @@
 /** Executes `funk.v1.Kv` requests, checking the caller's permissions for the keys that each one reads and writes. */
 import { toAccessError } from '../../api/access/access-errors.ts';
 import { decide, firstRefusal } from '../../api/access/access-control.ts';
-import { permissionsForKvRequest, permissionsForResult } from '../../api/access/key-needs.ts';
+import { permissionsForKvRequest, permissionsForResult } from '../../api/access/key-permissions.ts';
 import { type KvDone, ReplyGoneError } from '../../api/kv/kv-errors.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Caller } from '../../model/access.ts';

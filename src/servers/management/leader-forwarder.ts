@@ -9,7 +9,7 @@ import type { NodeId } from '../../model/ids.ts';
 import type { NodeView } from '../../model/node-view.ts';
 import { TAG_EP_MANAGEMENT, TAG_EP_SERF } from '../../model/tags.ts';
 import { NotLeaderError, OutcomeUnknownError, StoppedError, UnknownNodeError } from '../../api/handle-errors.ts';
-import { forwardingMetadata } from '../../api/access/passed-caller.ts';
+import { forwardingMetadata } from '../../api/access/forwarded-caller.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import { grpcClient } from '../../io/tls/grpc-client.ts';
 import { SecureConnect } from '../../io/tls/secure-connect.ts';

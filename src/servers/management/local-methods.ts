@@ -5,7 +5,7 @@ import type { LocalAnswer, LocalCall } from '../../api/local-calls.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../api/management/status.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { errorMessage } from '../../model/text/error-text.ts';
-import { authorizeMethod } from './method-rights.ts';
+import { authorizeMethod } from './method-permissions.ts';
 import { type HandlerContext, identifyCaller, reportIfUnexpected, runUnary, type UnaryCall } from './rpc.ts';
 import type { Handlers } from './services.ts';
 

@@ -13,7 +13,7 @@ import type { History } from '../../model/ports/history.ts';
 import type { Logger } from '../../model/ports/logger.ts';
 import { OutcomeUnknownError, StoppedError } from '../../api/handle-errors.ts';
 import type { AccessControl } from '../../api/access/access-control.ts';
-import { callerOf as callerFrom } from '../../api/access/passed-caller.ts';
+import { callerOf as callerFrom } from '../../api/access/forwarded-caller.ts';
 import { abortable } from '../../api/abortable.ts';
 import type { NodeHandle } from '../../api/node-handle.ts';
 import type { Securing } from '../../api/securing.ts';
@@ -28,7 +28,7 @@ import { CallerGoneError, StreamLimitError } from '../../api/management/errors.t
 import { methodTimeoutMs } from '../../api/management/methods.ts';
 import type { LocalCaller } from '../../api/local-calls.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
-import { whileAllowed } from './method-rights.ts';
+import { whileAllowed } from './method-permissions.ts';
 import type { MapHistory } from './map-history.ts';
 import type { StreamRegistry } from './stream-registry.ts';
 import type { Protos } from '../../api/management/protos.ts';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { ClusterOutcome } from '../../../src/core/cluster/messages.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { mustBecome } from '../../sim/swarm.ts';
-import { cluster, leaderOf } from './kv/asking.ts';
+import { cluster, leaderOf } from './kv/kv-calls.ts';
 
 test('leadership is transferred to the named voter and to no other node', () => {
   const simulation = cluster(1, { voters: 3, nonVoters: 1 });

@@ -14,7 +14,7 @@ import type { KvEvent } from '../../../src/model/kv.ts';
 import { until } from '../../support/until.ts';
 import { EtcdLoadClient, RenewedKey, type ObservedValue, WatchedLog } from '../etcd-clients.ts';
 import { KvLoad } from '../kv-load.ts';
-import { LockContenders } from '../lock-rivals.ts';
+import { LockContenders } from '../lock-contenders.ts';
 import { addressOf, heal, namespaceOf, split } from '../network-namespaces.ts';
 import { freshClusterName, type LogLine, type NodeProcess, E2E_TIMEOUT_MS, Scratch, settled } from '../node-process.ts';
 import { SmallDisk } from '../small-disk.ts';

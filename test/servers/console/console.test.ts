@@ -13,7 +13,7 @@ import { OPEN_ACCESS } from '../../../src/api/access/access-control.ts';
 import type { CallManagement, LocalAnswer, LocalCall } from '../../../src/api/local-calls.ts';
 import type { PageCaller } from '../../../src/servers/console/page-calls.ts';
 import { Console } from '../../../src/servers/console/console.ts';
-import { foreignHost, isForeignScript } from '../../../src/servers/console/asking-browser.ts';
+import { foreignHost, isForeignScript } from '../../../src/servers/console/request-origin.ts';
 import { PageFiles } from '../../../src/servers/console/page-files.ts';
 import { createHttpServer, type HttpServer } from '../../../src/servers/metrics/http-server.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '../../../src/base/bytes.ts';
 import { authService } from '../../../src/servers/etcd-api/auth-service.ts';
-import { createFakeContext, replies, reply } from './asking.ts';
+import { createFakeContext, replies, reply } from './service-calls.ts';
 
 test('users have roles, and roles have permissions', async () => {
   const context = createFakeContext();

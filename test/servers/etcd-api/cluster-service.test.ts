@@ -6,7 +6,7 @@ import { clusterService } from '../../../src/servers/etcd-api/cluster-service.ts
 import { etcdIdOf } from '../../../src/servers/etcd-api/reply-header.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { createFakeContext, replies, reply } from './asking.ts';
+import { createFakeContext, replies, reply } from './service-calls.ts';
 
 const idOf = (node: string): string => etcdIdOf(node as NodeId);
 

@@ -15,7 +15,7 @@ import type { GrpcMethod } from '../../../src/io/grpc/grpc-call.ts';
 import { failTest, recordFailures } from '../../fake-failures.ts';
 import { nested } from '../../fuzz/awkward-values.ts';
 import { ECHO, TestServer } from '../../io/grpc/test-server.ts';
-import { createFakeContext } from './asking.ts';
+import { createFakeContext } from './service-calls.ts';
 import { GuardedStore } from '../../../src/servers/etcd-api/guarded-store.ts';
 
 const bug = (): never => {

@@ -10,7 +10,7 @@ import { ReplyHeader } from '../../../src/servers/etcd-api/reply-header.ts';
 import type { Service } from '../../../src/servers/etcd-api/service.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { FAKE_LOGINS } from './fake-logins.ts';
-import { replies, reply } from './asking.ts';
+import { replies, reply } from './service-calls.ts';
 import { FakeCall } from './fake-call.ts';
 import { MemoryStore } from './memory-store.ts';
 

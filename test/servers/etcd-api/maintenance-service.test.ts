@@ -14,7 +14,7 @@ import type { Service } from '../../../src/servers/etcd-api/service.ts';
 import { decodeBackup } from '../../../src/wire/raft/backup-file.ts';
 import { FormatFault } from '../../../src/wire/raft/format-fault.ts';
 import { fakeMemberId, FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
-import { createFakeContext, type FakeContext, replies, reply } from './asking.ts';
+import { createFakeContext, type FakeContext, replies, reply } from './service-calls.ts';
 import { FakeStoreAccess } from './fake-store-access.ts';
 
 const MIB = 1024 * 1024;

@@ -14,7 +14,7 @@ import type { ClusterContext } from '../context.ts';
 import { drop } from '../effects.ts';
 import type { ClusterEffect, ClusterInput } from '../messages.ts';
 import type { NodeProof } from '../../../model/identity.ts';
-import { wrongSender } from './sender-rights.ts';
+import { wrongSender } from './sender-permissions.ts';
 
 export class PeerRouter {
   readonly #context: ClusterContext;

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ManagementRight } from '../../../model/access.ts';
 import type { Action } from '../view/actions.ts';
 import { countText } from '../view/times.ts';
-import { usePolled } from './asked.ts';
+import { usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
 import { usePageState, usePageContext } from './hooks.ts';
 

@@ -1,7 +1,7 @@
 /** Hooks that give the views access to the page's state. */
 import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
-import type { OwnerColors } from '../view/colours.ts';
+import type { OwnerColors } from '../view/owner-colors.ts';
 import type { PageState, Store } from './store.ts';
 
 export interface PageDependencies {

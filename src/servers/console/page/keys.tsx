@@ -3,11 +3,11 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type KeyPair, groupByFolder } from '../view/keys.ts';
 import { countText } from '../view/times.ts';
-import { usePolled } from './asked.ts';
+import { usePolled } from './use-polled.ts';
 import { fetchFromNode } from './calls.ts';
 import { useRoute } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
-import { CurrentOnlyNotice } from './present-alone.tsx';
+import { CurrentOnlyNotice } from './current-only-notice.tsx';
 import { keysUnder, fetchValue } from './store-keys.ts';
 
 const KEYS_MAX = 1_000;

@@ -1,14 +1,14 @@
 /** Shows locks, elections and jobs, with their holders, remaining time and waiters. */
 import type { JSX } from 'preact';
-import type { ResourcesMessage, ReportedWaiter, ReportedResource } from '../view/places.ts';
+import type { ResourcesMessage, ReportedWaiter, ReportedResource } from '../view/lock-resources.ts';
 import { releaseAction } from '../view/placement-actions.ts';
 import { clockText, countText } from '../view/times.ts';
 import { ActionCell, useHasPermission } from './action-button.tsx';
-import { usePolled } from './asked.ts';
+import { usePolled } from './use-polled.ts';
 import { fetchFromNode } from './calls.ts';
 import { usePageState, useElapsedSince } from './hooks.ts';
 import { GroupedTable } from './plain-table.tsx';
-import { CurrentOnlyNotice } from './present-alone.tsx';
+import { CurrentOnlyNotice } from './current-only-notice.tsx';
 
 const POLL_INTERVAL_MS = 5_000;
 

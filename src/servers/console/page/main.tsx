@@ -1,7 +1,7 @@
 /** The entry point of the web console, which every node serves on its HTTP port. */
 import { type JSX, render } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { OwnerColors } from '../view/colours.ts';
+import { OwnerColors } from '../view/owner-colors.ts';
 import { findOutage } from '../view/outage.ts';
 import { ProposedAction } from './action-button.tsx';
 import { Freshness, LinkState, OutageBanner } from './banners.tsx';

@@ -3,13 +3,13 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { actionsFor, weightAction } from '../view/actions.ts';
 import { displayedStatus, type MemberRow, toMemberRows } from '../view/member-rows.ts';
-import type { ClusterState } from '../view/picture.ts';
+import type { ClusterState } from '../view/cluster-state.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { countText } from '../view/times.ts';
 import { ActionButton } from './action-button.tsx';
 import { usePageState, useRoute } from './hooks.ts';
-import { CurrentOnlyNotice } from './present-alone.tsx';
-import { PeerReports, SelfReport } from './sayings.tsx';
+import { CurrentOnlyNotice } from './current-only-notice.tsx';
+import { PeerReports, SelfReport } from './member-reports.tsx';
 
 export function MemberView(): JSX.Element | null {
   const { picture } = usePageState();

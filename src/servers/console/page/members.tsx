@@ -15,7 +15,7 @@ import { formatShortDuration } from '../../../model/text/durations.ts';
 import { countText, msText } from '../view/times.ts';
 import { bytesText, DASH, leaseText, type Vitals, VITALS_NAMES_MAX } from '../view/vitals.ts';
 import { usePageState, useRoute } from './hooks.ts';
-import { CurrentOnlyNotice } from './present-alone.tsx';
+import { CurrentOnlyNotice } from './current-only-notice.tsx';
 import { Rows } from './rows.tsx';
 import { useVitals } from './use-vitals.ts';
 

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { TAG_FEATURES, TAG_ROLE } from '../../../model/tags.ts';
 import { type ClusterFacts, diagnoseCluster, type Finding, spareVoters } from '../../../model/verdict.ts';
-import { toClusterFacts, type ClusterState } from '../view/picture.ts';
+import { toClusterFacts, type ClusterState } from '../view/cluster-state.ts';
 import { isGossipOnly, isLeaderless } from '../view/outage.ts';
 import { countText, formatExpiry } from '../view/times.ts';
 import { nextCertificate, VITALS_NAMES_MAX } from '../view/vitals.ts';

@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { SettingsPart } from '../view/messages.ts';
-import type { ClusterState } from '../view/picture.ts';
+import type { ClusterState } from '../view/cluster-state.ts';
 import {
   defaultWeightAction,
   endResizeAction,

@@ -9,12 +9,12 @@ import { TAG_FEATURES } from '../../../model/tags.ts';
 import { type Flow, flowsBetween, type RoutingSample } from '../view/routing-flows.ts';
 import { countText, msText } from '../view/times.ts';
 import { DASH } from '../view/vitals.ts';
-import { usePolled } from './asked.ts';
+import { usePolled } from './use-polled.ts';
 import { fetchFromNode } from './calls.ts';
 import { Fact } from './fact.tsx';
 import { usePageState, useRoute } from './hooks.ts';
 import { PlainTable } from './plain-table.tsx';
-import { CurrentOnlyNotice } from './present-alone.tsx';
+import { CurrentOnlyNotice } from './current-only-notice.tsx';
 
 const POLL_INTERVAL_MS = 2_000;
 /**

@@ -2,9 +2,9 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { MANAGEMENT_ROLES, type ManagementRight } from '../../../model/access.ts';
 import { errorMessage } from '../../../model/text/error-text.ts';
-import type { ClusterState } from '../view/picture.ts';
+import type { ClusterState } from '../view/cluster-state.ts';
 import { formatExpiry } from '../view/times.ts';
-import { type PolledResult, usePolled } from './asked.ts';
+import { type PolledResult, usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
 import { PlainTable } from './plain-table.tsx';
 

@@ -4,10 +4,10 @@ import type { Action } from '../view/actions.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { formatExpiry } from '../view/times.ts';
 import { ActionCell, useHasPermission } from './action-button.tsx';
-import { usePolled } from './asked.ts';
+import { usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
 import { usePageState } from './hooks.ts';
-import { CurrentOnlyNotice } from './present-alone.tsx';
+import { CurrentOnlyNotice } from './current-only-notice.tsx';
 import { CertificateList, ONCE, ReloadableList, UserList } from './security-lists.tsx';
 import { shellOperand } from '../../../model/text/printed-text.ts';
 

@@ -1,8 +1,8 @@
 /** Draws the shard map on a canvas, with one cell per shard. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type OwnerColors, unservedColor } from '../view/colours.ts';
-import { type ShardMapState, shardAt } from '../view/picture.ts';
+import { type OwnerColors, unservedColor } from '../view/owner-colors.ts';
+import { type ShardMapState, shardAt } from '../view/cluster-state.ts';
 import { countText } from '../view/times.ts';
 import { gridFor, type ShardGrid, shardUnder } from '../view/shard-grid.ts';
 

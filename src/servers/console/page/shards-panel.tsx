@@ -2,10 +2,10 @@
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { shardOfString } from '../../../model/shard-functions.ts';
-import { unservedColor } from '../view/colours.ts';
+import { unservedColor } from '../view/owner-colors.ts';
 import { findUnservingOwners, isGossipOnly, isLeaderless } from '../view/outage.ts';
-import { movedBetween } from '../view/happenings.ts';
-import { relativeLoads, type ClusterState, shardAt, type ShardMapState } from '../view/picture.ts';
+import { movedBetween } from '../view/timeline-events.ts';
+import { relativeLoads, type ClusterState, shardAt, type ShardMapState } from '../view/cluster-state.ts';
 import { TAG_ZONE } from '../../../model/tags.ts';
 import { countText } from '../view/times.ts';
 import { usePageState, usePageContext } from './hooks.ts';

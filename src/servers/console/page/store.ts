@@ -1,9 +1,9 @@
 /** The page's state, which holds the current state of the cluster and its history. */
 import { TAG_FEATURES } from '../../../model/tags.ts';
 import type { Action } from '../view/actions.ts';
-import { type TimelineEvent, timelineEventsBetween } from '../view/happenings.ts';
+import { type TimelineEvent, timelineEventsBetween } from '../view/timeline-events.ts';
 import type { ClusterStateMessage } from '../view/messages.ts';
-import { type ClusterState, withMessage } from '../view/picture.ts';
+import { type ClusterState, withMessage } from '../view/cluster-state.ts';
 import { type PageCaller, readJson } from './calls.ts';
 import { firstResponding, followNode } from './follow.ts';
 

@@ -1,7 +1,7 @@
 /** A hook that polls the vitals of some members while they are displayed. */
 import { useRef } from 'preact/hooks';
 import { type KnownVitals, type VitalsMessage, VITALS_NAMES_MAX } from '../view/vitals.ts';
-import { usePolled } from './asked.ts';
+import { usePolled } from './use-polled.ts';
 import { fetchFromNode } from './calls.ts';
 
 /** The query string must stay short, because a node accepts only 8 KiB of headers. */

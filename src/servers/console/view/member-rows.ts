@@ -1,7 +1,7 @@
 /** Converts the members to table rows, and filters and sorts them. */
 import { TAG_DRAINED, TAG_ROLE, TAG_SERVICE_NAME, TAG_ZONE } from '../../../model/tags.ts';
 import type { MemberPart } from './messages.ts';
-import type { ClusterState } from './picture.ts';
+import type { ClusterState } from './cluster-state.ts';
 import type { KnownVitals, Vitals } from './vitals.ts';
 
 export interface MemberRow {

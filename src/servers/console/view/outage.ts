@@ -1,6 +1,6 @@
 /** Decides what the header, the banner and the shard map show during an outage. */
 import { type Finding, diagnoseCluster } from '../../../model/verdict.ts';
-import { toClusterFacts, type ClusterState } from './picture.ts';
+import { toClusterFacts, type ClusterState } from './cluster-state.ts';
 
 /** Returns the most severe finding if it means that something is not served. */
 export function findOutage(picture: ClusterState): Finding | undefined {

@@ -1,7 +1,7 @@
 /** The operator actions for cluster-wide shard placement and for releasing locks. */
 import type { Action } from './actions.ts';
 import type { SettingsPart } from './messages.ts';
-import type { ReportedWaiter } from './places.ts';
+import type { ReportedWaiter } from './lock-resources.ts';
 import { countText } from './times.ts';
 import { shellOperand, shellWord } from '../../../model/text/printed-text.ts';
 

@@ -9,7 +9,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AccessControl, OPEN_ACCESS } from '../../../api/access/access-control.ts';
 import { AUTHENTICATE, checkPageAccess } from '../../../api/access/page-access.ts';
-import { callerOf } from '../../../api/access/passed-caller.ts';
+import { callerOf } from '../../../api/access/forwarded-caller.ts';
 import { contained } from '../../../model/contained-failures.ts';
 import { peerOf } from '../../../io/tls/secure-names.ts';
 import type { GrpcMethod, GrpcMethods } from '../../../io/grpc/grpc-call.ts';

@@ -12,7 +12,7 @@ import { atLeader } from '../leader-forwarder.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { HandlerContext, UnaryCall, UnaryHandler } from '../rpc.ts';
 import { orRefusal } from './clusterfunk/refusal.ts';
-import { reinstateNodeCertificate, revokeNodeCertificate } from './security/shut-out.ts';
+import { reinstateNodeCertificate, revokeNodeCertificate } from './security/node-revocation.ts';
 
 const REQUESTS = { AddNode: 'addNode', RemoveNode: 'removeNode' } as const;
 

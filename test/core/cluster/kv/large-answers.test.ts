@@ -20,7 +20,7 @@ import {
   resultOf,
   store,
   valueIn,
-} from './asking.ts';
+} from './kv-calls.ts';
 
 const JOBS = { key: utf8('jobs/'), rangeEnd: utf8('jobs0') } as const;
 const LIST: StoreOperation = { kind: 'range', ...JOBS, limit: 0, keysOnly: false, countOnly: false };

@@ -15,7 +15,7 @@ import {
   resultOf,
   store,
   valueIn,
-} from './asking.ts';
+} from './kv-calls.ts';
 
 interface Granted {
   readonly id: LeaseId;

@@ -18,7 +18,7 @@ import {
   resultOf,
   store,
   valueIn,
-} from './asking.ts';
+} from './kv-calls.ts';
 
 describe('etcd client requests', () => {
   it('can be sent to any node, including reads of old revisions', () => {

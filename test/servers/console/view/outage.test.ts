@@ -1,7 +1,7 @@
 /** What the console treats as an outage, and the colors that it reserves for one. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { OwnerColors } from '../../../../src/servers/console/view/colours.ts';
+import { OwnerColors } from '../../../../src/servers/console/view/owner-colors.ts';
 import { findOutage, findUnservingOwners, isLeaderless } from '../../../../src/servers/console/view/outage.ts';
 import { fakeView } from '../../../fake-node-handle.ts';
 import { pictureOf } from './pictures.ts';

@@ -13,7 +13,7 @@ import { errorAnswer, toKvResponseMessage } from '../../../../api/management/kv-
 import { fromKvRequestMessage } from '../../../../api/management/kv-requests.ts';
 import type { StreamRegistry } from '../../stream-registry.ts';
 import { askKv } from '../../guarded-kv.ts';
-import { whileAllowed } from '../../method-rights.ts';
+import { whileAllowed } from '../../method-permissions.ts';
 import { INTERNAL_ERROR, statusResponse } from '../../../../api/management/status.ts';
 import { callerOf, failStream, type HandlerContext, reportIfUnexpected, streamLimit } from '../../rpc.ts';
 import { contained } from '../../../../model/contained-failures.ts';

@@ -8,7 +8,7 @@ import type { WatchResponse } from '../../../../gen/funk/v1/WatchResponse.ts';
 import type { NodeView } from '../../../../model/node-view.ts';
 import { StoppedError } from '../../../../api/handle-errors.ts';
 import { StreamLimitError } from '../../../../api/management/errors.ts';
-import { whileAllowed } from '../../method-rights.ts';
+import { whileAllowed } from '../../method-permissions.ts';
 import type { StreamRegistry } from '../../stream-registry.ts';
 import { callerOf, failStream, type HandlerContext, reportIfUnexpected, streamLimit } from '../../rpc.ts';
 import { statusResponse } from '../../../../api/management/status.ts';

@@ -1,7 +1,7 @@
 /** Implements funk.v1 ReadEvents, which returns this node's event history. */
 import type { ReadEventsRequest__Output } from '../../../../gen/funk/v1/ReadEventsRequest.ts';
 import type { ReadEventsResponse } from '../../../../gen/funk/v1/ReadEventsResponse.ts';
-import { queryEventHistory } from '../../../../api/told-events.ts';
+import { queryEventHistory } from '../../../../api/event-query.ts';
 import { SystemClock } from '../../../../io/system-clock.ts';
 import type { HandlerContext, UnaryCall } from '../../rpc.ts';
 

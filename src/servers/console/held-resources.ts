@@ -8,7 +8,7 @@ import {
   type ResourcesMessage,
   type ReportedWaiter,
   type ReportedResource,
-} from './view/places.ts';
+} from './view/lock-resources.ts';
 import type { StoreAccess } from '../../api/store-access.ts';
 import { type LeaseId, NO_LEASE } from '../../model/kv.ts';
 import { ask, readKeys } from './store-reads.ts';

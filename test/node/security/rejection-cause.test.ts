@@ -3,7 +3,7 @@ import { after, it } from 'node:test';
 import type { CurrentIdentity } from '../../../src/io/tls/current-identity.ts';
 import type { Endpoint } from '../../../src/model/endpoint.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import { findRejectionCause } from '../../../src/node/security/why-refused.ts';
+import { findRejectionCause } from '../../../src/node/security/rejection-cause.ts';
 import { UserAccess } from '../../../src/servers/access/user-access.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { TestAuthority } from '../../io/tls/test-authority.ts';

@@ -1,7 +1,7 @@
 /** Tests the entries of the timeline. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { timelineEventsBetween } from '../../../../src/servers/console/view/happenings.ts';
+import { timelineEventsBetween } from '../../../../src/servers/console/view/timeline-events.ts';
 import type { NodeView } from '../../../../src/model/node-view.ts';
 import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
 import { pictureOf } from './pictures.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { wrongSender } from '../../../../src/core/cluster/peers/sender-rights.ts';
+import { wrongSender } from '../../../../src/core/cluster/peers/sender-permissions.ts';
 import type { LogIndex, MemberId, NodeId } from '../../../../src/model/ids.ts';
 import type { NodeKind } from '../../../../src/model/node-state.ts';
 import { encodeKvItem, type KvItem } from '../../../../src/wire/kv/batch.ts';

@@ -8,7 +8,7 @@ import type { FunkError } from '../../src/base/errors.ts';
 import { type Coordination, coordination, type Hold } from '../../src/recipes.ts';
 import { until } from '../support/until.ts';
 import { E2E_TIMEOUT_MS } from './node-process.ts';
-import { SeverableProxy } from './severable-line.ts';
+import { SeverableProxy } from './severable-proxy.ts';
 
 /** The shortest TTL that etcd grants. */
 const TTL_MS = 2_000;

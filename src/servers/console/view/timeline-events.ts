@@ -1,7 +1,7 @@
 /** Describes the changes between two states of a cluster as events for the timeline. */
 import { TAG_DRAINED } from '../../../model/tags.ts';
 import type { MemberPart } from './messages.ts';
-import { emptiedOwners, type ClusterState, type ShardMapState } from './picture.ts';
+import { emptiedOwners, type ClusterState, type ShardMapState } from './cluster-state.ts';
 import { countText } from './times.ts';
 
 export interface TimelineEvent {

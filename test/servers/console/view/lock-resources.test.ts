@@ -1,7 +1,7 @@
 /** Tests how lock holders and waiters are derived from the keys in the store. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findResources } from '../../../../src/servers/console/view/places.ts';
+import { findResources } from '../../../../src/servers/console/view/lock-resources.ts';
 
 /** The keys are given in creation order. */
 function standingsOf(...keys: readonly string[]): readonly string[] {

@@ -11,7 +11,7 @@ import { SessionExpiredError } from '../../../src/api/kv/kv-errors.ts';
 import type { CertificateIssuer } from '../../../src/io/tls/certificate-issuer.ts';
 import type { KvRequest } from '../../../src/model/kv.ts';
 import { askKv } from '../../../src/servers/management/guarded-kv.ts';
-import { permissionForMethod } from '../../../src/servers/management/method-rights.ts';
+import { permissionForMethod } from '../../../src/servers/management/method-permissions.ts';
 import { loadProtos } from '../../../src/api/management/protos.ts';
 import { FakeNodeHandle, fakeView } from '../../fake-node-handle.ts';
 import { certified, Users } from '../access/users.ts';

@@ -4,7 +4,7 @@
  */
 import { CallRefusedError } from '../../client/client-errors.ts';
 import { signerOf } from '../../io/tls/authority-exchange.ts';
-import { fetchPresentedNode } from '../../io/tls/shown-authority.ts';
+import { fetchPresentedNode } from '../../io/tls/presented-authority.ts';
 import type { TlsMaterial } from '../../io/tls/tls-identity.ts';
 import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts';
 

@@ -4,10 +4,10 @@
  */
 import type { JSX } from 'preact';
 import { errorMessage } from '../../../model/text/error-text.ts';
-import type { ClusterState } from '../view/picture.ts';
+import type { ClusterState } from '../view/cluster-state.ts';
 import { formatShortDuration } from '../../../model/text/durations.ts';
 import { countText, formatExpiry } from '../view/times.ts';
-import { type PolledResult, usePolled } from './asked.ts';
+import { type PolledResult, usePolled } from './use-polled.ts';
 import { callNode } from './calls.ts';
 
 /** The interval is long because each request needs a connection between two nodes. */

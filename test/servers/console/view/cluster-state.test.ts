@@ -1,7 +1,7 @@
 /** Tests the path from a node's view, through the messages to the console, to the console's cluster state. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { toClusterFacts, shardAt, withMessage } from '../../../../src/servers/console/view/picture.ts';
+import { toClusterFacts, shardAt, withMessage } from '../../../../src/servers/console/view/cluster-state.ts';
 import { diagnoseCluster } from '../../../../src/model/verdict.ts';
 import { fakeShardMap, fakeView } from '../../../fake-node-handle.ts';
 import { fakePicture, pictureOf } from './pictures.ts';
