@@ -26,8 +26,8 @@ export function isHangUp(): boolean {
 }
 
 /**
- * Resolves with the first stop signal. A later signal calls `exitImmediately` with 128 plus the signal number. The listeners
- * are never removed, because a signal that npm forwards late must not kill the process.
+ * Resolves with the first stop signal. A later signal calls `exitImmediately` with 128 plus the signal number. The
+ * listeners are never removed, because a signal that npm forwards late must not kill the process.
  */
 export function listenForStop(
   source: NodeJS.EventEmitter,

@@ -2,17 +2,18 @@
  * The headers that clients, routers and shard owners exchange. The names are lowercase, and are the same for gRPC
  * metadata and HTTP headers.
  *
- * | Name | Used in | Value |
- * |---|---|---|
- * | `funknode-shard` | Request | The shard that the sender computed, in decimal. It is informational, because the receiver computes the shard from the key. |
- * | `funknode-hops` | Request | The number of routers that the request has passed through, in decimal. The default is 0. A router rejects a request that would exceed its limit. |
- * | `funknode-map` | Request | The version of the map that the sender used to choose this receiver. A receiver with an older map waits until it has that version, so stale maps cannot cause routing loops. |
- * | `funknode-redirect` | Request | `1` to receive the shard's owner instead of having the request forwarded. |
- * | `funknode-owner` | Every response | The node that served the request, or that owns the shard. |
- * | `funknode-epoch` | Response from an owner | The fencing token under which the owner served the request. |
- * | `funknode-endpoint` | "Moved" response | The `host:port` at which the owner publishes this service. |
- * | `funknode-map` | "Moved" response | The version of the shard map that names this owner. |
- * | `funknode-reason` | Rejection by a router | A {@link RouteReason}. |
+ * - `funknode-shard` (request): The shard that the sender computed, in decimal. It is informational, because the
+ *   receiver computes the shard from the key.
+ * - `funknode-hops` (request): The number of routers that the request has passed through, in decimal. The default is 0.
+ *   A router rejects a request that would exceed its limit.
+ * - `funknode-map` (request): The version of the map that the sender used to choose this receiver. A receiver with an
+ *   older map waits until it has that version, so stale maps cannot cause routing loops.
+ * - `funknode-redirect` (request): `1` to receive the shard's owner instead of having the request forwarded.
+ * - `funknode-owner` (every response): The node that served the request, or that owns the shard.
+ * - `funknode-epoch` (response from an owner): The fencing token under which the owner served the request.
+ * - `funknode-endpoint` ("Moved" response): The `host:port` at which the owner publishes this service.
+ * - `funknode-map` ("Moved" response): The version of the shard map that names this owner.
+ * - `funknode-reason` (rejection by a router): A {@link RouteReason}.
  *
  * "Moved" is FAILED_PRECONDITION in gRPC and 421 in HTTP. It means that the application has not seen the request.
  */

@@ -2,7 +2,7 @@
  * The whole node as one pure state machine, which covers gossip, the replicated log, shard ownership and liveness.
  *
  * ```
- * gossip (Serf over SWIM) ── members ──► cluster identity ── create, join, abandon ──► replica (Raft, or a voter's stream)
+ * gossip (Serf over SWIM) ── members ──► cluster identity ── create, join, abandon ──► replica (Raft or a follower)
  *      ▲                                   autopilot ── one membership change at a time ──►  │ committed entries
  *      └── tags ── this node ── graceful leave     sharding driver (leases, shard map) ◄─────┘
  * ```

@@ -28,8 +28,8 @@ export function batchDeadline(state: RaftState, peer: Progress): MonotonicMs {
 }
 
 /**
- * Sends as much as the peer's state and window allow. If `sendsCommitNotice` is true, it also sends an empty append when only
- * the commit index is new to the peer.
+ * Sends as much as the peer's state and window allow. If `sendsCommitNotice` is true, it also sends an empty append
+ * when only the commit index is new to the peer.
  */
 export function replicateTo(
   state: RaftState,

@@ -169,7 +169,8 @@ export class MemberRecords {
 
   /**
    * Called when SWIM reports that the member is gone. The member has left if there was a leave intent, or if SWIM's
-   * message came from the member itself (`isSelfReported`), because the intent may have been lost. Otherwise, it has failed.
+   * message came from the member itself (`isSelfReported`), because the intent may have been lost. Otherwise, it has
+   * failed.
    */
   onGone(name: string, isSelfReported: boolean, now: MonotonicMs): void {
     const record = this.#records.get(name);

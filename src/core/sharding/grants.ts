@@ -74,8 +74,8 @@ export class Grants {
   #hasChanged = true;
 
   /**
-   * `reportedDeadAt` contains the nodes that the liveness checker currently considers dead, each with the time of its last
-   * such report (O-19).
+   * `reportedDeadAt` contains the nodes that the liveness checker currently considers dead, each with the time of its
+   * last such report (O-19).
    */
   constructor(
     settings: { readonly config: ShardingConfig; readonly rules: OwnershipRules; readonly stats: ShardingStats },

@@ -125,8 +125,8 @@ export class SecuredNode implements Disposable {
       if (reason !== undefined) loop.watches.end(reason);
     };
     const follow = (): void => {
-      // Other nodes drop a non-member's requests (`sender-permissions.ts`) once they see its certificate. A certificate from
-      // the user's own CA is treated as a voter's.
+      // Other nodes drop a non-member's requests (`sender-permissions.ts`) once they see its certificate. A certificate
+      // from the user's own CA is treated as a voter's.
       const isLimited = config().kind === 'non-member' && identity.material.domain !== undefined;
       loop.keysRefusal = isLimited && identity.plain !== 'sent' ? NO_KEY_ACCESS : refusal;
     };

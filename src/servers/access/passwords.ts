@@ -45,8 +45,8 @@ export class Passwords {
   }
 
   /**
-   * Verifies a password against `storedHash`, the hash in the store. An empty hash fails after the same delay as a wrong
-   * password. Rejects with {@link BusyError} if too many hashes are pending.
+   * Verifies a password against `storedHash`, the hash in the store. An empty hash fails after the same delay as a
+   * wrong password. Rejects with {@link BusyError} if too many hashes are pending.
    */
   async verify(password: string, storedHash: string): Promise<boolean> {
     // Version 0.2.0 stored the hash of an empty password when a request had none.

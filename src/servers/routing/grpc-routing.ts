@@ -72,7 +72,8 @@ const UNROUTED: Responder = {
  * ```ts
  * const routing = new GrpcRouting(new ShardRouter(node, { service: 'shop' }));
  * const server = new Server({ interceptors: [routing.interceptor] });
- * server.addService(routing.service(ShopService, { Buy: { shardOf: (order, count) => shardOfString(order.customer, count) } }), handlers);
+ * const routes = { Buy: { shardOf: (order, count) => shardOfString(order.customer, count) } };
+ * server.addService(routing.service(ShopService, routes), handlers);
  * ```
  *
  * Handlers are called only for shards that this node owns at the time of the call. Methods without a route are always

@@ -102,7 +102,8 @@ export type RoutingOutcome =
  *
  * ```ts
  * const routing = new HttpRouting(new ShardRouter(node, { service: 'shop' }));
- * const userOf = ({ url }) => decodeURIComponent(new URL(url, 'http://shop').pathname.split('/')[2] ?? ''); // /users/<id>/...
+ * // Paths have the form /users/<id>/...
+ * const userOf = ({ url }) => decodeURIComponent(new URL(url, 'http://shop').pathname.split('/')[2] ?? '');
  * const shardOf = (request, count) => shardOfString(userOf(request), count);
  * createServer(routing.handler(shardOf, (request, response, ownership) => response.end('served'))).listen(8080);
  * ```

@@ -330,8 +330,8 @@ export class Peers {
   }
 
   /**
-   * Like `hasPendingJoins`, but ignores addresses whose join started before `since` and that have not yet accepted a TCP
-   * connection.
+   * Like `hasPendingJoins`, but ignores addresses whose join started before `since` and that have not yet accepted a
+   * TCP connection.
    */
   isAwaiting(since: MonotonicMs): boolean {
     for (const { endpoint, retryMs, isTrying, nextAt } of this.#found.values()) {
