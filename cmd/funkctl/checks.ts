@@ -112,7 +112,7 @@ function checkVoters(nodes: readonly NodeReading[], members: readonly rules.Memb
   const [first] = all.toSorted(
     (a, b) => Number(b.role === 'Leader') - Number(a.role === 'Leader') || b.votersDown - a.votersDown,
   );
-  if (first === undefined) return { name: 'voters', grade: 'unknown', text: 'no node knows the voters' };
+  if (first === undefined) return { name: 'voters', grade: 'unknown', text: 'no node reported the list of voters' };
   const { voterCount, votersDown } = first;
   const spare = rules.toleratedFailures(voterCount, votersDown);
   const hasLeader = all.some(({ role }) => role === 'Leader');
@@ -201,7 +201,8 @@ function checkCertificates(nodes: readonly NodeReading[], limits: Limits): Findi
   const grade = below(left, limits);
   const certificate = { leftMs: left, isOverdue: first.certificateIsOverdue };
   const found = rules.certificateFindings({ node: first.nodeId, certificate });
-  const text = joinSentences(found) || `the first to expire is on ${first.nodeId}, in ${formatDuration(left)}`;
+  const text =
+    joinSentences(found) || `the next certificate to expire is on ${first.nodeId}, in ${formatDuration(left)}`;
   return {
     name: 'certificates',
     grade: grade === 'ok' && first.certificateIsOverdue ? 'warning' : grade,

@@ -65,7 +65,7 @@ async function explainNoLeader(client: ManagementClient, error: unknown): Promis
   if (answer === undefined || answer.status.leaderId !== '') return undefined;
   const { nodeId, waiting } = answer.status;
   const advice = waiting === null ? 'an election may be under way; try again' : printable(waiting.advice);
-  const what = `the cluster of ${printable(nodeId)} has no leader: ${advice}`;
+  const what = `the cluster that ${printable(nodeId)} belongs to has no leader: ${advice}`;
   return new ExitError(exitCodeOf(error), what, { cause: error });
 }
 

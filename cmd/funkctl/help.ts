@@ -18,7 +18,7 @@ Examples:
 const GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   Inspect: {
     status: 'show the state of a node and its cluster',
-    top: 'show cluster health and shard owners live',
+    top: 'show a live view of cluster health and shard owners',
     check: 'check cluster health, with Nagios exit codes',
     leader: 'print the ID of the leader',
     nodes: 'list the nodes with their Raft and Serf state',
@@ -26,20 +26,20 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     endpoints: 'list the endpoints that the nodes publish',
     events: 'list past failures, elections and shard moves',
     watch: 'print cluster changes as they happen',
-    get: 'list members in the format of Easegress',
+    get: 'list members in Easegress format',
     version: 'print the version of funkctl',
   },
   'Data and shards': {
     kv: 'read and write the key-value store',
     shards: 'show, plan and configure shard placement',
-    owner: 'find the shard and the owner of a key',
+    owner: "find a key's shard and its owner",
     backup: 'save the replicated state to a file',
   },
   Operate: {
     node: 'list nodes, add a voter or remove a node',
     drain: 'move all shards off a node',
     undrain: 'let a drained node own shards again',
-    pause: 'pause voluntary moves of shards and votes',
+    pause: 'pause voluntary shard moves and voter changes',
     resume: 'end a pause',
     'step-down': 'transfer leadership to another voter',
     'restart-permit': 'restart nodes safely, one at a time',

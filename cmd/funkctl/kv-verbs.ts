@@ -46,7 +46,7 @@ export function addKvVerbs(funkctl: Command): void {
   verb(
     kv,
     'cas',
-    'compare and set: write a key only if it matches the expectation; exits with 1 if it was not written, and 4 if the outcome is unknown',
+    'compare and set: write a key only if it is in the expected state; exits with 1 if it was not written, and 4 if the outcome is unknown',
   )
     .argument('<key>')
     .argument('<value>', 'text, or - to read stdin')

@@ -29,7 +29,10 @@ function program(): Command {
     .version(packageVersion(), '--version', 'print the version')
     .addOption(new Option('-e, --endpoint <host:port>', 'management address of any node').env('FUNKCTL_ENDPOINT'))
     .addOption(new Option('--server <host:port>', 'the same as --endpoint').hideHelp())
-    .option('-n, --cluster-name <name>', 'cluster to find by mDNS (clusterfunk); a node of any other is an error')
+    .option(
+      '-n, --cluster-name <name>',
+      'cluster to find by mDNS (default: clusterfunk); if set, nodes in other clusters are rejected',
+    )
     .option('--interface <address>', 'address or network interface on which to search for a node')
     .option(
       '-z, --zeroconf [bool]',
@@ -44,9 +47,10 @@ function program(): Command {
     )
     .option('--json', 'print JSON', false)
     .addOption(
-      new Option('--ca-file <path>', 'CA of the nodes, if the cluster uses your own certificates').env(
-        'FUNKCTL_CA_FILE',
-      ),
+      new Option(
+        '--ca-file <path>',
+        'CA certificate for verifying the nodes, if the cluster uses your own certificates',
+      ).env('FUNKCTL_CA_FILE'),
     )
     .addOption(new Option('--cert-file <path>', 'your client certificate, signed by that CA').env('FUNKCTL_CERT_FILE'))
     .addOption(new Option('--key-file <path>', 'private key for --cert-file').env('FUNKCTL_KEY_FILE'))
@@ -55,7 +59,7 @@ function program(): Command {
         .env('FUNKCTL_USER')
         .argParser(parseLogin),
     )
-    .addOption(new Option('--help-all', 'print the help of every command'))
+    .addOption(new Option('--help-all', 'print help for every command'))
     .helpOption('-h, --help', 'print help')
     .configureHelp(HELP_CONFIGURATION)
     .exitOverride();
@@ -94,14 +98,19 @@ function addReadingVerbs(funkctl: Command): void {
   verb(funkctl, 'nodes', LIST_NODES).addOption(new Option('--show-all').hideHelp()).action(listNodes);
   verb(funkctl, 'members', 'list all gossip members with their role, age, state and last heartbeat')
     .option('--tags', 'also show gossip addresses and tags')
-    .option('--name <regex>', 'only members whose whole name matches')
+    .option('--name <regex>', 'only members whose entire name matches this pattern')
     .option('--status <regex>', 'only members in this state: alive, leaving, left, failed')
-    .option('--tag <tag=regex>', 'only members whose whole tag value matches; repeatable', collectValues, [])
+    .option(
+      '--tag <tag=regex>',
+      'only members whose entire tag value matches this pattern; repeatable',
+      collectValues,
+      [],
+    )
     .action(async (flags: MemberFlags, command) => {
       const { showMembers } = await import('./commands/members.ts');
       await showMembers({ ...globals(command), ...flags });
     });
-  verb(funkctl, 'get', 'list members in the format of Easegress: get member [name]')
+  verb(funkctl, 'get', 'list members in Easegress format: get member [name]')
     .argument('<kind>', 'must be "member"')
     .argument('[name]', 'show only this member')
     .action(async (kind: string, name: string | undefined, _options, command) => {
@@ -111,7 +120,7 @@ function addReadingVerbs(funkctl: Command): void {
   verb(funkctl, 'endpoints', 'list the endpoints that the nodes publish')
     .argument('[filter]', 'only endpoints whose name contains this text')
     .option('--filter <text>', 'only endpoints whose name contains this text')
-    .option('--service <name>', 'only nodes of this service')
+    .option('--service <name>', 'only nodes that belong to this service')
     .option('--show-inactive', 'also list nodes that are not alive', false)
     .addOption(
       new Option('--format <format>', 'output format').choices(['tree', 'plain', 'json', 'namevalue']).default('tree'),
@@ -121,7 +130,7 @@ function addReadingVerbs(funkctl: Command): void {
       await showEndpoints({ ...globals(command), ...given, filter: positional ?? given.filter ?? '' });
     });
   addShardVerbs(funkctl);
-  verb(funkctl, 'top', 'show cluster health, suggested fixes and shard owners live; press q to quit').action(
+  verb(funkctl, 'top', 'show a live view of cluster health, suggested fixes and shard owners; press q to quit').action(
     async (_options, command) => {
       const { showTop } = await import('./commands/top.ts');
       await showTop(globals(command));
@@ -151,7 +160,7 @@ async function listNodes(_options: unknown, command: Command): Promise<void> {
 }
 
 function addShardVerbs(funkctl: Command): void {
-  verb(funkctl, 'owner', 'find the shard of a key and the node that owns it')
+  verb(funkctl, 'owner', "find a key's shard and the node that owns it")
     .argument('<key>', 'the key, as the service passes it to shardOfString')
     .action(async (key: string, _options, command) => {
       const { showOwner } = await import('./commands/owner.ts');
@@ -168,14 +177,18 @@ function addShardVerbs(funkctl: Command): void {
   });
   verb(shards, 'show', 'show the owner and standbys of a shard')
     .argument('<shard>', 'shard number, starting at 0')
-    .option('--of <count>', 'during a resize: the shard count that the number refers to')
+    .option('--of <count>', 'during a resize, selects the old or new shards by their total count')
     .action(async (shard: string, { of }: { of?: string }, command) => {
       const [{ showShard }, { parseCount }] = await Promise.all([
         import('./commands/shards.ts'),
         import('./commands/shard-changes.ts'),
       ]);
       const count = of === undefined ? undefined : parseCount(of, '--of');
-      await showShard(parseCount(shard, 'the shard (of a key: funkctl owner KEY)'), count, globals(command));
+      await showShard(
+        parseCount(shard, 'the shard number (to look up a key, use funkctl owner KEY)'),
+        count,
+        globals(command),
+      );
     });
   withSettings(verb(shards, 'plan', 'show which shards would move, where and why, without changing anything'), 'with-')
     .option('--without <node>', 'assume that this node has failed; repeatable', collectValues, [])
@@ -199,7 +212,7 @@ function addShardVerbs(funkctl: Command): void {
   verb(shards, 'unset', 'reset shard placement settings to their defaults')
     .option('--replicas', 'keep no standbys')
     .option('--move-cap', 'remove the limit on moves per shard map')
-    .option('--worker-quarantine', 'use the default quarantine')
+    .option('--worker-quarantine', 'use the default quarantine period for worker IDs')
     .option('--weight <node>', "use the node's own --shard-weight; repeatable", collectValues, [])
     .option('--cost <shards>', 'reset the cost of these shards to 1; repeatable', collectValues, [])
     .option('--pin <shards>', 'unpin these shards; repeatable', collectValues, [])
@@ -228,7 +241,7 @@ function withSettings(command: Command, prefix: string): Command {
     .option(`--${prefix}replicas <n>`, 'number of standbys per shard, in different zones if possible')
     .option(
       `--${prefix}move-cap <n>`,
-      'maximum number of shards that one shard map moves from live owners; 0 means no limit',
+      'maximum number of shards moved from live owners per shard map update; 0 means no limit',
     )
     .option(
       `--${prefix}weight <node=number>`,

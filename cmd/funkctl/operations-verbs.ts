@@ -24,7 +24,7 @@ export function addOperationsVerbs(funkctl: Command): void {
       const { reloadNode } = await import('./commands/reload.ts');
       await reloadNode(id, globals(command));
     });
-  verb(funkctl, 'pause', 'pause voluntary moves of shards and votes; without options, list the active pauses')
+  verb(funkctl, 'pause', 'pause voluntary shard moves and voter changes; without options, list the active pauses')
     .option('--reason <text>', 'reason for the pause, shown to other operators')
     .option('--for <duration>', 'how long until the pause expires, such as 2h', parseTimeout)
     .option('--holder <name>', 'holder of the pause; default: your user name')
@@ -32,9 +32,9 @@ export function addOperationsVerbs(funkctl: Command): void {
       const { pauseMoves } = await import('./commands/pause.ts');
       await pauseMoves({ ...flags, ...(forMs !== undefined && { forMs }) }, globals(command));
     });
-  verb(funkctl, 'resume', 'end a pause; moves continue when no pause is left')
+  verb(funkctl, 'resume', 'end a pause; moves resume once all pauses have ended')
     .option('--holder <name>', 'holder of the pause; default: your user name')
-    .option('--all', 'end the pauses of all holders', false)
+    .option('--all', 'end all pauses, regardless of holder', false)
     .action(async (flags: { readonly holder?: string; readonly all: boolean }, command) => {
       const { resumeMoves } = await import('./commands/pause.ts');
       await resumeMoves(flags, globals(command));
@@ -97,7 +97,7 @@ function addCheckVerb(funkctl: Command): void {
   const check = verb(
     funkctl,
     'check',
-    'check the health of the whole cluster, for monitoring. Exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). In the performance data, "voters" is the number of voters that can still fail, and "shards", "nodes", "disk" and "applications" count problems',
+    'check the health of the whole cluster, for monitoring. Exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). In the performance data, "voters" is the number of voter failures that can be tolerated, and "shards", "nodes", "disk" and "applications" count problems',
   );
   // Monitoring systems interpret exit code 2 as critical, so usage errors exit with the code for "unknown".
   check.exitOverride((error) => {
@@ -106,7 +106,12 @@ function addCheckVerb(funkctl: Command): void {
   check
     .addOption(new Option('--format <format>', 'output format').choices(['text', 'json', 'prometheus']).default('text'))
     .addOption(
-      limitsOption('--spare-voters <warn:crit>', 'alert when fewer voters than this can still fail', '1:0', parseCount),
+      limitsOption(
+        '--spare-voters <warn:crit>',
+        'alert when the cluster can tolerate fewer voter failures than this',
+        '1:0',
+        parseCount,
+      ),
     )
     .addOption(limitsOption('--unserved <warn:crit>', 'alert when this many shards are not served', '1:1', parseShards))
     .addOption(

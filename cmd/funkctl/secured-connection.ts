@@ -128,7 +128,7 @@ function noCredential(at: Endpoint, { hasOwnAuthority }: SecuredCluster, cause?:
 
 function expiredCredentialError({ path, user }: StoredCredential, at: Endpoint): NoCredentialError {
   const again = `log in again with "funkctl --endpoint ${shellWord(formatEndpoint(at))} login" and a new token`;
-  const what = `the certificate of ${printable(user)} in ${path} has expired`;
+  const what = `the certificate for ${printable(user)} in ${path} has expired`;
   return new NoCredentialError(`${what}: ${again} from an administrator; ${RECOVERY_ADVICE}`);
 }
 

@@ -14,7 +14,11 @@ interface TokenVerbFlags {
 }
 
 export function addSecurityVerbs(funkctl: Command): void {
-  verb(funkctl, 'login', 'exchange a token for a credential for a secured cluster; later commands use it automatically')
+  verb(
+    funkctl,
+    'login',
+    'log in to a secured cluster by exchanging a token for a credential, which later commands use automatically',
+  )
     .addOption(
       new Option('--token <token>', 'the token, a file that contains it, or - for stdin; prompted for if omitted').env(
         'FUNKCTL_TOKEN',
@@ -75,9 +79,9 @@ export function addSecurityVerbs(funkctl: Command): void {
 }
 
 function addTokenVerbs(funkctl: Command): void {
-  const token = verb(funkctl, 'token', 'manage the tokens with which nodes join a secured cluster and users log in');
-  const create = verb(token, 'create', 'create a token with which nodes join, or a person or program logs in');
-  withPermission(create, 'management permission of the user: read, operate (drain, step down, ...) or admin')
+  const token = verb(funkctl, 'token', 'manage join tokens for nodes and login tokens for users');
+  const create = verb(token, 'create', 'create a join token for nodes, or a login token for a person or program');
+  withPermission(create, "the user's management permission: read, operate (drain, step down, ...) or admin")
     .argument('[user]', 'user to log in as, created if necessary; omit it for a node token')
     .addOption(
       new Option('--node-role <role>', 'for a node token: the highest role that it allows; voter if omitted').choices([
@@ -103,7 +107,7 @@ function addTokenVerbs(funkctl: Command): void {
     const { listTokens } = await import('./commands/token.ts');
     await listTokens(globals(command));
   });
-  verb(token, 'revoke', 'revoke a token; certificates that were issued for it stay valid')
+  verb(token, 'revoke', 'revoke a token; certificates already obtained with it remain valid')
     .argument('<id>', 'ID from "funkctl token list", or the token itself')
     .action(async (id: string, _options, command) => {
       const { revokeToken } = await import('./commands/token.ts');

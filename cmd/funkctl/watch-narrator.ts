@@ -109,5 +109,5 @@ function waitingLine({ waiting }: NodeStatus): string | undefined {
 
 function mapLine(map: ClusterShardMap): string {
   const owners = map.owners.map((owner) => `${printable(owner.nodeId)} ${owner.shardCount}`).join(', ');
-  return `shard map ${map.version} of ${map.shardCount}: ${owners}`;
+  return `shard map ${map.version} (${map.shardCount} shards): ${owners}`;
 }

@@ -143,7 +143,7 @@ export function readArguments(argv: readonly string[], version: string): Argumen
     unknown.push(`${plain.slice(1).join(' ')}: unexpected argument`);
   const seed = { liveView: liveView === true, showAllNodes: showAllNodes === true };
   if (command !== 'seed' && (seed.liveView || seed.showAllNodes))
-    unknown.push('--live-view and --show-all-nodes are options of funknode seed');
+    unknown.push('--live-view and --show-all-nodes can only be used with funknode seed');
   const environmentPrefix = envPrefix?.replace(/_$/, '');
   return { command, flags, configFile: config, environmentPrefix, json: json === true, seed, unknown };
 }

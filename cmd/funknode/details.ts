@@ -21,7 +21,7 @@ export function toDetail(event: NodeEvent): Detail | undefined {
     case 'endpointChanged': {
       const { change, node, name } = event;
       const endpoint = formatEndpoint(event.endpoint);
-      return { text: `${name} of ${node} ${change}: ${endpoint}`, fields: { change, node, name, endpoint } };
+      return { text: `endpoint ${name} on ${node} ${change}: ${endpoint}`, fields: { change, node, name, endpoint } };
     }
     case 'shardMapProposed':
       return { text: `shard map ${event.version} proposed`, fields: { version: event.version } };

@@ -26,7 +26,7 @@ Examples:
 
 const MORE_EXAMPLES = `  # Show the settings that would be used
   funknode config --json
-  # Only publish the endpoint of a service
+  # Only publish a service's endpoint
   funknode --service-name shop --join db1:7946 --tag ep.shop=10.0.0.9:80
   # A seed node for others to join through
   funknode seed --http :7950 --snapshot seed.snap --live-view

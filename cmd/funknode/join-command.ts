@@ -34,10 +34,10 @@ export async function printJoinCommand(
     isTerminal,
   }: { readonly config: NodeConfig; readonly gossip: Endpoint; readonly isTerminal: boolean },
 ): Promise<void> {
-  log.say('info', 'secured', `the cluster is secured; the credential for the user root is in ${credential}`, {
+  log.say('info', 'secured', `the cluster is secured; the root user's credential is in ${credential}`, {
     credential,
   });
-  const advice = 'run "funkctl token create" to get a token and the command that joins a node with it';
+  const advice = 'run "funkctl token create" to get a token and the command for adding a node';
   if (!isTerminal) {
     log.say('info', 'secured', advice);
     return;

@@ -223,14 +223,14 @@ export class Narrator implements Disposable {
  */
 const DROP_MESSAGES: Readonly<Record<string, string>> = {
   noKeyFits:
-    "dropped gossip that is encrypted with a key that this node does not have; compare the nodes' keys with funkctl keys list",
+    "dropped gossip encrypted with a key that this node does not have; compare the nodes' keys with funkctl keys list",
   notEncrypted:
-    'dropped gossip that is not encrypted, since this node has a key; start all nodes with --token, or with the same gossip key',
+    'dropped unencrypted gossip because this node requires encryption; start all nodes with --token, or with the same gossip key',
   encrypted:
-    'dropped gossip that is encrypted, since this node has no key; join a secured cluster with --token, and any other cluster with its gossip key',
-  labelled: 'dropped gossip with another --label',
-  unlabelled: 'dropped gossip without the --label of this node',
-  'addressed to another member': 'dropped a message for the node that had this address before',
+    'dropped encrypted gossip because this node has no key; join a secured cluster with --token, and any other cluster with its gossip key',
+  labelled: 'dropped gossip with a different --label',
+  unlabelled: "dropped gossip without this node's --label",
+  'addressed to another member': 'dropped a message for the node that previously had this address',
   'malformed frame': 'dropped a malformed message on the Raft port',
 };
 
@@ -293,7 +293,7 @@ export function toLogLine(event: NodeEvent, node?: Pick<NarratedNode, 'view' | '
     case 'memberFailed':
       return {
         level: 'warn',
-        text: `member ${event.member.name} has failed: it does not respond. The leader moves its shards to other nodes, and readmits it when it responds again`,
+        text: `member ${event.member.name} has failed: it is not responding. The leader will move its shards to other nodes and readmit it when it responds again`,
       };
     case 'memberReaped':
       return info(`member ${event.member.name} removed from gossip`);
@@ -306,7 +306,7 @@ export function toLogLine(event: NodeEvent, node?: Pick<NarratedNode, 'view' | '
       return { level: event.goesOn === 'ours' ? 'warn' : 'error', text: advice };
     }
     case 'clusterDissolved':
-      return { level: 'warn', text: `cluster ${event.ours} is empty and joins cluster ${event.into}` };
+      return { level: 'warn', text: `cluster ${event.ours} is empty and is merging into cluster ${event.into}` };
     case 'configurationChanged': {
       const learners = event.learners.length === 0 ? '' : `, learners ${event.learners.join(' ')}`;
       return info(`voters ${event.voters.join(' ') || 'none'}${learners}`);
@@ -314,7 +314,7 @@ export function toLogLine(event: NodeEvent, node?: Pick<NarratedNode, 'view' | '
     case 'shardMapChanged':
       return info(`shard map ${event.map.version}: ${formatShares(event.map)}`);
     case 'leaseGained':
-      return info('lease gained: this node may serve shards');
+      return info('lease acquired: this node may serve shards');
     case 'leaseLost':
       return { level: 'warn', text: leaseLostText(node?.view()) };
     case 'livenessChanged':
@@ -345,16 +345,16 @@ export function toLogLine(event: NodeEvent, node?: Pick<NarratedNode, 'view' | '
 function diskLine(room: DiskSpace, dataDir = 'the log'): Line {
   switch (room) {
     case 'enough':
-      return info(`the disk of ${dataDir} has enough free space again`);
+      return info(`the disk containing ${dataDir} has enough free space again`);
     case 'low':
       return {
         level: 'error',
-        text: `the disk of ${dataDir} is nearly full: there is no space for the next log segment, and this node should not lead; free disk space`,
+        text: `the disk containing ${dataDir} is nearly full: there is no space for the next log segment, and this node should not lead; free disk space`,
       };
     case 'full':
       return {
         level: 'error',
-        text: `the disk of ${dataDir} is full: this node accepts no writes; free disk space, and it resumes automatically`,
+        text: `the disk containing ${dataDir} is full: this node accepts no writes; writes resume automatically once you free disk space`,
       };
   }
 }
@@ -366,7 +366,7 @@ function healthLine(problem: HealthProblem | undefined, dataDir = 'the log'): Li
     case 'disk':
       return {
         level: 'error',
-        text: `a write to the disk of ${dataDir} has been stalled for 5s: this node is not ready and should not be the leader; check the disk`,
+        text: `a write to the disk containing ${dataDir} has been stalled for 5s: this node is not ready and should not be the leader; check the disk`,
       };
     case 'loop':
       return {
@@ -382,7 +382,7 @@ const KEY_MESSAGES: Readonly<Record<'install' | 'use' | 'remove', string>> = {
   remove: 'a gossip key was removed',
 };
 
-/** Formats the number of shards per owner, as in `n1 3334, n2 3333, n3 3333 of 10000 shards`. */
+/** Formats the number of shards per owner, as in `n1 3334, n2 3333, n3 3333 (10000 shards)`. */
 export function formatShares(map: ShardMap): string {
   const counts = new Array<number>(map.owners.length).fill(0);
   for (let shard = 0; shard < map.ownerOf.length; shard++) {
@@ -390,7 +390,7 @@ export function formatShares(map: ShardMap): string {
     counts[owner] = (counts[owner] ?? 0) + 1;
   }
   const shares = map.owners.map(({ node }, index) => `${node} ${counts[index]}`);
-  return `${formatList(shares, OWNERS_SHOWN) || 'no owners'} of ${map.shardCount} shards`;
+  return `${formatList(shares, OWNERS_SHOWN) || 'no owners'} (${map.shardCount} shards)`;
 }
 
 function info(text: string): Line {

@@ -52,7 +52,7 @@ function objectsInDocument(root: YamlValue, path: string): readonly NamedObject[
   const name = root.entries.get('name');
   if (name === undefined) return nameless;
   if (name.kind !== 'scalar' || typeof name.value !== 'string' || name.value === '')
-    return `${name.place}: the name of an object must be a non-empty string; quote a number`;
+    return `${name.place}: the name of an object must be a non-empty string; if it is a number, put it in quotes`;
   try {
     return [[name.value, toJson(root)]];
   } catch (error) {

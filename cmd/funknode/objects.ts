@@ -98,7 +98,7 @@ async function readDump({ kv }: Store, signal: AbortSignal): Promise<{ text: str
   }
   const text = `${JSON.stringify(Object.fromEntries(entries), null, 2)}\n`;
   if (Buffer.byteLength(text) > OBJECT_FILE_BYTES_MAX)
-    warnings.push(`it exceeds the ${OBJECT_FILE_BYTES_MAX} bytes that --initial-object-config-files reads from a file`);
+    warnings.push(`the file exceeds the ${OBJECT_FILE_BYTES_MAX}-byte limit for --initial-object-config-files`);
   return { text, warnings };
 }
 

@@ -22,7 +22,7 @@ function formatFloat(value: number, { source, place }: YamlScalar): string {
   const match = DECIMAL.exec(source.replaceAll('_', ''));
   if (match === null) {
     if (Number.isFinite(value)) return JSON.stringify(value);
-    throw new NotJsonError(`${place}: JSON has no number ${source}; quote it`);
+    throw new NotJsonError(`${place}: ${source} cannot be represented as a JSON number; quote it`);
   }
   const [, sign, whole = '', fraction = '', exponent = ''] = match;
   const digits = (whole + fraction).replace(/^0+/, '');

@@ -175,7 +175,7 @@ class TreeBuilder {
       throw new YamlProblem(
         this.#anchors.has(name)
           ? `${place}: this YAML alias is inside the value that it refers to`
-          : `${place}: this YAML alias has no anchor before it; quote a value that begins with "*"`,
+          : `${place}: this YAML alias refers to an undefined anchor; quote a value that begins with "*"`,
       );
     anchored.isUsed = true;
     this.#aliasedSize += anchored.size;

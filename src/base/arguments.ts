@@ -72,7 +72,8 @@ export function kind(what: string, isGood: (value: unknown) => boolean): Check {
 }
 
 export function wholeNumber(min = 0, max: number = Number.MAX_SAFE_INTEGER): Check {
-  const what = max === Number.MAX_SAFE_INTEGER ? `a whole number from ${min}` : `a whole number of ${min} to ${max}`;
+  const what =
+    max === Number.MAX_SAFE_INTEGER ? `a whole number of at least ${min}` : `a whole number from ${min} to ${max}`;
   return kind(what, (value) => Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max);
 }
 

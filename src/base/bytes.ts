@@ -298,7 +298,7 @@ export class ByteReader {
   u64(): number {
     const at = this.#take(8);
     const value = this.#u32At(at) * TWO_32 + this.#u32At(at + 4);
-    if (!Number.isSafeInteger(value)) throw new DecodeError('a 64-bit number is above 2^53 - 1');
+    if (!Number.isSafeInteger(value)) throw new DecodeError('a 64-bit number exceeds 2^53 - 1');
     return value;
   }
 
@@ -316,7 +316,7 @@ export class ByteReader {
     for (let i = 0; i < 8; i++) {
       const byte = this.u8();
       value += (byte & 0x7f) * factor;
-      if (!Number.isSafeInteger(value)) throw new DecodeError('a varint is above 2^53 - 1');
+      if (!Number.isSafeInteger(value)) throw new DecodeError('a varint exceeds 2^53 - 1');
       if (byte < 0x80) return value;
       factor *= 0x80;
     }
@@ -330,7 +330,7 @@ export class ByteReader {
 
   blob(countMax: number = Number.MAX_SAFE_INTEGER): Uint8Array {
     const count = this.varint();
-    if (count > countMax) throw new DecodeError(`a field of ${count} bytes is longer than ${countMax}`);
+    if (count > countMax) throw new DecodeError(`a field of ${count} bytes exceeds the limit of ${countMax}`);
     return this.raw(count);
   }
 
@@ -345,7 +345,7 @@ export class ByteReader {
 
   bool(): boolean {
     const byte = this.u8();
-    if (byte > 1) throw new DecodeError('a boolean is neither 0 nor 1');
+    if (byte > 1) throw new DecodeError('a boolean must be 0 or 1');
     return byte === 1;
   }
 

@@ -24,7 +24,8 @@ export function readUserText(bytes: Uint8Array): string | TextProblem {
     return text.replaceAll(/\r\n?/g, '\n');
   } catch {
     // The bytes are not valid in that encoding.
-    if (encoding !== 'utf-8') return { problem: `starts like ${encoding.toUpperCase()}, but is truncated or damaged` };
+    if (encoding !== 'utf-8')
+      return { problem: `appears to be ${encoding.toUpperCase()}, but is truncated or damaged` };
     const line = findFirstInvalidLine(bytes);
     return {
       problem: `line ${line} is not UTF-8, but probably Windows-1252 or another legacy encoding: save the file as UTF-8`,

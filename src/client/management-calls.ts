@@ -78,7 +78,7 @@ export function toClientError(error: ServiceError, address: string): Error {
       break;
     case grpcStatus.UNIMPLEMENTED:
       return new CallRefusedError({
-        message: `${address} is not a funknode, or runs an older version`,
+        message: `${address} is not a funknode server, or runs an older version`,
         status: 'UNIMPLEMENTED',
         reason,
       });

@@ -72,14 +72,14 @@ export async function withAddress(config: NodeConfig, wait: AddressWait): Promis
     if (search.chosen !== undefined) {
       const { name, address, chosenBy } = search.chosen;
       if (chosenBy === 'loopback') {
-        const outcome = `this node uses ${address} until that changes, and no other machine can reach it`;
+        const outcome = `this node will use ${address} until that changes, and no other machine can reach it`;
         tell(`${search.lacks}: ${outcome}${search.advice ?? ''}`);
-      } else if (loggedAt > 0) tell(`${name} now has the address ${address}: this node starts on it`);
+      } else if (loggedAt > 0) tell(`${name} now has the address ${address}: starting this node on that address`);
       return withInterface(config, search.chosen);
     }
     if (performance.now() - loggedAt >= LOG_EVERY_MS) {
       const leftS = Math.max(1, Math.round((patienceMs - waitedMs) / 1_000));
-      tell(`${search.lacks}: ${search.plan?.(leftS) ?? 'this node starts as soon as that changes'}`);
+      tell(`${search.lacks}: ${search.plan?.(leftS) ?? 'this node will start as soon as that changes'}`);
       loggedAt = performance.now();
     }
     await sleep(lookEveryMs, undefined, { signal }).catch(() => undefined);
@@ -115,7 +115,7 @@ function searchForAddress(
     return {
       lacks,
       plan: (leftS) =>
-        `this node starts as soon as that changes, or in ${formatExactDuration(leftS * 1_000)} on ${best.address}`,
+        `this node will start as soon as that changes, or in ${formatExactDuration(leftS * 1_000)} on ${best.address}`,
     };
   }
   const [lacking] = isIP(option) === 0 ? describeUnreadyInterfaces(host, option) : [];
@@ -126,7 +126,8 @@ function searchForAddress(
   if (isLate) throw new ConfigError([`interface: ${lacks}`]);
   return {
     lacks,
-    plan: (leftS) => `this node waits ${formatExactDuration(leftS * 1_000)} for the address, then stops (exit code 78)`,
+    plan: (leftS) =>
+      `this node will wait ${formatExactDuration(leftS * 1_000)} for the address, then stop (exit code 78)`,
   };
 }
 

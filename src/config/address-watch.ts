@@ -127,7 +127,7 @@ export class AddressWatch implements AsyncDisposable {
     } catch (error) {
       const text = errorMessage(error);
       if (text !== this.#failure)
-        this.#host.tell(`this node cannot listen on its new address yet, and retries every second: ${text}`);
+        this.#host.tell(`this node cannot listen on its new address yet and will retry every second: ${text}`);
       this.#failure = text;
     }
   }
@@ -172,7 +172,7 @@ export class AddressWatch implements AsyncDisposable {
     this.#current = next;
     this.#lostAt = undefined;
     this.#isLossReported = false;
-    this.#host.tell(`${why}: this node has moved there`);
+    this.#host.tell(`${why}: this node has switched to that address`);
   }
 
   /** Returns the address that should replace the lost one. */

@@ -38,7 +38,7 @@ export function emptyDirectoryProblem(config: NodeConfig, dataDir?: string): str
       ? ['this node has no data', '']
       : [`the data directory ${dataDir} is empty`, 'if this node had data, check that its disk is mounted; otherwise '];
   return (
-    `${where}, and no option names a cluster to join or create: ${advice}` +
+    `${where}, and no option specifies a cluster to join or create: ${advice}` +
     'use --zeroconf, --join host:port, --initial-cluster, --bootstrap (on exactly one node) or --bootstrap-expect N'
   );
 }
@@ -49,7 +49,7 @@ export function emptyDirectoryProblem(config: NodeConfig, dataDir?: string): str
  */
 export function openRpcProblem({ serfRpc }: NodeConfig): string | undefined {
   if (serfRpc === undefined || serfRpc.authKey !== undefined) return undefined;
-  return 'serf-rpc-addr: anyone who can reach it controls the node, and this cluster is secured: set serf-rpc-auth, or remove serf-rpc-addr';
+  return 'serf-rpc-addr: this cluster is secured, but anyone who can reach this address could control the node: set serf-rpc-auth, or remove serf-rpc-addr';
 }
 
 /**
@@ -58,5 +58,5 @@ export function openRpcProblem({ serfRpc }: NodeConfig): string | undefined {
  */
 export function ownLogProblem(config: NodeConfig, bound: string | undefined): string | undefined {
   if (config.etcd === undefined || bound === undefined) return undefined;
-  return `the data directory holds the Raft log of cluster ${bound}, which etcd (etcd-endpoints) cannot continue: use an empty directory`;
+  return `the data directory holds the Raft log of cluster ${bound}, which cannot be used with etcd (etcd-endpoints): use an empty directory`;
 }

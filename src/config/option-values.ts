@@ -146,7 +146,7 @@ function endpoint(parse: (text: string) => Endpoint | undefined): Schema<Endpoin
         : `${bracketed(plainText(given.host))}:${plainText(given.port)}`;
     const parsed = parse(text);
     if (parsed !== undefined && (parsed.host === '' || HOST.test(parsed.host))) return parsed;
-    if (/^\d{1,5}$/.test(text)) return new Refusal(`for a port alone, write :${text}`);
+    if (/^\d{1,5}$/.test(text)) return new Refusal(`to specify only a port, write :${text}`);
     return new Refusal(endpointFault(text) ?? '');
   });
 }
@@ -267,7 +267,7 @@ export function tagMap(): Schema<ReadonlyMap<string, string>> {
     if (ambiguous !== undefined) return new Refusal(`the key "${ambiguous}" contains "="`);
     const pairs = pairsIn(value);
     const bad = pairs.find((pair) => !/^[^=\s]+=/.test(pair));
-    if (bad !== undefined) return new Refusal(`"${bad}" has no key or no "="`);
+    if (bad !== undefined) return new Refusal(`"${bad}" is not in the form key=value`);
     return new Map(pairs.map((pair) => [pair.slice(0, pair.indexOf('=')), pair.slice(pair.indexOf('=') + 1)]));
   });
 }

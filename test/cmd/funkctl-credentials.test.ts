@@ -90,7 +90,7 @@ describe('funkctl with a secured node', () => {
     assert.equal(Math.round(days), 90, 'a certificate is renewed once half of its time is over');
     assert.match((await funkctl('token', 'create', '--once')).out, /^fnk1-[a-z2-7-]+\n$/);
     assert.match((await funkctl('token', 'list')).out, /^\w{8} node voter 23h59m +once$/m);
-    assert.match((await loggedIn('ann')).out, /credential of root was kept: .*shop\.json\.root/);
+    assert.match((await loggedIn('ann')).out, /credential for root was kept: .*shop\.json\.root/);
     assert.equal(node.server.stats().connectionsMalformed, connectionsMalformed, 'the node sees no attack in this');
     assert.match((await funkctl('logout')).out, /Logged out ann from cluster shop/);
     assert.equal((await funkctl('members')).code, 1);

@@ -112,6 +112,9 @@ describe('funkctl without a leader', () => {
     const { code, err } = await runHosted(['-e', served.address, '--timeout', '2s', 'drain']);
     await served.server.close();
     assert.equal(code, 4);
-    assert.match(err, /funkctl: the cluster of n9 has no leader: start n1 with its data: one more voter is needed\n$/);
+    assert.match(
+      err,
+      /funkctl: the cluster that n9 belongs to has no leader: start n1 with its data: one more voter is needed\n$/,
+    );
   });
 });

@@ -457,7 +457,7 @@ describe('funkctl watch', () => {
     const lines = linesOf(child);
     await until(lines, /^\d\d:\d\d:\d\d node n1 of demo: Operational, Leader, term 3, leader n1$/);
     await until(lines, /member n3 alive, Follower, 10\.0\.0\.3:7946$/);
-    await until(lines, /shard map 40 of 100: n1 34, n2 33, n3 33$/);
+    await until(lines, /shard map 40 \(100 shards\): n1 34, n2 33, n3 33$/);
     node.handle.enter('Resharding');
     await until(lines, /state Operational -> Resharding$/);
     node.handle.change({

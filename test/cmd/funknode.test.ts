@@ -97,7 +97,7 @@ describe("the node's log", () => {
     assert.deepEqual(log.lines, [
       'info stateChanged state Joining (was Starting)',
       'info leaderChanged leader n1 in term 3',
-      'info shardMapChanged shard map 12: n1 5, n2 4 of 9 shards',
+      'info shardMapChanged shard map 12: n1 5, n2 4 (9 shards)',
       'debug shardMapProposed shard map 9 proposed',
     ]);
     assert.equal(node.isHeard, false);
@@ -117,7 +117,7 @@ describe("the node's log", () => {
     node.emit({ kind: 'userEvent', lamportTime: 4, name: 'deploy', payload: new Uint8Array(2), coalesce: true });
     node.emit({ kind: 'queryAck', query: 1, from: 'n2' });
     assert.deepEqual(log.lines, [
-      'debug endpointChanged ep.shop of n2 added: 10.0.0.1:80',
+      'debug endpointChanged endpoint ep.shop on n2 added: 10.0.0.1:80',
       'debug shardsReleasing releasing 3 shards for shard map 9',
       'debug shardsStarted serving 3 more shards, fencing token 10',
       'debug userEvent user event deploy, 2 bytes',
@@ -172,8 +172,11 @@ describe("the node's log", () => {
     node.shown = { state: 'Operational', holdsLease: true, leader: 'n1' as NodeId };
     assert.equal(lineFor(voting), 'info stateChanged state Voting (was Operational)', 'the view is of a later state');
     node.dataDir = '/srv/n1';
-    assert.match(lineFor({ kind: 'storageRoomChanged', room: 'full' }), /^error .* disk of \/srv\/n1 is full: .* free/);
-    assert.match(lineFor({ kind: 'ailmentChanged', ailment: 'disk' }), /^error .* disk of \/srv\/n1 .*stalled/);
+    assert.match(
+      lineFor({ kind: 'storageRoomChanged', room: 'full' }),
+      /^error .* disk containing \/srv\/n1 is full: .* free/,
+    );
+    assert.match(lineFor({ kind: 'ailmentChanged', ailment: 'disk' }), /^error .* disk containing \/srv\/n1 .*stalled/);
     const member = { name: 'n3', address: { host: '10.0.0.3', port: 7946 } } as Member;
     assert.match(lineFor({ kind: 'memberFailed', member }), /^warn memberFailed member n3 has failed: .* shards/);
     assert.match(lineFor({ kind: 'dropped', where: 'gossip', reason: 'noKeyFits' }), /funkctl keys list$/);
@@ -227,7 +230,7 @@ describe("the node's log", () => {
 
   it('abbreviates a large cluster, and reports a foreign cluster as an error', () => {
     const many = Array.from({ length: 50 }, (_, i) => `n${i}`);
-    assert.match(formatShares(mapOf(many, new Array(50).fill(2))), /^n0 2, .*n7 2 and 42 more of 100 shards$/);
+    assert.match(formatShares(mapOf(many, new Array(50).fill(2))), /^n0 2, .*n7 2 and 42 more \(100 shards\)$/);
     const conflict = toLogLine({ kind: 'clusterConflict', ours: 'a', theirs: 'b', node: 'n9' } as unknown as NodeEvent);
     assert.equal(conflict?.level, 'error');
     assert.equal(toLogLine({ kind: 'stopped', reason: 'disk', exitCode: 74 })?.level, 'error');

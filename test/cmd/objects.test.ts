@@ -53,7 +53,7 @@ describe('initial objects', () => {
     assert.deepEqual(found, {
       a: '{"name":"a","n":[9007199254740993,18446744073709551615,0.12345678901234567890,1e400,1.5]}',
     });
-    assert.match(read('name: a\nn: .inf\n').said.join(), /o\.yaml:2:4: JSON has no number \.inf/);
+    assert.match(read('name: a\nn: .inf\n').said.join(), /o\.yaml:2:4: \.inf cannot be represented/);
   });
 
   it('cause a warning if two have the same name', () => {

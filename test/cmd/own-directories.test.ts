@@ -17,7 +17,7 @@ function dataOf(cluster: string, slot: string, file: string): string {
 it('finds the data directory of the only secured voter, and does not guess if there are several', () => {
   assert.throws(
     () => onlyVoterDirectory(home),
-    /there is no voter of a secured cluster in .*prints its data directory/,
+    /does not contain data for a voter in a secured cluster.*prints its data directory/,
   );
   const voter = dataOf('shop', '1', 'authority.pem');
   dataOf('shop', '2', 'node.pem');

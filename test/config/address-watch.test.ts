@@ -152,8 +152,8 @@ describe('a running node', () => {
     assert.deepEqual(told, [
       'eth0 has lost the address 10.0.0.5: this node is unreachable until it has an address',
       'eth0 has the address 10.0.0.5 again',
-      'this node cannot listen on its new address yet, and retries every second: the port is already in use',
-      'eth0 has the address 10.0.0.9 instead of 10.0.0.5: this node has moved there',
+      'this node cannot listen on its new address yet and will retry every second: the port is already in use',
+      'eth0 has the address 10.0.0.9 instead of 10.0.0.5: this node has switched to that address',
     ]);
     assert.deepEqual(cuts, ['cut off', 'over']);
   });

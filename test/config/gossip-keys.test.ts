@@ -116,7 +116,7 @@ describe('gossip keys', () => {
     assert.match(problemOf({ gossipVerifyIncoming: false }), /gossipVerifyIncoming: requires a key/);
     assert.match(problemOf({ gossipVerifyOutgoing: false }), /gossipVerifyOutgoing: requires a key/);
     assert.match(problemOf({ skipInboundLabelCheck: true }), /requires label/);
-    assert.match(problemOf({ label: 'ä'.repeat(200) }), /has 400 bytes; at most 255/);
+    assert.match(problemOf({ label: 'ä'.repeat(200) }), /is 400 bytes long; at most 255/);
     assert.match(problemOf({ label: 'x'.repeat(256) }), /1 to 255 bytes/);
   });
 

@@ -102,7 +102,7 @@ describe('gossip tuning options', () => {
       'cidrsAllowed: "10.0.0.0/8,10.0.0.0" is not address/bits, or a comma-separated list ("10.0.0.0" is not a network)',
     ]);
     assert.deepEqual(problemsOf({ cidrsAllowed: ['10.0.0.0/8'] }), [
-      'cidrsAllowed: 127.0.0.1, the gossip address of this node, is not in any of these networks',
+      "cidrsAllowed: 127.0.0.1, this node's gossip address, is not in any of these networks",
     ]);
   });
 });

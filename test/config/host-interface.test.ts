@@ -152,7 +152,7 @@ describe('a node on a machine without an address', () => {
     assert.deepEqual([http.bind.host, http.advertise.host], ['0.0.0.0', '10.0.0.5']);
     assert.match(
       told.join('\n'),
-      /^eth0 has no address: this node starts as soon as that changes, or in 60s on 127.0.0.1\neth0 now has the address 10/,
+      /^eth0 has no address: this node will start as soon as that changes, or in 60s on 127.0.0.1\neth0 now has the address 10/,
     );
   });
 
@@ -169,7 +169,7 @@ describe('a node on a machine without an address', () => {
       [
         '127.0.0.1',
         [
-          'this machine has no network interface: this node uses 127.0.0.1 until that changes, and no other machine can reach it',
+          'this machine has no network interface: this node will use 127.0.0.1 until that changes, and no other machine can reach it',
         ],
       ],
     );
@@ -184,7 +184,7 @@ describe('a node on a machine without an address', () => {
       assert.match(error.message, /no interface has 10\.9\.9\.9; this machine has lo 127/);
       return true;
     });
-    assert.match(told.join(), /: this node waits 1s for the address, then stops \(exit code 78\)$/);
+    assert.match(told.join(), /: this node will wait 1s for the address, then stop \(exit code 78\)$/);
     const { config } = await start({ cidrsAllowed: '10.0.0.0/8' }, [bare, bare, cabled]);
     assert.equal(config.interface.address, '10.0.0.5');
   });

@@ -194,16 +194,16 @@ describe('settings', () => {
       'TCP and UDP may share a number',
     );
     assert.match(problemsOf({ serfEndpointAdvertise: '0.0.0.0:1' })[0] ?? '', /cannot reach 0/);
-    assert.match(problemsOf({ tag: { 'fn.cid': 'x' } })[0] ?? '', /reserved: the node sets it/);
+    assert.match(problemsOf({ tag: { 'fn.cid': 'x' } })[0] ?? '', /reserved: it is set automatically/);
   });
 
   it('C5: limit the cluster name and node ID so that both fit in one mDNS label', () => {
     assert.deepEqual(problemsOf({ clusterName: 'c'.repeat(40), nodeId: 'n'.repeat(17) }), []);
     assert.match(
       problemsOf({ clusterName: 'c'.repeat(40), nodeId: 'n'.repeat(18) })[0] ?? '',
-      /58 bytes together; at most 57/,
+      /58 bytes long in total; at most 57/,
     );
-    assert.match(problemsOf({ clusterName: 'c'.repeat(42) })[0] ?? '', /random node id \(16\)/);
+    assert.match(problemsOf({ clusterName: 'c'.repeat(42) })[0] ?? '', /random node id \(16 bytes\)/);
   });
 
   it('report which tag is too long, and by how much', () => {

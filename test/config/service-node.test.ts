@@ -42,7 +42,7 @@ describe('a service node', () => {
   it('counts its longer ID towards the mDNS name length limit', () => {
     const clusterName = 'c'.repeat(40);
     assert.equal(configOf({ clusterName }).clusterName, clusterName);
-    assert.throws(() => configOf({ clusterName, serviceName: 'shop' }), /a random node id \(20\)/);
+    assert.throws(() => configOf({ clusterName, serviceName: 'shop' }), /a random node id \(20 bytes\)/);
   });
 });
 
@@ -84,7 +84,7 @@ describe('a seed', () => {
       showAllNodes: true,
     });
     assert.deepEqual(argumentsOf('seed --live-view=false').seed, { liveView: false, showAllNodes: false });
-    assert.match(argumentsOf('run --live-view').unknown[0] ?? '', /are options of funknode seed/);
+    assert.match(argumentsOf('run --live-view').unknown[0] ?? '', /can only be used with funknode seed/);
     assert.match(argumentsOf('run --http :1').unknown[0] ?? '', /--http: unknown option/);
   });
 });

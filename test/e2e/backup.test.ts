@@ -46,7 +46,7 @@ describe('backup and recovery of three voters and a non-voter', () => {
       const [take, verify] = at === 0 ? [funkctl, funknode] : [funkctlInProcess, funknodeInProcess];
       const taken = await take(node, 'backup', fileOf(node.id));
       assert.equal(taken.code, 0, taken.stderr);
-      assert.match(taken.stdout, new RegExp(`of node ${node.id}, through index \\d+ of term \\d+`));
+      assert.match(taken.stdout, new RegExp(`from node ${node.id}, through index \\d+ of term \\d+`));
       const verified = await verify('backup', 'verify', fileOf(node.id));
       assert.equal(verified.code, 0, verified.stderr);
       assert.match(verified.stdout, new RegExp(`cluster +${cluster} ${old.clusterId}`));

@@ -50,7 +50,7 @@ it('I-29: a cluster issues higher tokens after each restore of the same backup, 
   writeFileSync(place('peers.json'), '["n3", "n2", "n1"]');
   const together = (id: string): Promise<string> => restore(id, '--node-id', id, '--peers', place('peers.json'));
   assert.match(await together('n3'), /it waits for n1, .*first leader/);
-  assert.match(await together('n1'), /log starts at \d{13,} .*revisions at \d{14,}/);
+  assert.match(await together('n1'), /log starts at index \d{13,} .*revisions start at \d{14,}/);
   await together('n2');
   const [n2, n3] = [start('n2', 'n2', '--zeroconf'), start('n3', 'n3', '--zeroconf')];
   await n2.waitFor('that it waits for a leader', ({ event }) => event === 'waiting');

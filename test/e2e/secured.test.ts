@@ -74,9 +74,7 @@ describe('a secured cluster', () => {
     for (const node of plain) await node.operationalUnder({ owners: 2 });
 
     const first = await restarted(plain[0] as NodeProcess, '--secure');
-    await first.waitFor('the credential', ({ fields }) =>
-      /credential of the user root is in/.test(JSON.stringify(fields)),
-    );
+    await first.waitFor('the credential', ({ fields }) => /root user's credential is in/.test(JSON.stringify(fields)));
     const management = await first.endpoint('ep.clusterfunk.management');
     const ask = (...words: string[]): Promise<Ended> => funkctl.run(['--endpoint', management, ...words], env);
     const early = await ask('secure');

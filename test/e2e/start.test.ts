@@ -121,7 +121,7 @@ describe('npm start', () => {
   it('restores the same three nodes and cluster when it is run three times again after all have stopped', async () => {
     const cluster = freshClusterName();
     const identities = async (nodes: readonly NpmStart[]): Promise<string[]> => {
-      for (const node of nodes) await node.says(/3334,?.*of 10000 shards[\s\S]*"to":"Operational"/);
+      for (const node of nodes) await node.says(/3334,?.*\(10000 shards\)[\s\S]*"to":"Operational"/);
       const all = await Promise.all(nodes.map((node) => node.identity()));
       assert.equal(new Set(all.map(({ clusterId }) => clusterId)).size, 1);
       return all.map(({ id, dataDir, clusterId }) => `${clusterId} ${id} ${dataDir}`).sort();

@@ -110,7 +110,7 @@ for (const thread of ['own', 'caller'] as const) {
     it('reports why it failed to start, and leaves nothing open', async () => {
       await assert.rejects(new FunkNode(options({ thread, bootstrap: false })).start(), (error: ConfigError) => {
         assert.ok(error instanceof ConfigError);
-        assert.match(error.problems[0] ?? '', /no option names a cluster/);
+        assert.match(error.problems[0] ?? '', /no option specifies a cluster/);
         return error.exitCode === 78;
       });
       const taken = createServer().listen(0, '127.0.0.1');

@@ -70,7 +70,7 @@ describe('a cluster with a real Serf agent', { skip: skipWithout('serf'), timeou
   });
 
   it('reports that the coordinate of an unknown member is not known', async () => {
-    await assert.rejects(f1.ctl('rtt', 'nobody'), /the coordinate of "nobody" is not known/);
+    await assert.rejects(f1.ctl('rtt', 'nobody'), /the coordinate for "nobody" is not known/);
   });
 
   it('reaches all members in a reachability check from an agent and from a node', async () => {

@@ -119,7 +119,7 @@ describe('an encrypted cluster of Serf agents and funknodes', {
     await failure(plain.ctl('join', formatEndpoint(f3.gossip)));
     await see([plain], 'plain:alive');
     await see([s3, f3], 'f3:alive s3:alive');
-    assert.match(f3.log, /dropped gossip that is not encrypted/);
+    assert.match(f3.log, /dropped unencrypted gossip/);
     assert.match(s3.log, /encryption is configured but remote state is not encrypted/i);
   });
 

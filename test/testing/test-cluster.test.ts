@@ -220,9 +220,9 @@ describe('argument validation in a test cluster', () => {
     const cases: readonly (readonly [unknown, RegExp])[] = [
       [3, /options must be an object, not 3/],
       [null, /options must be an object, not null/],
-      [{ size: 0 }, /options.size must be a whole number of 1 to 100, not 0/],
-      [{ size: 1.5 }, /options.size must be a whole number of 1 to 100, not 1.5/],
-      [{ size: 1_000 }, /options.size must be a whole number of 1 to 100, not 1000/],
+      [{ size: 0 }, /options.size must be a whole number from 1 to 100, not 0/],
+      [{ size: 1.5 }, /options.size must be a whole number from 1 to 100, not 1.5/],
+      [{ size: 1_000 }, /options.size must be a whole number from 1 to 100, not 1000/],
       [{ nodeOptions: async () => ({ shards: 3 }) }, /options.nodeOptions must not be async/],
       [{ nodeOptions: { noShards: true } }, /at least one node without noShards/],
       [{ nodes: 3 }, /options.nodes is not an option of a test cluster; the options are size/],
@@ -265,8 +265,8 @@ describe('argument validation in a test cluster', () => {
     await assert.rejects(cluster.partition([]), /nodes must not be empty/);
     await assert.rejects(cluster.partition([node, undefined as never]), /nodes\[1\] must be a FunkNode/);
     await assert.rejects(cluster.resume(node), /node-0 is not paused/);
-    await assert.rejects(cluster.advance(-1), /ms must be a whole number of 0 to 3600000/);
-    await assert.rejects(cluster.advance(Number.NaN), /ms must be a whole number of 0 to 3600000, not NaN/);
+    await assert.rejects(cluster.advance(-1), /ms must be a whole number from 0 to 3600000/);
+    await assert.rejects(cluster.advance(Number.NaN), /ms must be a whole number from 0 to 3600000, not NaN/);
     await assert.rejects(cluster.partition(node, node as never), /pass several nodes as an array/);
     await assert.rejects(cluster.add({ dataDir: 'x' } as never), /options.dataDir is not supported/);
     await cluster.kill(node);

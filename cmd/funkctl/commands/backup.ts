@@ -5,7 +5,7 @@ import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printNotice } from '../output.ts';
 
 const NO_LEADER =
-  'this node had no leader, so the backup may lack the latest changes, and a restore would lose them. ' +
+  'this node had no leader, so the backup may be missing the latest changes, and a restore would lose them. ' +
   'Take another one when the cluster has a leader, and keep older backups until then.';
 
 export async function takeBackup(file: string, options: GlobalOptions): Promise<void> {
@@ -15,7 +15,9 @@ export async function takeBackup(file: string, options: GlobalOptions): Promise<
   if (options.json) return printJson(summarizeBackup(backup, file));
   const { index, term } = backup.meta.lastLog;
   const size = `${backup.image.length} bytes of state`;
-  printLine(`${printable(file)}: ${size} of node ${printable(backup.takenBy)}, through index ${index} of term ${term}`);
+  printLine(
+    `${printable(file)}: ${size} from node ${printable(backup.takenBy)}, through index ${index} of term ${term}`,
+  );
 }
 
 function summarizeBackup(

@@ -70,7 +70,7 @@ export async function compareAndSet(
   else if (succeeded) printLine(`Revision ${revision}`);
   if (succeeded) return;
   const what = current === undefined ? 'it does not exist' : `it was last changed in revision ${current.modRevision}`;
-  throw new ExitError(EXIT_REFUSED, `${printable(key)} is not as expected: ${what}`);
+  throw new ExitError(EXIT_REFUSED, `${printable(key)} does not match the expected state: ${what}`);
 }
 
 async function withKv<T>(

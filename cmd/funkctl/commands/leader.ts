@@ -7,7 +7,10 @@ import { printJson, printLine } from '../output.ts';
 export async function showLeader(options: GlobalOptions): Promise<void> {
   const { nodeId, leaderId, term } = (await withNode(options, (client) => client.status())).status;
   if (leaderId === '')
-    throw new ExitError(EXIT_REFUSED, `node ${nodeId} knows of no leader; run "funkctl status" for the reason`);
+    throw new ExitError(
+      EXIT_REFUSED,
+      `node ${nodeId} reports that there is no leader; run "funkctl status" to see why`,
+    );
   if (options.json) printJson({ leaderId, term });
   else printLine(leaderId);
 }

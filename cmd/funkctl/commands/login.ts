@@ -32,7 +32,7 @@ export async function login(given: string | undefined, options: GlobalOptions): 
   if (options.json) return printJson({ clusterName, user, endsInMs, path });
   printLine(`Logged in as ${printable(user)} to cluster ${printable(clusterName)}. Your credential is in ${path}.`);
   if (held !== undefined && held.user !== user)
-    printLine(`The credential of ${printable(held.user)} was kept: ${keptPath(held)}`);
+    printLine(`The credential for ${printable(held.user)} was kept: ${keptPath(held)}`);
 }
 
 export function logout({ clusterName, json }: GlobalOptions): void {
@@ -70,7 +70,7 @@ async function requestCredential(token: string, options: GlobalOptions): Promise
       if (!(error instanceof NodeNotReachedError || error instanceof WrongAuthorityError)) throw error;
     }
   }
-  const what = 'no node of the cluster that issued this token was found on this machine or by mDNS';
+  const what = 'could not find the cluster that issued this token on this machine or by mDNS';
   throw new ExitError(EXIT_UNREACHABLE, `${what}: specify a node's address with --endpoint`);
 }
 

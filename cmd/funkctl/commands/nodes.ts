@@ -11,7 +11,7 @@ export async function showNodes(options: GlobalOptions): Promise<void> {
     Promise.all([client.nodes(), client.status()]),
   ).catch((error: unknown) => {
     if (!(error instanceof CallRefusedError) || error.reason !== 'NO_LEADER') throw error;
-    const advice = 'run `funkctl status` for the reason; `funkctl members` works without a leader';
+    const advice = 'run `funkctl status` to see why; `funkctl members` works without a leader';
     throw new ExitError(EXIT_REFUSED, `${error.message}; ${advice}`, { cause: error });
   });
   const { nodeId, leaderId } = answer;

@@ -8,7 +8,7 @@ import { printable, printJson, printPairs } from '../output.ts';
 /** Maps the key to a shard with `shardOfString`, which services use by default. */
 export async function showOwner(key: string, options: GlobalOptions): Promise<void> {
   const { nodeId, map } = await withNode(options, (client) => client.shardMap());
-  if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; run `funkctl status` for the reason');
+  if (map === null) throw new ExitError(EXIT_REFUSED, 'there is no shard map yet; run `funkctl status` to see why');
   const { shardCount, version: mapVersion } = map;
   const shard = shardOfString(key, shardCount);
   const owner = map.owners[map.ownerOf[shard] ?? -1];

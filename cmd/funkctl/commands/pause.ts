@@ -41,13 +41,13 @@ export async function resumeMoves(
     return holders;
   });
   if (options.json) return printJson({ ended });
-  printLine(ended.length === 0 ? 'There is no pause' : `Ended the pause held by ${ended.map(printable).join(', ')}`);
+  printLine(ended.length === 0 ? 'No pause is active' : `Ended the pause held by ${ended.map(printable).join(', ')}`);
 }
 
 async function listPauses(options: GlobalOptions): Promise<void> {
   const { pauses } = await withNode(options, async (client) => (await client.status()).status);
   if (options.json) return printJson({ pauses });
-  if (pauses.length === 0) return printLine('There is no pause: shards and votes move as needed');
+  if (pauses.length === 0) return printLine('No pause is active: shards and voter roles are reassigned as needed');
   printTable([
     ['HOLDER', 'EXPIRES IN', 'REASON'],
     ...pauses.map((pause) => [printable(pause.holder), formatDuration(pause.endsInMs), printable(pause.reason)]),

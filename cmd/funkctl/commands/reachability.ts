@@ -89,7 +89,7 @@ function report(reached: ReachabilityResult, { verbose }: ReachabilityOptions): 
     printNames(missing);
     printLine(
       'They may have just failed. If they are running, UDP packets to or from them are being lost: check firewalls, NAT, their advertised addresses ' +
-        'and the load of their machines.',
+        'and the load on their machines.',
     );
   }
   if (duplicates.length + unexpected.length + missing.length === 0) printLine('Successfully contacted all live nodes');

@@ -26,7 +26,7 @@ const DONE: Readonly<Record<string, string>> = {
 };
 const NOT_DONE: Readonly<Record<string, string>> = {
   trusting: 'do not trust the new CA yet',
-  signing: 'have no certificate from the new CA yet',
+  signing: 'do not have a certificate from the new CA yet',
   ended: 'still trust the old CA',
 };
 const NEXT_STEPS: readonly string[] = [
@@ -83,7 +83,7 @@ function notReady({ phase, waitingFor }: Answer): ExitError {
   const what = `these nodes ${NOT_DONE[phase] ?? ''} (see their logs): ${names(waitingFor)}`;
   return new ExitError(
     EXIT_REFUSED,
-    `${what}. Wait, or stop or remove them, then repeat this command to continue; no progress is lost`,
+    `${what}. Wait for them (or stop or remove them), then repeat this command to continue; no progress is lost`,
   );
 }
 

@@ -90,7 +90,7 @@ export function unsetChange(flags: UnsetFlags): ShardSettingsChange {
 
 export function resizeChange(count: string | undefined, { done, abort }: ResizeFlags): ShardSettingsChange {
   const given = [count !== undefined, done === true, abort === true].filter(Boolean).length;
-  if (given !== 1) throw usage('specify exactly one of the new number of shards, --done or --abort');
+  if (given !== 1) throw usage('specify exactly one of: a new shard count, --done or --abort');
   if (count !== undefined) return { resize: { kind: 'begin', to: parseCount(count, 'the number of shards') } };
   return { resize: { kind: done === true ? 'done' : 'abort' } };
 }
@@ -110,7 +110,7 @@ function parseQuarantine(text: string): number {
 function parseWeight(text: string): { readonly node: string; readonly weight: number } {
   const [node, value] = splitPair(text, '--weight', 'node=number');
   const weight = Number(value);
-  if (!(weight > 0)) throw usage(`--weight ${text}: the number must be above 0`);
+  if (!(weight > 0)) throw usage(`--weight ${text}: the weight must be greater than 0`);
   return { node, weight };
 }
 

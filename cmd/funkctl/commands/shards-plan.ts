@@ -55,11 +55,15 @@ function explainPlan(plan: ShardPlan): string[] {
     lines.push(`  and ${rest.reduce((sum, move) => sum + move.count, 0)} between ${rest.length} other pairs of nodes`);
   if (plan.standbysMoved > 0) {
     const zones =
-      plan.standbysMovedForZones > 0 ? `, ${plan.standbysMovedForZones} of them to leave the zone of another copy` : '';
-    lines.push(`${plan.standbysMoved} standbys would be new${zones}.`);
+      plan.standbysMovedForZones > 0
+        ? `, ${plan.standbysMovedForZones} of them to avoid sharing a zone with another copy`
+        : '';
+    lines.push(`${plan.standbysMoved} standbys would be newly assigned${zones}.`);
   }
   if (plan.steps > 1)
-    lines.push(`This takes ${plan.steps} shard maps, with at most ${plan.settings?.moveCap ?? 0} moves each.`);
+    lines.push(
+      `This would take ${plan.steps} shard map updates, with at most ${plan.settings?.moveCap ?? 0} moves each.`,
+    );
   return [...lines, ...plan.notes.map((note) => `Note: ${note}.`)];
 }
 

@@ -4,7 +4,7 @@ import { EXIT_REFUSED, ExitError } from '../exit-codes.ts';
 import type { GlobalOptions } from '../options.ts';
 import { printable, printJson, printLine, printPairs, printTable } from '../output.ts';
 
-const NO_MAP = 'there is no shard map yet; run `funkctl status` for the reason';
+const NO_MAP = 'there is no shard map yet; run `funkctl status` to see why';
 
 export async function showShards(options: GlobalOptions): Promise<void> {
   const { nodeId, map, pendingVersion } = await withNode(options, (client) => client.shardMap({ ownersOnly: true }));

@@ -115,7 +115,7 @@ function parseTokenFloor(text: string | undefined): Date | undefined {
 }
 
 const WARNING_ALONE =
-  'This node will be the only voter of a NEW cluster with this state, including entries that may not be committed. Do this on one node only: the one whose last entry has the highest term and, with equal terms, the highest index. Stop every other node of the old cluster first, and start it again only after `funknode recover rejoin`: a node that keeps running may still serve shards.';
+  'This node will be the only voter of a NEW cluster with this state, including entries that may not be committed. Do this on one node only: the one whose last entry has the highest term (break ties by the highest index). Stop every other node of the old cluster first, and start it again only after `funknode recover rejoin`: a node that keeps running may still serve shards.';
 
 function warningTogether({ peers, backup }: JointRecoveryOptions): string {
   return `This node will create a NEW cluster with ${peers.join(', ')}, from the state of the backup (up to index ${backup.meta.lastLog.index}) and not from the data above. Run this once on each of them, with the same list and the same backup. Stop every other node of the old cluster first, and start it again only after \`funknode recover rejoin\`: a node that keeps running may still serve shards.`;
@@ -166,11 +166,11 @@ function outcomeLines(outcome: Outcome, folder: string): string[] {
   const role = voters.length === 1 ? 'the only voter' : `one of the voters (${voters.join(', ')})`;
   const start =
     nodeId === firstLeader
-      ? `its log starts at ${firstIndex} and its revisions at ${firstRevision}`
+      ? `its log starts at index ${firstIndex} and its revisions start at ${firstRevision}`
       : `it waits for ${firstLeader}, which will be the first leader`;
   return [
     `node ${nodeId} is ${role} of the new cluster ${clusterId}; ${start}`,
-    `${uncertain} entries that may not have been committed are part of it`,
+    `it includes ${uncertain} entries that may not have been committed`,
     ...(replaces === undefined
       ? []
       : [`it replaces cluster ${replaces}: nodes of that cluster stop serving when they see it`]),

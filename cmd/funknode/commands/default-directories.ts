@@ -17,7 +17,7 @@ export function onlyVoterDirectory(stateHome: string): string {
   if (only !== undefined && found.length === 1) return only;
   const what =
     only === undefined
-      ? `there is no voter of a secured cluster in ${base}`
+      ? `${base} does not contain data for a voter in a secured cluster`
       : `several voters have their data in ${base}: ${found.join(', ')}`;
   throw new ConfigError([`${what}; specify a voter's data directory: ${WHERE_DATA_IS}`]);
 }

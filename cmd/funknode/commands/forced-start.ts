@@ -62,7 +62,7 @@ export async function forceOnce(config: NodeConfig, floor?: string): Promise<voi
 }
 
 async function forceInEtcd(etcd: EtcdConfig, dataDir: string, tokenFloor: Date | undefined): Promise<void> {
-  say('checking that no node leads the cluster in etcd');
+  say('checking that the cluster in etcd has no active leader');
   const forced = await forceNewClusterInEtcd({ ...etcd, tokenFloor });
   if (forced === undefined) {
     say(`etcd has no cluster under ${etcd.prefix}: the node starts as usual`);
@@ -70,7 +70,7 @@ async function forceInEtcd(etcd: EtcdConfig, dataDir: string, tokenFloor: Date |
   }
   markDone(dataDir);
   say(
-    `etcd now holds the new cluster ${forced.clusterId}; its log starts at ${forced.firstIndex}. Start the other nodes without this option`,
+    `etcd now holds the new cluster ${forced.clusterId}; its log starts at index ${forced.firstIndex}. Start the other nodes without this option`,
   );
 }
 

@@ -54,7 +54,7 @@ If the data of a majority of the voters is permanently lost:
 If all credentials for a secured cluster are lost:
   Run "funknode recover admin DATA_DIR" as the user that runs a voter, or as root.
 
-If the password of the user root is lost:
+If the root user's password is lost:
   Run "funknode recover root-password DATA_DIR" on any voter, then restart that node.
 `;
 
@@ -111,7 +111,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
     .option('--output <file>', 'write the credential to this file (default: in ~/.config/funkctl)');
   admin.action(act<AdminOptions, string | undefined>(makeAdminCredential));
   const password = recover.command('root-password <data-dir>');
-  password.description('generate a new password for the user root; it takes effect when this node restarts');
+  password.description('generate a new password for the root user; it takes effect when this node restarts');
   password.action(
     act((folder) => {
       printLine(newRootPassword(folder));
@@ -171,7 +171,7 @@ function dumpWal(folder: string, asJson: boolean): number {
 
 function* segmentLines({ file, size, header, batches }: SegmentDump): Generator<string> {
   yield `${file}: ${size} bytes, ${batches.length} batches`;
-  if (header === 'newer') yield '  its header has the format of a newer version';
+  if (header === 'newer') yield '  its header was written by a newer version of funknode';
   else if (header instanceof FormatFault) yield `  its header is damaged at byte ${header.offset}: ${header.reason}`;
   else yield `  segment ${header.segment}, first index ${header.firstIndex}, term ${header.hardState.term}`;
   for (const batch of batches) yield* batchLines(batch);
@@ -238,7 +238,7 @@ function makeAdminCredential(folder: string | undefined, { output }: AdminOption
   const credential = adminCredential(folder ?? onlyVoterDirectory(thisHost().stateHome));
   if (output !== undefined) writeCredential(credential, output);
   const path = output ?? storeCredential(credential);
-  printLine(`the credential for the user ${credential.user} of cluster ${credential.clusterName} is in ${path}`);
+  printLine(`the credential for user ${credential.user} in cluster ${credential.clusterName} is in ${path}`);
   return EXIT_DONE;
 }
 

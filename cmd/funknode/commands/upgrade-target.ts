@@ -35,7 +35,9 @@ export function findUpgradeTarget(lockFile: string, recordedPid: number): Upgrad
 function programProblem(pid: number, [executable = '', ...words]: readonly string[]): UpgradeTarget | undefined {
   const script = words.find((word) => !word.startsWith('-')) ?? '';
   if (PROGRAM.test(script) || PROGRAM.test(executable)) return undefined;
-  return { problem: `process ${pid} is not the funknode program; restart an application that embeds a node yourself` };
+  return {
+    problem: `process ${pid} is not the funknode program; an application that embeds a node must be restarted manually`,
+  };
 }
 
 function handlerProblem(pid: string): UpgradeTarget | undefined {

@@ -48,7 +48,7 @@ export async function requestUpgrade({ dataDir, dataRoot }: NodeConfig): Promise
     ]);
   const pid = signalNode(found.folder, found.pid);
   process.stdout.write(
-    `Process ${pid} stops as soon as the cluster permits a restart; its supervisor starts the new version.\n`,
+    `Process ${pid} will stop as soon as the cluster permits a restart; its supervisor will then start the new version.\n`,
   );
   return EXIT_DONE;
 }
@@ -75,7 +75,7 @@ function refusal(folder: string, cause: unknown): ConfigError {
  * reason first.
  */
 export async function stopWhenPermitted(node: FunkNode, log: Log, signal: AbortSignal): Promise<void> {
-  log.say('info', 'upgrade', 'SIGUSR2: this node stops as soon as the cluster permits a restart');
+  log.say('info', 'upgrade', 'SIGUSR2: this node will stop as soon as the cluster permits a restart');
   for (let lastLogged = ''; ; ) {
     const refusal = await permitRefusal(node);
     signal.throwIfAborted();

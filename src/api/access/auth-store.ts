@@ -19,7 +19,7 @@ export async function changeAuth(store: StoreAccess, change: AuthChange): Promis
 export async function readAuth(store: StoreAccess): Promise<AuthView> {
   const result = await ask(store, { kind: 'readAuth' });
   if (result.kind === 'auth') return result.auth;
-  throw new Error(`the store answered readAuth with ${result.kind}`);
+  throw new Error(`the store returned an unexpected result for readAuth: ${result.kind}`);
 }
 
 function ask(store: StoreAccess, request: StoreRequest): Promise<StoreResult> {

@@ -275,7 +275,7 @@ export class KvClient implements AsyncDisposable {
     try {
       return await deadline.within(
         taken,
-        () => new BusyError('earlier writes of this client are still waiting for responses'),
+        () => new BusyError('earlier writes from this client are still waiting for responses'),
       );
     } catch (error) {
       void taken.then((ticket) => this.#sessions.release(ticket));

@@ -98,7 +98,7 @@ export class Lanes {
     const ticket = this.#takeFree();
     if (ticket !== undefined) return ticket;
     if (this.#waiting.length >= QUEUE_MAX)
-      throw new BusyError(`${QUEUE_MAX} requests of this client are already pending`);
+      throw new BusyError(`${QUEUE_MAX} requests from this client are already pending`);
     return new Promise((resolve) => {
       this.#waiting.push(resolve);
     });

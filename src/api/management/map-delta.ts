@@ -135,7 +135,7 @@ function eachChange(
   for (const [at, gap] of gaps.entries()) {
     slot += gap + 1;
     const owner = owners[at];
-    if (owner === undefined || slot >= slots) throw new RangeError('the delta names a shard that does not exist');
+    if (owner === undefined || slot >= slots) throw new RangeError('the delta refers to a shard that does not exist');
     change(slot, owner);
   }
 }

@@ -51,7 +51,7 @@ const UNEXPECTED: ErrorMapping = { status: status.INTERNAL, managepb: 'GENERIC' 
 /** The status of a call that failed because of a bug. */
 export const INTERNAL_ERROR: { readonly code: status; readonly details: string } = {
   code: status.INTERNAL,
-  details: 'internal error; see the log of this node',
+  details: "internal error; see this node's log",
 };
 
 /**

@@ -105,7 +105,7 @@ export function decideRoute(facts: RouteFacts, question: RouteQuestion): RouteDe
   if (endpoint !== undefined && own !== undefined && sameEndpoint(endpoint, own))
     return wait(shard, 'no-endpoint', `the address of ${owner}, which owns shard ${shard}, now belongs to this node`);
   if (endpoint === undefined)
-    return wait(shard, 'no-endpoint', `${owner}, which owns shard ${shard}, publishes no endpoint`);
+    return wait(shard, 'no-endpoint', `${owner}, which owns shard ${shard}, does not publish an endpoint`);
   return { kind: 'away', shard, owner, endpoint, map: map.version, epoch: map.epochs[shard] as LogIndex };
 }
 

@@ -106,7 +106,10 @@ export class OwnerCache {
     if (node === undefined) return { why: `shard ${shard} has no owner`, reason: 'no-owner' };
     const endpoint = endpoints.get(node) ?? hint?.endpoint;
     if (endpoint === undefined)
-      return { why: `${node}, the owner of shard ${shard}, publishes no live ${this.#tag}`, reason: 'no-endpoint' };
+      return {
+        why: `${node}, the owner of shard ${shard}, is not alive or does not publish ${this.#tag}`,
+        reason: 'no-endpoint',
+      };
     return { shard, node, endpoint, address: formatEndpoint(endpoint), map: hint?.map ?? map.version };
   }
 

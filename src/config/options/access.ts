@@ -28,7 +28,7 @@ export const ACCESS_OPTIONS: OptionTable<AccessValues> = {
   }),
   consoleName: option(hostNames().default([]), {
     group: 'Monitoring',
-    text: "public host name, such as a proxy's, under which browsers may open the console without TLS; not needed for IP addresses or private network names",
+    text: "public host name (for example, a proxy's) that browsers may use to open the console without TLS; not needed for IP addresses or private network names",
     expected: 'a host name such as ops.example.com, without scheme or port, or a comma-separated list',
     valueName: 'name',
     fallback: 'none',

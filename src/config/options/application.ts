@@ -51,24 +51,24 @@ const CHECK = /^(?![\w.-]+:\d+(?:\/\S*)?$).*\S.*$/;
 export const APPLICATION_OPTIONS: OptionTable<ApplicationValues> = {
   appCheck: option(matching(CHECK).optional(), {
     group: 'Shards',
-    text: "health check of the application that runs with this node; while it fails, the node's shards are moved to other nodes",
+    text: "health check for the application that runs alongside this node; while it fails, the node's shards are moved to other nodes",
     expected: 'http://host:port/path, a command, or heartbeat',
     valueName: 'check',
     fallback: 'no check',
   }),
   appCheckInterval: durationOption([100, 600_000], 2_000, {
     group: 'Shards',
-    text: 'interval between application health checks, and the timeout of each',
+    text: 'interval between application health checks, and the timeout for each check',
   }),
   appCheckPatience: countOption([2, 100], 3, {
     group: 'Shards',
-    text: 'number of consecutive failed checks after which the shards move away, and of successful checks after which they return',
+    text: 'number of consecutive failed checks before shards are moved off the node, and of successful checks before they are moved back',
     renamedTo: 'app-check-threshold',
     aliases: [{ name: 'app-check-patience' }],
   }),
   deployment: option(matching(/^[A-Za-z0-9._+-]{1,64}$/).optional(), {
     group: 'Shards',
-    text: 'deployment that this node belongs to, such as a build number. During a rolling update, shards leave only nodes that stop, and move to the newest deployment. A larger number is newer; among other names, the last to appear is the newest',
+    text: 'deployment that this node belongs to, such as a build number. During a rolling update, shards are moved only off nodes that stop, and go to the newest deployment. Higher numbers are newer; non-numeric names are ordered by when they first appear',
     expected: 'a number, or a name of letters, digits, ".", "_", "+" and "-"',
     valueName: 'name',
     fallback: 'none',

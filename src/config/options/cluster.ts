@@ -188,9 +188,11 @@ export function clusterProblems(
   const names = Buffer.byteLength(config.clusterName) + Buffer.byteLength(config.nodeId ?? randomId);
   if (names > NAMES_BYTES_MAX) {
     const id =
-      config.nodeId === undefined ? `a random node id (${randomId.length})` : `${placeOf('nodeId')} "${config.nodeId}"`;
+      config.nodeId === undefined
+        ? `a random node id (${randomId.length} bytes)`
+        : `${placeOf('nodeId')} "${config.nodeId}"`;
     problems.push(
-      `${placeOf('clusterName')} "${config.clusterName}" and ${id} have ${names} bytes together; ` +
+      `${placeOf('clusterName')} "${config.clusterName}" and ${id} are ${names} bytes long in total; ` +
         `at most ${NAMES_BYTES_MAX} fit into one mDNS name`,
     );
   }

@@ -104,7 +104,7 @@ export const ENDPOINT_OPTIONS: OptionTable<EndpointValues> = {
   raftEndpoint: listenOption('Raft and shard leases (gRPC between nodes)', DEFAULT_PORTS.raft, 'listen-peer-urls'),
   raftEndpointAdvertise: advertiseOption('Raft', 'initial-advertise-peer-urls'),
   managementEndpoint: listenOption(
-    'management by funkctl and other gRPC clients',
+    'the management API (funkctl and other gRPC clients)',
     DEFAULT_PORTS.management,
     'api-addr',
   ),

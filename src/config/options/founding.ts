@@ -87,7 +87,7 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
   }),
   initialClusterState: option(choice(['new', 'existing']).default('new'), {
     group: 'Discovery',
-    text: 'with existing, the node only joins a cluster and never creates one, regardless of other options',
+    text: 'if set to existing, the node only joins a cluster and never creates one, regardless of other options',
     expected: 'new or existing',
     valueName: 'state',
     fallback: 'new',
@@ -95,14 +95,14 @@ export const FOUNDING_OPTIONS: OptionTable<FoundingValues> = {
   }),
   minVoters: option(whole(1, VOTERS_MAX).optional(), {
     group: 'Cluster',
-    text: 'minimum number of voters: stopping nodes never shrinks the cluster below it, only `funkctl node rm` does. The highest value of any voter applies and is stored in the log; to lower it, set the lower value on every voter',
+    text: 'minimum number of voters: stopping nodes never shrinks the cluster below it, only `funkctl node rm` does. The highest value set on any voter applies and is stored in the log; to lower it, set the lower value on every voter',
     expected: `a whole number from 1 to ${VOTERS_MAX}`,
     valueName: 'count',
     fallback: '3 with --bootstrap-expect or --initial-cluster (their size if that is smaller), otherwise no minimum',
   }),
   useStandaloneEtcd: switchOption(false, {
     group: 'Standalone etcd',
-    text: 'treat the --join URLs as those of a standalone etcd, instead of using --etcd-endpoints',
+    text: 'treat the --join URLs as standalone etcd endpoints, instead of using --etcd-endpoints',
     isAdvanced: true,
   }),
   bootstrap: switchOption(false, {

@@ -271,7 +271,7 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     'count',
     1,
     64,
-    'how long a suspected member has to refute: this many probe intervals, times log10 of the number of members',
+    'how long a suspected member has to refute the suspicion: this many probe intervals, times log10 of the number of members',
   ),
   suspicionMaxTimeoutMult: swim(
     'suspicionMaxTimeoutMult',
@@ -317,7 +317,7 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     DAY_MS,
     'interval between full state exchanges with one member over TCP; 0ms disables them',
   ),
-  tcpTimeout: swim('tcpTimeoutMs', 'ms', 10, 600_000, 'timeout of each step on a TCP connection'),
+  tcpTimeout: swim('tcpTimeoutMs', 'ms', 10, 600_000, 'timeout for each step on a TCP connection'),
   deadNodeReclaimTime: swim(
     'deadNodeReclaimMs',
     'ms',
@@ -407,14 +407,14 @@ const TUNABLES: Readonly<Record<GossipTunable, Tunable>> = {
     'count',
     16,
     65_536,
-    'number of Lamport times for which user events are kept, to drop duplicates and to replay them to joining nodes',
+    'how long user events are kept, in Lamport clock ticks, to drop duplicates and to replay them to joining nodes',
   ),
   queryBuffer: serf(
     'recentQueryTimes',
     'count',
     16,
     65_536,
-    'number of Lamport times for which queries are kept, to drop duplicates',
+    'how long queries are kept, in Lamport clock ticks, to drop duplicates',
   ),
   serfProtocol: swim('serfProtocol', 'count', 4, 5, 'Serf protocol version to use; 4 for agents older than 0.7'),
 };

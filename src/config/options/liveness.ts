@@ -23,6 +23,6 @@ export const LIVENESS_OPTIONS: OptionTable<LivenessValues> = {
   }),
   livenessRetries: countOption([1, 100], 3, {
     group: 'Monitoring',
-    text: 'number of consecutive unanswered pings after which a node is considered dead',
+    text: 'number of consecutive unanswered pings before a node is considered dead',
   }),
 };

@@ -70,7 +70,7 @@ export const PROGRAM_OPTIONS: OptionTable<ProgramValues> = {
   }),
   initialObjectConfigFiles: option(paths(), {
     group: 'Data',
-    text: `YAML or JSON files of objects that each have a \`name\`; each object is stored as JSON under the key ${OBJECT_PREFIX}NAME, unless that key exists`,
+    text: `YAML or JSON files containing objects that each have a \`name\`; each object is stored as JSON under the key ${OBJECT_PREFIX}NAME, unless that key exists`,
     expected: 'a file, or a comma-separated list',
     valueName: 'file',
     fallback: 'none',

@@ -108,14 +108,14 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   }),
   token: option(matching(/^\S[^\0\n]*$/).optional(), {
     group: 'Security',
-    text: 'token with which a node joins a secured cluster on its first start; create one with `funkctl token create`. Pass a file that contains the token to keep it out of the process list',
+    text: "token for joining a secured cluster on the node's first start; create one with `funkctl token create`. Pass a file that contains the token to keep it out of the process list",
     expected: 'a token starting with fnk1-, or a file',
     valueName: 'token',
     fallback: 'none',
     isSecret: true,
   }),
   caFile: fileOption(
-    'certificates of your own CA, in PEM format; nodes and users must present a certificate signed by it',
+    'your own CA certificates, in PEM format; nodes and users must present a certificate signed by it',
     'ca.crt',
   ),
   certFile: fileOption(
@@ -130,7 +130,7 @@ export const SECURITY_OPTIONS: OptionTable<SecurityValues> = {
   }),
   plainConnections: option(choice(['refused', 'accepted', 'sent']).default('refused'), {
     group: 'Security',
-    text: 'stage of migrating a running cluster to your own certificates: sent connects without TLS and accepts both; accepted connects with TLS and accepts both; refused allows only TLS. `funkctl secure` completes the migration',
+    text: 'stage of migrating a running cluster to your own certificates: `sent` connects without TLS and accepts connections with or without it; `accepted` connects with TLS and accepts both kinds; `refused` allows only TLS. `funkctl secure` completes the migration',
     expected: 'refused, accepted or sent',
     valueName: 'stage',
     fallback: 'refused',
@@ -239,7 +239,9 @@ export function gossipProblems(config: NodeConfig, placeOf: (key: OptionKey) => 
       problems.push(`${placeOf(key)}: requires a key, from ${placeOf('encrypt')} or ${placeOf('keyringFile')}`);
   }
   if (Buffer.byteLength(label) > LABEL_BYTES_MAX)
-    problems.push(`${placeOf('label')} has ${Buffer.byteLength(label)} bytes; at most ${LABEL_BYTES_MAX} are allowed`);
+    problems.push(
+      `${placeOf('label')} is ${Buffer.byteLength(label)} bytes long; at most ${LABEL_BYTES_MAX} are allowed`,
+    );
   if (config.skipInboundLabelCheck && label === '')
     problems.push(`${placeOf('skipInboundLabelCheck')}: requires ${placeOf('label')}`);
   const { advertise, follows } = config.endpoints.serf;
@@ -248,9 +250,7 @@ export function gossipProblems(config: NodeConfig, placeOf: (key: OptionKey) => 
   const isOpen = follows?.advertise === true && config.interface === PENDING_INTERFACE;
   const isForeign = parseIpAddress(host) !== undefined && !isHostIn(host, config.networksAllowed);
   if (config.networksAllowed.length > 0 && !isOpen && isForeign)
-    problems.push(
-      `${placeOf('cidrsAllowed')}: ${host}, the gossip address of this node, is not in any of these networks`,
-    );
+    problems.push(`${placeOf('cidrsAllowed')}: ${host}, this node's gossip address, is not in any of these networks`);
   return problems;
 }
 

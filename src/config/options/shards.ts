@@ -93,11 +93,11 @@ export const SHARD_OPTIONS: OptionTable<ShardValues> = {
   }),
   flapHold: durationOption([0, 600_000], 5_000, {
     group: 'Shards',
-    text: 'how long a node gets no shards after failing twice within five minutes; each further failure doubles the time, up to eight times this value; 0ms disables this',
+    text: 'how long to withhold shards from a node after it fails twice within five minutes; each further failure doubles the time, up to eight times this value; 0ms disables this',
   }),
   restartGrace: durationOption([0, 600_000], 0, {
     group: 'Shards',
-    text: "how long to reserve a node's shards after a graceful shutdown, so that a quick restart moves none; requests for them wait meanwhile. With 0ms, other nodes take over before it stops",
+    text: "how long to reserve a node's shards after a graceful shutdown, so that a quick restart does not move them; requests for them wait in the meantime. With 0ms, other nodes take over before it stops",
   }),
 };
 

@@ -71,7 +71,9 @@ export function tagProblems(
     own.set(ENDPOINT_TAGS[name], formatEndpoint({ host: advertise.host, port: advertise.port || 65_535 }));
   }
   const reserved = [...config.tags.keys()].filter((key) => OWN_TAGS.includes(key) || key.startsWith('fn.'));
-  const problems = reserved.map((key) => `${placeOf('tag')}: "${key}" is reserved: the node sets it itself`);
+  const problems = reserved.map(
+    (key) => `${placeOf('tag')}: "${key}" is reserved: it is set automatically by the node`,
+  );
   const limit = serfConfig({ ...config.tuning.serf, swim: PLACEHOLDER_SWIM }).tagsBytesMax;
   const given = [...config.tags].filter(([key]) => !reserved.includes(key));
   const problem = checkTags(new Map([...own, ...given]), limit);

@@ -19,7 +19,7 @@ export interface ThreadValues {
 export const THREAD_OPTIONS: OptionTable<ThreadValues> = {
   thread: option(choice(['own', 'caller']).optional(), {
     group: 'Monitoring',
-    text: "own runs the node in a dedicated thread that other code cannot block; caller runs it in the program's main thread",
+    text: "`own` runs the node in a dedicated thread that other code cannot block; `caller` runs it in the program's main thread",
     expected: 'own or caller',
     valueName: 'thread',
     fallback: 'caller in the program, own in the library',

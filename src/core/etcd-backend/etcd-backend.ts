@@ -339,7 +339,7 @@ export class EtcdLog implements RaftStatusView {
   #onLeader(leader: EtcdKeyValue | undefined, now: MonotonicMs, effects: EtcdLogEffect[]): void {
     const name = leader === undefined ? undefined : parseLeaderKey(leader);
     if (leader !== undefined && name === undefined) {
-      this.#stopWithError('the leadership key was not written by a node', effects);
+      this.#stopWithError('the leadership key was not written by funknode', effects);
       return;
     }
     const term = (leader?.createRevision ?? this.#term) as Term;

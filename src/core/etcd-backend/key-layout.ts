@@ -174,7 +174,7 @@ function indexBelow(folder: string, key: string): LogIndex | undefined {
 function openReader(value: Uint8Array): ByteReader {
   const reader = new ByteReader(value);
   const format = reader.u8();
-  if (format !== FORMAT) throw new DecodeError(`format ${format} is unknown`);
+  if (format !== FORMAT) throw new DecodeError(`unknown format ${format}`);
   return reader;
 }
 

@@ -243,11 +243,11 @@ export class LogTail {
     const entry = this.#decoded(() => decodeEntry(kv.value), effects);
     if (entry === undefined) return;
     const before = entries.at(-1)?.index ?? this.#lastIndex;
-    if (entry.index !== index) this.#host.onBroken(`${kv.key} has entry ${entry.index}`, effects);
+    if (entry.index !== index) this.#host.onBroken(`${kv.key} unexpectedly contains entry ${entry.index}`, effects);
     else if (index === this.#lastIndex && entry.term !== this.#lastTerm)
       this.#host.onBroken(`entry ${index} has term ${entry.term}, but previously had term ${this.#lastTerm}`, effects);
     else if (index > before + 1)
-      this.#host.onBroken(`the log has no entry ${before + 1}, but one at ${index}`, effects);
+      this.#host.onBroken(`entry ${before + 1} is missing from the log; the next entry is ${index}`, effects);
     // An entry with a lower index was either written twice or is included in an image.
     else if (index === before + 1) entries.push(entry);
   }

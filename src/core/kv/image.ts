@@ -128,7 +128,7 @@ function encodeSessions(sessions: Sessions): Uint8Array {
 export function* readKvImage(bytes: Uint8Array, stepMax: number): Steps<KvImage> {
   const reader = new ByteReader(bytes);
   const version = reader.u8();
-  if (version !== PLAIN && version !== EXTENDED) throw new DecodeError(`key-value image version ${version} is unknown`);
+  if (version !== PLAIN && version !== EXTENDED) throw new DecodeError(`unknown key-value image version ${version}`);
   const revision = reader.varint();
   const timeMs = reader.varint();
   const sum = reader.u32();
@@ -136,7 +136,7 @@ export function* readKvImage(bytes: Uint8Array, stepMax: number): Steps<KvImage>
   const { keys, retention } = yield* version === PLAIN
     ? readKeys(reader, { revision, count, stepMax })
     : readHistory(reader, revision, stepMax);
-  if (keys.sum !== sum || keys.size !== count) throw new DecodeError('the keys of the image do not match its checksum');
+  if (keys.sum !== sum || keys.size !== count) throw new DecodeError('the keys in the image do not match its checksum');
   // Copy the bytes, because a cached reply would otherwise keep the whole image in memory.
   return { keys, timeMs, retention, ...readSessions(new ByteReader(new Uint8Array(bytes.subarray(reader.at)))) };
 }
@@ -207,7 +207,7 @@ function* readHistory(reader: ByteReader, revision: Revision, stepMax: number): 
     marks.push({ revision: reader.varint(), timeMs: reader.varint(), written: reader.varint() });
   const keys = new Keyspace(revision, compacted, from);
   for (let kind = reader.u8(); kind !== END; kind = reader.u8()) {
-    if (kind !== LEASE) throw new DecodeError(`lease form ${kind} is unknown`);
+    if (kind !== LEASE) throw new DecodeError(`unknown lease record type ${kind}`);
     keys.leases.grant({ id: readLease(reader), ttlSeconds: reader.varint(), remainingMs: reader.varint() });
   }
   const pace = new StepCounter(stepMax);
@@ -223,7 +223,7 @@ function* readHistory(reader: ByteReader, revision: Revision, stepMax: number): 
         ? { kind: 'delete' as const, key: reader.blob(), modRevision: reader.varint() }
         : { kind: 'put' as const, ...readKey(reader, kind) };
     if (event.modRevision < last || event.modRevision > revision)
-      throw new DecodeError('the history of the image is not in order');
+      throw new DecodeError('the history in the image is out of order');
     last = event.modRevision;
     keys.replay(event);
     if (pace.isStepOver(event.kind === 'put' ? event.value.length : 0)) yield;
@@ -238,7 +238,7 @@ function writeKey(out: ByteWriter, kv: KeyValue): void {
 }
 
 function readKey(reader: ByteReader, kind: number): KeyValue {
-  if (kind !== KEY && kind !== LEASED_KEY) throw new DecodeError(`key form ${kind} is unknown`);
+  if (kind !== KEY && kind !== LEASED_KEY) throw new DecodeError(`unknown key record type ${kind}`);
   const kv = readKeyValue(reader);
   return kind === KEY ? kv : { ...kv, lease: readLease(reader) };
 }

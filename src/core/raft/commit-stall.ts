@@ -56,7 +56,7 @@ export class CommitStall {
     if (clock.healthyMs - this.#progressAt < limitMs) return;
     state.stalls = Math.min(state.stalls + 1, DOUBLINGS_MAX);
     state.abstainsUntil = clock.healthyMs + ABSTAIN_TIMEOUTS * config.electionMs;
-    const reason = `no entry was committed for ${formatExactDuration(limitMs)} although voters answer heartbeats; the network may drop large packets (check the MTU)`;
+    const reason = `no entry was committed for ${formatExactDuration(limitMs)} although voters are responding to heartbeats; the network may be dropping large packets (check the MTU)`;
     state.notify({ kind: 'commitStalled', reason });
     becomeFollower(state, { term, leader: undefined, reason });
   }

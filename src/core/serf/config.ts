@@ -174,7 +174,7 @@ export function validateSerfConfig(config: SerfConfig): string[] {
     }
   }
   if (config.membersMax < config.swim.membersMax) {
-    problems.push('membersMax must be at least swim.membersMax: every present member has a record');
+    problems.push('membersMax must be at least swim.membersMax: every current member needs a record');
   }
   return problems;
 }

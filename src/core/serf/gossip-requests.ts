@@ -119,7 +119,7 @@ export class GossipRequests {
     const unknown = a === undefined ? from : ends[1];
     return {
       kind: 'refused',
-      reason: `the coordinate of "${unknown}" is not known yet: it arrives with the first pings`,
+      reason: `the coordinate for "${unknown}" is not known yet: it becomes available after the first pings`,
     };
   }
 
@@ -164,7 +164,7 @@ function validateQuery({ name, payload, tags }: QueryParameters): string | undef
     return `query names that start with ${INTERNAL_PREFIX} are reserved by Serf`;
   for (const [tag, expression] of tags ?? [])
     if (compilePattern(expression) === undefined)
-      return `the filter of tag ${tag} is not a valid regular expression: ${expression}`;
+      return `the filter for tag ${tag} is not a valid regular expression: ${expression}`;
   return undefined;
 }
 

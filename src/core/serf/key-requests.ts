@@ -53,7 +53,7 @@ export function requestKeys(request: KeysRequest, host: KeyRequestHost): void {
 
 function toKeyQuery({ operation, key, relayFactor = 0 }: KeysRequest): OwnQuery | string {
   const isList = operation === 'list';
-  if (isList && key !== undefined) return 'list takes no key: it lists all keys';
+  if (isList && key !== undefined) return 'list does not take a key: it lists all keys';
   if (!isList && (key === undefined || key === '')) return `${operation} needs a key in base64`;
   const bytes = key === undefined ? EMPTY_BYTES : decodeBase64(key);
   // Each member validates the key's length itself.

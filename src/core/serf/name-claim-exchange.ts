@@ -267,7 +267,7 @@ export class NameClaimExchange {
     claimant.state = 'beaten';
     if (!this.#host.givesWay(claimant.hasOurData)) return this.#host.shared(claimant.theirs, now);
     if (!outranks(theirs, ours)) return;
-    const why = theirs.stage > ours.stage ? 'was there first' : 'has the newer data or the lower address';
+    const why = theirs.stage > ours.stage ? 'was there first' : 'has newer data or a lower address';
     this.#lose(claimant, why);
   }
 

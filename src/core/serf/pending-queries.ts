@@ -103,7 +103,7 @@ export class PendingQueries {
     if (problem !== undefined) return { kind: 'refused', reason: problem };
     const self = this.#memberRecords.get(this.#config.swim.name);
     if (self === undefined)
-      return { kind: 'refused', reason: 'gossip has not started on this node yet: wait until it has' };
+      return { kind: 'refused', reason: 'gossip has not started on this node yet: try again later' };
     const timeoutMs = ownQuery.timeoutMs ?? this.defaultTimeoutMs();
     const query: Query = {
       kind: 'query',

@@ -123,7 +123,7 @@ function noticeText(event: NodeEvent): string | undefined {
     case 'clusterConflict':
       return `${event.node} belongs to another cluster with the same name: ${event.theirs}; this cluster is ${event.ours}`;
     case 'clusterDissolved':
-      return `cluster ${event.ours} is empty and joins cluster ${event.into}`;
+      return `cluster ${event.ours} is empty and is merging into cluster ${event.into}`;
     case 'memberReaped':
       return `${event.member.name} was reaped after being ${event.member.status} for a long time`;
     case 'stopped':

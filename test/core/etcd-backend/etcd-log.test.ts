@@ -203,17 +203,17 @@ describe('a node that uses etcd for consensus', () => {
     [
       'an entry that is none',
       (world) => world.tamper({ puts: [{ key: layout.entry(4), value: utf8('?') }] }),
-      /cannot be read: format 63 is unknown/,
+      /cannot be read: unknown format 63/,
     ],
     [
       'an entry under the key of another',
       (world, term) => world.tamper({ puts: [{ key: layout.entry(4), value: encodeEntry(entry(9, term, 'y')) }] }),
-      /has entry 9/,
+      /contains entry 9/,
     ],
     [
       'a gap',
       (world, term) => world.tamper({ puts: [{ key: layout.entry(5), value: encodeEntry(entry(5, term, 'y')) }] }),
-      /no entry 4, but one at 5/,
+      /entry 4 is missing from the log; the next entry is 5/,
     ],
     [
       'an entry that is gone',
@@ -229,7 +229,7 @@ describe('a node that uses etcd for consensus', () => {
     [
       'bytes where a name should be',
       (world) => world.tamper({ puts: [{ key: layout.leader, value: Uint8Array.of(0xff, 0xfe) }] }),
-      /the leadership key was not written by a node/,
+      /the leadership key was not written by funknode/,
     ],
   ];
   for (const [what, harm, reason] of cases)

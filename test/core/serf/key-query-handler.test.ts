@@ -223,7 +223,7 @@ describe('key management', () => {
     assert.deepEqual(new Set(short.messages.values()), new Set(['key size must be 16, 24 or 32 bytes']));
     assert.match(JSON.stringify(outcomeOf(net, n1, 'install', 'not base64!')), /refused.*not base64/);
     assert.match(JSON.stringify(outcomeOf(net, n1, 'use')), /refused.*needs a key/);
-    assert.match(JSON.stringify(outcomeOf(net, n1, 'list', B1)), /refused.*takes no key/);
+    assert.match(JSON.stringify(outcomeOf(net, n1, 'list', B1)), /refused.*does not take a key/);
   });
 
   it('completes as soon as all members have responded, and otherwise when the query times out', () => {

@@ -120,7 +120,7 @@ describe('funk.v1.Kv', () => {
       assert.equal((await askHosted('kv', 'cas', 'cfg/b', '1', '--expect-absent')).code, 0);
       const cas = await ask('kv', 'cas', 'cfg/b', '2', '--expect', '7');
       assert.equal(cas.code, 1);
-      assert.match(cas.err, /cfg\/b is not as expected: it was last changed in revision \d+/);
+      assert.match(cas.err, /cfg\/b does not match the expected state: it was last changed in revision \d+/);
       assert.equal((await askHosted('kv', 'get', 'cfg/', '--prefix')).out, 'cfg/a x y\ncfg/b 1\n');
       const json = JSON.parse((await askHosted('--json', 'kv', 'get', 'cfg/b')).out) as {
         kvs: { valueBase64: string }[];

@@ -85,8 +85,8 @@ function waitingForShards(input: NodeStateInput): Waiting | undefined {
   const advice = input.isApplicationDown
     ? application
     : hold !== undefined && hold.until > now
-      ? `this node failed ${hold.deaths} times in five minutes ` +
-        `to renew its lease: the leader ${leader} will not assign it shards for another ` +
+      ? `this node failed to renew its lease ${hold.deaths} times ` +
+        `in five minutes: the leader ${leader} will not assign it shards for another ` +
         `${formatExactDuration(Math.ceil((hold.until - now) / 1_000) * 1_000)} (--flap-hold)`
       : `the leader ${leader} has not assigned shards to this node ` +
         `yet${input.holdsLease ? '' : ', because it has no lease'}: check the log of ${leader} for the cause`;
@@ -243,8 +243,8 @@ function foundersAdvice({ self, founders, aliveOthers }: NodeStateInput): string
   const missing = founders.filter((node) => !here.has(node));
   const needed = Math.floor(founders.length / 2) + 1;
   if (founders.length - missing.length >= needed)
-    return 'enough nodes of --initial-cluster are present, and one of them will create the cluster';
-  const count = `${needed} of the ${founders.length} nodes of --initial-cluster are needed to create the cluster`;
+    return 'enough of the nodes in --initial-cluster are present, and one of them will create the cluster';
+  const count = `${needed} of the ${founders.length} nodes in --initial-cluster are needed to create the cluster`;
   return `${count}, and these are missing: ${missing.join(', ')}; start them, or check their --name and --cluster-name`;
 }
 

@@ -142,7 +142,7 @@ export class ClusterJoin {
     const ours = present(replica.clusterId, 'an abandoned cluster must have an id');
     // Stop all writes to the old log, because its files are about to be moved.
     shardingDriver.step({ kind: 'stopping' }, now, effects);
-    replica.shutDownRaft('this node abandons its cluster', now, effects);
+    replica.shutDownRaft('this node is abandoning its cluster', now, effects);
     notify({ kind: 'clusterDissolved', ours, into }, effects);
     this.#abandoned = isOnlyVoter(replica.configuration, self) ? { clusterId: ours, member: self } : undefined;
     this.startOver(effects);

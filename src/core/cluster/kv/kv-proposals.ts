@@ -157,7 +157,7 @@ export class KvProposals {
       const isOurs = batch.term === term && reply !== undefined;
       this.#pending.answer(
         asker,
-        isOurs ? { kind: 'reply', reply } : unknown('another leader has replaced the log entry of this request'),
+        isOurs ? { kind: 'reply', reply } : unknown("another leader has replaced this request's log entry"),
       );
     }
     return batch.term === term ? batch.requests : [];
@@ -169,7 +169,7 @@ export class KvProposals {
    */
   onSnapshot(index: LogIndex): void {
     for (const [at] of this.#proposed.entries())
-      if (at <= index) this.#giveUp(at, 'a snapshot has replaced the log entry of this request');
+      if (at <= index) this.#giveUp(at, "a snapshot has replaced this request's log entry");
   }
 
   /** Fails all requests when this node leaves the cluster. */

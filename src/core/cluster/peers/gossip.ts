@@ -231,7 +231,7 @@ export class Gossip {
         return;
       }
       case 'tagsMissing': {
-        const more = event.unwarned === 0 ? '' : ` (and ${event.unwarned} similar failures before)`;
+        const more = event.unwarned === 0 ? '' : ` (and ${event.unwarned} similar earlier failures)`;
         warn(`failed to fetch all tags of node ${event.node}: ${event.reason}${more}`, effects);
         return;
       }

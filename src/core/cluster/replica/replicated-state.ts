@@ -380,7 +380,7 @@ function decodeImage(bytes: Uint8Array): ImageParts {
   const reader = new ByteReader(bytes);
   const version = reader.u8();
   if (version !== IMAGE_PLAIN && version !== IMAGE_WITH_SECTIONS)
-    throw new DecodeError(`state image version ${version} is unknown`);
+    throw new DecodeError(`unknown state image version ${version}`);
   const creation = readCreation(reader);
   const count = reader.varint();
   if (count > EXCLUDED_MAX) throw new DecodeError(`too many exclusions in a state image: ${count}`);
@@ -402,7 +402,7 @@ function decodeImage(bytes: Uint8Array): ImageParts {
     else if (section === SECTION_PAUSES) pauses = readPauses(reader.section());
     else if (section === SECTION_FEATURES) features = readFeatures(reader.section());
     // A section from another version cannot be skipped, because this replica's state would diverge from the others.
-    else throw new DecodeError(`section ${section} of a state image is unknown`);
+    else throw new DecodeError(`unknown section ${section} in a state image`);
   }
   reader.end();
   return { creation, excluded, shardImage, kv, permit, pauses, features };
@@ -465,7 +465,7 @@ function writeCreation(out: ByteWriter, creation: CreationRecord | undefined): v
 function readCreation(reader: ByteReader): CreationRecord | undefined {
   const form = reader.u8();
   if (form === NO_CREATION) return undefined;
-  if (form > CREATION_TIMED) throw new DecodeError(`form ${form} of a creation record is unknown`);
+  if (form > CREATION_TIMED) throw new DecodeError(`unknown creation record format ${form}`);
   const creation = { clusterName: reader.text(256), createdMs: reader.u64(), shardCount: reader.varint() };
   return form === CREATION ? creation : { ...creation, timing: readTiming(reader) };
 }

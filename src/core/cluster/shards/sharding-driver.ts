@@ -400,7 +400,7 @@ export class ShardingDriver {
         const seconds = Math.ceil(forMs / 1_000);
         this.#context.shardHolds.onHeld(node, { deaths, until: now + forMs }, now);
         warn(
-          `node ${node} failed ${deaths} times in five minutes to renew its lease: ` +
+          `node ${node} failed to renew its lease ${deaths} times in five minutes: ` +
             `it will not be assigned shards for ${formatExactDuration(seconds * 1_000)}`,
           effects,
         );

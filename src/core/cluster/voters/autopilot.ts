@@ -219,7 +219,7 @@ export class Autopilot {
       if (lag > LAG_MAX) return `voter ${nodeIdOf(voter)} is ${lag} log entries behind`;
     }
     const isChanging = this.#changing !== undefined || this.#waits.length > 0 || votersOutgoing.length > 0;
-    if (isChanging || this.#nextChange(now) !== undefined) return 'a change of voters is in progress';
+    if (isChanging || this.#nextChange(now) !== undefined) return 'a voter change is in progress';
     return undefined;
   }
 

@@ -128,7 +128,7 @@ export class Pauses {
     if (request.kind === 'resume') {
       if (active.some((pause) => pause.holder === holder)) return undefined;
       const others = active.map((pause) => pause.holder).join(', ');
-      return `${holder} holds no pause${others === '' ? '' : `; current holders: ${others}`}`;
+      return `${holder} does not hold a pause${others === '' ? '' : `; current holders: ${others}`}`;
     }
     const { reason, forMs } = request;
     if ([holder, reason].some(startsWithByteOrderMark))

@@ -164,7 +164,7 @@ describe('the waiting status', () => {
     const hold = { deaths: 3, until: 17_200 };
     assert.match(
       deriveWaiting(nodeState({ ...leftOut, now: 10_000, stateSince: 4_000, hold }))?.advice ?? '',
-      /^this node failed 3 times in five minutes .*: the leader b will not assign it shards for another 8s \(--flap-hold\)$/,
+      /^this node failed to renew its lease 3 times in five minutes: the leader b will not assign it shards for another 8s \(--flap-hold\)$/,
     );
     assert.equal(
       deriveWaiting(nodeState({ ...leftOut, now: 10_000, stateSince: 6_000 })),
@@ -199,7 +199,7 @@ describe('the waiting status', () => {
   it('names the missing founders', () => {
     const founders = ['a', 'c', 'd'] as NodeId[];
     const waiting = deriveWaiting(nodeState({ clusterId: undefined, leader: undefined, founders }));
-    assert.match(waiting?.advice ?? '', /^2 of the 3 nodes of --initial-cluster .* missing: c, d; start them/);
+    assert.match(waiting?.advice ?? '', /^2 of the 3 nodes in --initial-cluster .* missing: c, d; start them/);
   });
 
   it('does not advise starting a voter whose address refuses gossip, because a node is running there', () => {
