@@ -9,9 +9,9 @@ const EXAMPLE_VALUE = /\b(?:n\d|db1|eth0|etcd(?= port)|\d[\d.:]*s?)\b|"[a-z]+"/;
 const SEPARATOR = /\.\.\.|[:;,.](?: |$)|[()]/;
 /** Parts that the source builds from several strings, with the strings to look for instead. */
 const ASSEMBLED: ReadonlyMap<string, readonly string[]> = new Map([
-  ['that is the Raft port of a funknode', ['that is ${', 'the Raft port of a funknode']],
+  ['that is a funknode Raft port', ['that is ${', 'a funknode Raft port']],
   ['and was there first', ['was there first']],
-  ['so this process temporarily runs voter', ['this process temporarily runs voter']],
+  ['so this process is temporarily running voter', ['this process is temporarily running voter']],
 ]);
 
 /** Returns the code spans in the first column of each table. */

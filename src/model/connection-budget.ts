@@ -183,7 +183,7 @@ export class ConnectionBudget {
       open.size >= policy.max
         ? 'its maximum'
         : `its share of the process's ${this.#descriptorLimit} file descriptors (raise the limit with ulimit -n or LimitNOFILE)`;
-    const text = `the ${listener} port has ${open.size} connections, ${cause}: idle connections are closed, or new ones refused`;
+    const text = `the ${listener} port has ${open.size} connections, ${cause}: closing idle connections or refusing new ones`;
     this.#logger.log('warn', 'connectionLimit', { text, listener, refused, evicted });
   }
 }

@@ -31,10 +31,10 @@ export function parseEndpoint(text: string, defaultPort?: number): Endpoint | un
 
 /** Explains why an address is invalid or cannot be dialed. Returns undefined if the reason is unknown. */
 export function endpointFault(text: string): string | undefined {
-  if (/^[a-z][a-z0-9+.-]*:\/\//i.test(text)) return 'leave out the scheme, such as "http://"';
+  if (/^[a-z][a-z0-9+.-]*:\/\//i.test(text)) return 'omit the scheme, such as "http://"';
   const port = /:(\d+)$/.exec(text)?.[1];
   if (port === undefined) return undefined;
-  if (Number(port) > 65_535) return `port ${port} is above 65535`;
+  if (Number(port) > 65_535) return `port ${port} exceeds 65535`;
   return Number(port) === 0 ? 'cannot connect to port 0' : undefined;
 }
 

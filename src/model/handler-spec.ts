@@ -29,7 +29,7 @@ export function parseHandlerSpec(text: string): HandlerSpec | string {
   for (const word of text.slice(0, at).split(',')) {
     const [event = '', name] = word.trim().split(/:(.*)/s);
     if (!EVENTS.includes(event) || (name !== undefined && event !== 'user' && event !== 'query'))
-      return `"${word}" is not an event; expected ${EVENTS.join(', ')}, user:NAME and query:NAME`;
+      return `"${word}" is not an event; expected ${EVENTS.join(', ')}, user:NAME or query:NAME`;
     filters.push({ event: event as HandlerFilter['event'], name });
   }
   return { text, filters, script };

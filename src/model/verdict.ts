@@ -174,7 +174,8 @@ function leaderFindings({ node, leader, waiting, state, stateForMs, isNonMember 
     const text = `${node} is a non-member, so it does not track the leader or the shard map.`;
     return [{ severity: 'notice', text, advice: 'Connect to a voter to see the health of the cluster.' }];
   }
-  const advice = 'This takes a second or two. If it persists, check that a majority of the voters is running.';
+  const advice =
+    'Elections usually take a second or two. If this persists, check that a majority of voters are running.';
   return [{ severity: 'fault', text: NO_LEADER_TEXT, advice, forMs: stateForMs }];
 }
 
@@ -247,12 +248,16 @@ export function diskFindings(members: readonly MemberFacts[]): Finding[] {
   for (const [room, [severity, text]] of Object.entries(DISK_SPACE_MESSAGES)) {
     const nodes = liveNames(members, (member) => member.room === room);
     if (nodes.length > 0)
-      found.push({ severity, text: `The disk of ${list(nodes)} ${text}.`, advice: 'Free disk space there.' });
+      found.push({ severity, text: `The disk on ${list(nodes)} ${text}.`, advice: 'Free up disk space.' });
   }
   const stalled = liveNames(members, ({ ailment }) => ailment === 'disk');
   if (stalled.length > 0) {
-    const advice = 'Check the disk; another voter takes over as leader if there is one.';
-    found.push({ severity: 'fault', text: `Disk writes are stalling for seconds on ${list(stalled)}.`, advice });
+    const advice = 'Check the disk. If the leader is affected, another voter takes over when one is available.';
+    found.push({
+      severity: 'fault',
+      text: `Disk writes are stalling for several seconds on ${list(stalled)}.`,
+      advice,
+    });
   }
   return found;
 }
@@ -260,7 +265,7 @@ export function diskFindings(members: readonly MemberFacts[]): Finding[] {
 export function overloadFindings(members: readonly MemberFacts[]): Finding[] {
   const nodes = liveNames(members, ({ ailment }) => ailment === 'loop');
   if (nodes.length === 0) return [];
-  const advice = 'It needs more CPU time; another voter takes over as leader if there is one.';
+  const advice = 'Free up CPU capacity. If the leader is affected, another voter takes over when one is available.';
   return [{ severity: 'warning', text: `An overloaded machine is slowing down ${list(nodes)}.`, advice }];
 }
 
@@ -277,7 +282,7 @@ export function certificateFindings({ certificate, node }: Pick<ClusterFacts, 'c
   const when = hasEnded
     ? 'has expired, and other nodes reject this node'
     : `expires in ${formatDuration(certificate.leftMs)}`;
-  const text = `The certificate of ${node} ${when}. It has not been renewed.`;
+  const text = `The certificate for ${node} ${when}. It has not been renewed.`;
   return [{ severity: hasEnded ? 'fault' : 'warning', text, advice: "See this node's log for the cause." }];
 }
 
@@ -295,7 +300,7 @@ function liveNames(members: readonly MemberFacts[], matches: (member: MemberFact
 function pauseFindings({ pauses = [] }: ClusterFacts): Finding[] {
   return pauses.map(({ holder, reason }) => ({
     severity: 'notice',
-    text: `${holder} has paused voluntary moves of shards and votes: ${reason}.`,
+    text: `${holder} has paused voluntary shard moves and voter changes: ${reason}.`,
     advice: 'The pause expires automatically. To end it now: funkctl resume --all',
   }));
 }
@@ -303,11 +308,11 @@ function pauseFindings({ pauses = [] }: ClusterFacts): Finding[] {
 function ownFindings({ node, state, stateForMs, leader, members }: ClusterFacts): Finding[] {
   if (state === 'Draining' && members.some(({ name, isDrained }) => name === node && isDrained)) return [];
   const texts: Readonly<Record<string, string>> = {
-    Starting: 'starts',
+    Starting: 'is starting',
     Joining: 'is joining the cluster',
     Draining: 'is drained: it serves no shards',
     Stopping: 'is leaving the cluster',
-    ...(leader === '' ? {} : { Voting: 'has no lease yet, and serves no shards' }),
+    ...(leader === '' ? {} : { Voting: 'has no lease yet, so it is not serving shards' }),
   };
   const text = texts[state];
   const advice = state === 'Draining' ? `To let it serve again: funkctl undrain ${shellOperand(node)}` : '';
@@ -321,7 +326,7 @@ function healthyFinding(facts: ClusterFacts): Finding {
   const shards = shardCount === 0 ? 'there are no shards yet' : 'every shard is served';
   if (voters === 0) return { severity: 'well', text: `Operational: ${shards}.`, advice: '' };
   if (spare === 0) {
-    const advice = 'With three voters, one can fail.';
+    const advice = 'With three voters, the cluster can tolerate one failure.';
     return { severity: 'well', text: `Operational: ${shards}. ${noToleranceText(voters)}`, advice };
   }
   const tolerance = `The cluster can tolerate ${spare} voter ${spare === 1 ? 'failure' : 'failures'}.`;

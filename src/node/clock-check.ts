@@ -63,8 +63,8 @@ async function describeClockSkew({ handle, now }: ClockCheckOptions): Promise<st
     .sort()
     .join(', ');
   return (
-    `${clockText(middle)} the clock of ${names}: correct the wrong one, because ` +
-    'the validity of certificates and tokens depends on the time'
+    `${clockText(middle)} the clock on ${names}: correct whichever is wrong, because ` +
+    'certificate and token validation depends on accurate time'
   );
 }
 

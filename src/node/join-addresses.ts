@@ -40,7 +40,7 @@ async function resolveRaftUrl(name: string): Promise<JoinName> {
     const raft = parseEndpoint(URL_TEXT.exec(name)?.[1] ?? '');
     if (raft === undefined) throw new Error('not http://host:port');
     const { endpoints, failures } = await resolveJoin([formatEndpoint(await gossipAddressAt(raft))]);
-    if (failures[0] !== undefined) throw new Error(`the node's gossip address is ${failures[0]}`);
+    if (failures[0] !== undefined) throw new Error(`failed to resolve the node's gossip address ${failures[0]}`);
     return { name, addresses: endpoints };
   } catch (error) {
     return { name, addresses: [], problem: errorMessage(error) };

@@ -117,7 +117,7 @@ export class LocalStoreAccess implements StoreAccess {
   ask(request: StoreRequest, answered: (answer: StoreAnswer) => void): void {
     if (request.kind === 'changeAuth' && !this.mayChangeUsers) {
       const reason =
-        'users, roles and tokens of a secured cluster can only be changed on a voter, and this node is not a voter';
+        'in a secured cluster, users, roles and tokens can only be changed on a voter, and this node is not a voter';
       queueMicrotask(() => answered({ kind: 'refused', code: 'INVALID', reason }));
     } else this.#loop.askStore(request, answered);
   }

@@ -326,7 +326,7 @@ export class NodeLoop {
     const { auth } = this.#cluster;
     if (auth === this.#auth) return;
     this.#auth = auth;
-    for (const listener of this.#authListeners) this.#contain('other', 'applying a change of permissions', listener);
+    for (const listener of this.#authListeners) this.#contain('other', 'applying a permission change', listener);
   }
 
   #perform(effect: ClusterEffect): void {

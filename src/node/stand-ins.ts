@@ -205,7 +205,7 @@ class StandIns {
     });
     const standIn: StandIn = { slot, node };
     this.#running.set(slot.path, standIn);
-    const what = `this process temporarily runs voter ${nodeIdOf(slot.member)} from ${slot.path}`;
+    const what = `this process is temporarily running voter ${nodeIdOf(slot.member)} from ${slot.path}`;
     this.#log('info', `the cluster has no leader, so ${what}`);
     node.start().catch((error: unknown) => onFailed(errorMessage(error)));
   }

@@ -99,7 +99,7 @@ export class StoreWatches {
       watch.listener(outcome);
     } catch (error) {
       if (this.#reportFailure === undefined) throw error;
-      this.#reportFailure(error, 'delivering the events of a watch');
+      this.#reportFailure(error, 'delivering watch events');
       if (!this.#open.delete(id)) return;
       this.#change({ kind: 'close', watch: id });
       this.#notify(id, watch, { kind: 'ended', reason: 'internal error' });

@@ -148,7 +148,7 @@ export class Context {
 
   async close(waitMs: number = CLOSE_WAIT_MS): Promise<void> {
     if (this.closed.aborted) return;
-    this.#closed.abort(new CoordinationClosedError('the coordination was closed'));
+    this.#closed.abort(new CoordinationClosedError('the Coordination instance was closed'));
     // If the session cannot be opened, there is nothing to close. The error is reported to the caller that opened it.
     await this.#opening?.catch(() => undefined);
     await this.#session?.close(() => this.#awaitUnfinished(waitMs));

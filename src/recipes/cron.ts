@@ -105,7 +105,7 @@ function closeRanges(text: string, { max }: Field): string {
 }
 
 function describeInvalid(text: string, { name, min, max }: Field): string {
-  return `${JSON.stringify(text)} is not a valid ${name} (${min}-${max}; ranges must ascend)`;
+  return `${JSON.stringify(text)} is not a valid ${name} (${min}-${max}; ranges must be in ascending order)`;
 }
 
 function checkTimezone(timeZone: string): void {

@@ -60,7 +60,7 @@ export class RunArbiter {
     this.#offset = offset;
     if (Math.abs(stepMs) <= SKEW_MS_MAX) return false;
     const jump = `${formatDuration(Math.round(Math.abs(stepMs) / 1_000) * 1_000)} ${stepMs > 0 ? 'forward' : 'back'}`;
-    this.#report(new ClockSkewError(`the clock of ${me} jumped ${jump}, to ${formatTime(clocks.wall())}`));
+    this.#report(new ClockSkewError(`the clock on ${me} jumped ${jump}, to ${formatTime(clocks.wall())}`));
     return true;
   }
 
@@ -75,8 +75,8 @@ export class RunArbiter {
     if (record === undefined || record.at <= now + SKEW_MS_MAX || monotonic - this.#reportedAt < REPORT_EVERY_MS)
       return;
     this.#reportedAt = monotonic;
-    const started = `${record.by || 'another process'} has started the run of ${formatTime(record.at)}`;
-    const here = `the clock of ${this.#context.me} shows only ${formatTime(now)}`;
+    const started = `${record.by || 'another process'} has started the run scheduled for ${formatTime(record.at)}`;
+    const here = `the clock on ${this.#context.me} shows only ${formatTime(now)}`;
     this.#report(new ClockSkewError(`${started}, but ${here}: one of the two clocks is or was wrong`));
   }
 

@@ -87,9 +87,10 @@ export class Schedule implements AsyncDisposable {
   #busyUntil = Number.NEGATIVE_INFINITY;
 
   constructor(context: Context, { name, times, job }: ScheduleParts, options: ScheduleOptions = {}) {
-    if ('timeZone' in options) throw new InvalidArgumentError('options.timeZone is spelled options.timezone');
+    if ('timeZone' in options)
+      throw new InvalidArgumentError('options.timeZone is not an option: use options.timezone');
     if (typeof times !== 'string' && options.timezone !== undefined)
-      throw new InvalidArgumentError('options.timezone requires a cron expression as text');
+      throw new InvalidArgumentError('options.timezone requires a cron expression string');
     this.name = name;
     this.#context = context;
     this.#keys = new ScheduleKeys(context, name);

@@ -92,7 +92,7 @@ export class Session {
   held(): boolean {
     if (this.#lost.signal.aborted) return false;
     if (this.#clock.remainingMs() > 0) return true;
-    this.#lose('the lease expired: the store did not respond, or this process was blocked, for too long');
+    this.#lose('the lease expired: the store was unresponsive or this process was blocked for too long');
     return false;
   }
 
@@ -197,7 +197,7 @@ export class Session {
    */
   async close(beforeRevoke?: () => Promise<void>): Promise<void> {
     if (this.signal.aborted) return;
-    this.#stop(new LostError('the coordination was closed'));
+    this.#stop(new LostError('the Coordination instance was closed'));
     await beforeRevoke?.();
     // If the store does not respond, the lease expires on its own.
     await this.#deps.store.revoke(this.lease).catch(() => undefined);
@@ -311,7 +311,8 @@ function revisionIn([found]: readonly KvResult[]): Revision {
   return found?.kind === 'range' ? (found.kvs[0]?.modRevision ?? 0) : 0;
 }
 
-const RESTORED = 'the store has lost writes of this process: it was restored from a backup, or their keys were deleted';
+const RESTORED =
+  'the store has lost writes made by this process: it was restored from a backup, or the keys were deleted';
 const GONE = 'the store expired or revoked the lease';
 
 /**

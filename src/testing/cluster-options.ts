@@ -78,7 +78,7 @@ export const CLUSTER_OPTIONS: Check = optional((value, name) => {
   const advice = isSupported(unknown)
     ? `pass it in ${name}.nodeOptions`
     : 'the options are size, nodeOptions and setup';
-  throw new InvalidArgumentError(`${name}.${unknown} is not an option of a test cluster; ${advice}`);
+  throw new InvalidArgumentError(`${name}.${unknown} is not a test cluster option; ${advice}`);
 });
 
 export const NODE_OPTIONS: Check = optional((value, name) => {

@@ -121,7 +121,7 @@ export class NodeProcess implements NodeRunner {
   }
 
   async reload(): Promise<ReloadReport> {
-    throw new NotRunningError('a node of a test cluster cannot reload its settings');
+    throw new NotRunningError('a node in a test cluster cannot reload its settings');
   }
 
   /** A test cluster does not perform application health checks. */
@@ -145,7 +145,10 @@ export class NodeProcess implements NodeRunner {
       case 'rememberYielded':
         return;
       default:
-        assert(effect.kind !== 'etcd' && effect.kind !== 'saveKeyring', 'a test cluster has no etcd and no keyring');
+        assert(
+          effect.kind !== 'etcd' && effect.kind !== 'saveKeyring',
+          'a test cluster does not support etcd or a keyring',
+        );
         network.send(this.#socket, effect);
     }
   }

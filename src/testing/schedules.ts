@@ -133,7 +133,7 @@ export class Schedules {
       const where = namespace === undefined ? '' : ` in namespace ${describeValue(namespace)}`;
       const names = [...new Set(candidates.map((one) => `"${one.name}"`))].join(', ');
       const advice = names === '' ? 'create it with coordination(node, …).schedule(…)' : `the schedules are ${names}`;
-      throw new InvalidArgumentError(`no node has a schedule ${describeValue(name)}${where}; ${advice}`);
+      throw new InvalidArgumentError(`no node has a schedule named ${describeValue(name)}${where}; ${advice}`);
     }
     if (others.length === 0) return found;
     const namespaces = [found, ...others].map((one) => `"${one.namespace}"`).join(', ');

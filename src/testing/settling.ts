@@ -94,7 +94,7 @@ function survey(cluster: SettlingCluster): Survey {
   const isCreated =
     readings.length > 0 ||
     [...cluster.nodes, ...cluster.replaced].some(({ hasStarted, node }) => hasStarted && node.view().commitIndex > 0);
-  let problem = isCreated ? findStraggler(others) : 'no node has created it';
+  let problem = isCreated ? findStraggler(others) : 'no node has bootstrapped the cluster';
   for (const reading of readings) problem ??= findProblem(reading, views);
   const isWhole = majority.length === cluster.nodes.length;
   const isComplete =
@@ -121,7 +121,7 @@ function findProblem({ node, view }: Reading, views: readonly NodeView[]): strin
   const isOwner = view.shardMap?.owners.some(({ boot }) => boot === view.boot) === true;
   if (isOwner && !view.holdsLease) return `${view.id} has no lease for its shards`;
   const loading = node.handle.stats().sharding.shardsLoading;
-  return loading > 0 ? `onAcquire has not taken over ${loading} shards on ${view.id}` : undefined;
+  return loading > 0 ? `onAcquire has not completed for ${loading} shards on ${view.id}` : undefined;
 }
 
 /** Describes a node that is outside the majority but has not noticed yet, if there is one. */

@@ -103,7 +103,7 @@ export class TestCluster implements AsyncDisposable {
   ownerOf(key: ShardKey): FunkNode {
     const id = this.leader.ownerOf(key);
     const owner = this.#findMajority().find((node) => node.id === id);
-    if (owner === undefined) throw new NotReadyError('no reachable node owns the shard of this key');
+    if (owner === undefined) throw new NotReadyError('no reachable node owns the shard for this key');
     return owner;
   }
 
@@ -111,7 +111,8 @@ export class TestCluster implements AsyncDisposable {
   async add(options?: TestNodeOptions): Promise<FunkNode> {
     checkCall({ options: NODE_OPTIONS }, options);
     this.#checkRunning();
-    if (this.#nodes.length >= SIZE_MAX) throw new InvalidArgumentError(`a test cluster has at most ${SIZE_MAX} nodes`);
+    if (this.#nodes.length >= SIZE_MAX)
+      throw new InvalidArgumentError(`a test cluster can have at most ${SIZE_MAX} nodes`);
     const index = this.#nodes.length;
     const added = this.#createNode(index, this.#resolveConfig(index, options), { seeds: this.#hosts() });
     this.#nodes.push(added);
@@ -230,7 +231,7 @@ export class TestCluster implements AsyncDisposable {
     const voters = configs.filter((config) => config.kind === 'voter');
     const [founder] = voters.toSorted((a, b) => ((a.nodeId ?? '') < (b.nodeId ?? '') ? -1 : 1));
     if (founder === undefined)
-      throw new InvalidArgumentError('a test cluster needs at least one node with the role voter');
+      throw new InvalidArgumentError('a test cluster needs at least one node with the voter role');
     if (!configs.some(({ wantsShards }) => wantsShards))
       throw new InvalidArgumentError('a test cluster needs at least one node without noShards');
     // The node with the smallest ID creates the cluster after all voters have joined it, so the first shard map is also
@@ -271,7 +272,7 @@ export class TestCluster implements AsyncDisposable {
     if (others.some(({ nodeId }) => nodeId === config.nodeId))
       throw new InvalidArgumentError(`two nodes have the nodeId "${config.nodeId}"`);
     if (others.some(({ clusterName }) => clusterName !== config.clusterName))
-      throw new InvalidArgumentError('all nodes of a test cluster must have the same clusterName');
+      throw new InvalidArgumentError('all nodes in a test cluster must have the same clusterName');
     return config;
   }
 

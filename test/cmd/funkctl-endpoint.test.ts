@@ -54,8 +54,8 @@ describe('funkctl with the wrong endpoint', () => {
   it('reports which kind of port it was given, and which one to use', async () => {
     const ports = {
       'ep.serf': 'a gossip port',
-      'ep.raft': 'the Raft port',
-      'ep.http': 'the HTTP port',
+      'ep.raft': 'a funknode Raft port',
+      'ep.http': 'a funknode HTTP port',
       'ep.client': 'an etcd client port',
     };
     for (const [name, words] of Object.entries(ports))
@@ -70,7 +70,7 @@ describe('funkctl with the wrong endpoint', () => {
   it('reports a port that is out of range', async () => {
     const { code, err } = await ask('127.0.0.1:79480', 'status');
     assert.equal(code, 2);
-    assert.match(err, /port 79480 is above 65535/);
+    assert.match(err, /port 79480 exceeds 65535/);
   });
 });
 

@@ -210,7 +210,7 @@ describe('settings', () => {
     assert.deepEqual(problemsOf({ tag: { note: 'x'.repeat(60_000) } }), []);
     assert.match(
       problemsOf({ tag: { note: 'x'.repeat(70_000), zone: 'a' } })[0] ?? '',
-      /^tag: tag note does not fit: all tags need 7\d{4} bytes, \d+ more than the 65536 allowed \(endpoint tags and clusterName count/,
+      /^tag: tag note does not fit: the tags total 7\d{4} bytes, \d+ more than the 65536 allowed \(endpoint tags and clusterName count/,
     );
     assert.match(
       problemsOf({ tag: { note: 'x'.repeat(500) }, tagsSizeLimit: 600 })[0] ?? '',
@@ -250,7 +250,7 @@ describe('settings', () => {
 
   it('warn about a lease that is too short to outlast an election', () => {
     const warnings = configWarnings(resolve({ interface: 'lo', lease: '400ms' }));
-    assert.match(warnings.join(), /lease 400ms is short for an election/);
+    assert.match(warnings.join(), /lease 400ms is too short for an election/);
   });
 
   it('throw only ConfigError, for any input', () => {

@@ -49,7 +49,7 @@ describe('a node with more tags than fit in gossip', { timeout: 120_000 }, () =>
         assert.ok(error instanceof TagsTooLargeError);
         assert.match(
           error.message,
-          /tag huge does not fit: all tags need 7\d{4} bytes, \d+ more than the 65536 allowed/,
+          /tag huge does not fit: the tags total 7\d{4} bytes, \d+ more than the 65536 allowed/,
         );
         return true;
       });

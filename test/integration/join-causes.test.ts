@@ -77,7 +77,7 @@ describe('a node that fails to join', { concurrency: true }, () => {
     const advice = await adviceOf({ clusterName: ALPHA, join: ports });
     for (const [index, name] of ['Raft', 'management', 'HTTP'].entries())
       assert.ok(
-        advice.includes(`${ports[index]}: that is the ${name} port of a funknode; the default gossip port is 7946`),
+        advice.includes(`${ports[index]}: that is a funknode ${name} port; the default gossip port is 7946`),
         advice,
       );
     assert.doesNotMatch(advice, /bootstrap/);

@@ -114,7 +114,7 @@ describe('stand-ins', () => {
       await Promise.all([gone.halt(), lost.halt()]);
       // This leaves one directory to borrow.
       rmSync(directoryOf(lost), { recursive: true });
-      await machine.logs(/temporarily runs voter/);
+      await machine.logs(/temporarily running voter/);
       const back = await machine.start(optionsOf(gone));
       assert.deepEqual([viewOf(back).id, viewOf(back).stamp], [viewOf(gone).id, viewOf(gone).stamp]);
       await machine.logs(/another process needs/);

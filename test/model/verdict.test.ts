@@ -38,7 +38,7 @@ describe('the cluster health verdict', () => {
   it('reports a healthy cluster, and who has paused moves', () => {
     const [first, second] = diagnoseCluster(facts({ pauses: [{ holder: 'ann', reason: 'new switch' }] }));
     assert.equal(first.severity, 'well');
-    assert.equal(second?.text, 'ann has paused voluntary moves of shards and votes: new switch.');
+    assert.equal(second?.text, 'ann has paused voluntary shard moves and voter changes: new switch.');
   });
 
   it('lists outages first, followed by risks', () => {
@@ -78,7 +78,7 @@ describe('the cluster health verdict', () => {
   });
 
   it('reports full disks, event loop delays and certificates that have not been renewed', () => {
-    assert.match(worst({ members: [member('n1', { room: 'full' })] }), /^fault: The disk of n1 is full/);
+    assert.match(worst({ members: [member('n1', { room: 'full' })] }), /^fault: The disk on n1 is full/);
     assert.match(
       worst({ members: [member('n1', { ailment: 'loop' })] }),
       /^warning: An overloaded machine is slowing down n1/,

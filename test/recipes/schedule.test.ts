@@ -260,7 +260,7 @@ describe('a clock', () => {
       await trial.pass(10 * SECOND);
       const [started = 0, ...more] = startsOf(trial, 'right');
       assert.ok(Math.abs(started - DAY - 3 * HOUR) <= 15 * SECOND && more.length === 0, JSON.stringify(trial.runs));
-      assert.match(trial.errors.join(), /right FUNK_CLOCK_SKEW: .* has started the run of 203/);
+      assert.match(trial.errors.join(), /right FUNK_CLOCK_SKEW: .* has started the run scheduled for 203/);
     });
 
   it('that stays ahead does not take the schedule away from the other processes', async () => {

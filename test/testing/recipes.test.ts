@@ -143,7 +143,10 @@ describe('TestCluster.trigger', () => {
 
   it('explains why it cannot run a schedule', async (t) => {
     const { cluster, on } = await start(t, undefined, 1);
-    await assert.rejects(cluster.trigger('report'), /no node has a schedule "report"; create it with coordination/);
+    await assert.rejects(
+      cluster.trigger('report'),
+      /no node has a schedule named "report"; create it with coordination/,
+    );
     const schedule = on(cluster.leader).schedule('report', '@daily', () => undefined);
     await assert.rejects(cluster.trigger('reprot'), /the schedules are "report"/);
     coordination(cluster.leader, { namespace: 'blog' }).schedule('report', '@daily', () => undefined);

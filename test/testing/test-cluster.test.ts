@@ -88,7 +88,7 @@ describe('startCluster', () => {
     const setup = () => ({ onAcquire: () => Promise.reject(new Error('no database')) });
     await assert.rejects(startCluster({ size: 1, nodeOptions: { shards: 4 }, setup }), {
       code: 'FUNK_NOT_READY',
-      message: /onAcquire has not taken over 4 shards on node-0/,
+      message: /onAcquire has not completed for 4 shards on node-0/,
     });
   });
 });
@@ -225,14 +225,14 @@ describe('argument validation in a test cluster', () => {
       [{ size: 1_000 }, /options.size must be a whole number from 1 to 100, not 1000/],
       [{ nodeOptions: async () => ({ shards: 3 }) }, /options.nodeOptions must not be async/],
       [{ nodeOptions: { noShards: true } }, /at least one node without noShards/],
-      [{ nodes: 3 }, /options.nodes is not an option of a test cluster; the options are size/],
+      [{ nodes: 3 }, /options.nodes is not a test cluster option; the options are size/],
       [{ shards: 3 }, /pass it in options.nodeOptions/],
       [{ nodeOptions: { zeroconf: true } }, /nodeOptions.zeroconf is not supported in a test cluster/],
       [{ nodeOptions: () => 'x' }, /nodeOptions must be an object/],
       [{ nodeOptions: { shards: -1 } }, /shards: /],
       [{ nodeOptions: { nodeId: 'a' } }, /two nodes have the nodeId "a"/],
       [{ nodeOptions: (index: number) => ({ clusterName: `c${index}` }) }, /the same clusterName/],
-      [{ nodeOptions: { role: 'non-voter' } }, /at least one node with the role voter/],
+      [{ nodeOptions: { role: 'non-voter' } }, /at least one node with the voter role/],
       [{ setup: async () => undefined }, /options.setup must not be async/],
       [{ setup: () => ({ onAcquire: 1 }) }, /options.setup.onAcquire must be a function/],
       [{ setup: (node: FunkNode) => void (node.id === 'node-2' && assert.fail('my mistake')) }, /my mistake/],

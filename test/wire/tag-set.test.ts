@@ -101,7 +101,7 @@ describe('tags that exceed the gossip metadata', () => {
     assert.equal(checkTags(tags, size), undefined);
     assert.match(
       checkTags(tags, 1_000) ?? '',
-      new RegExp(`^tag z does not fit: all tags need ${size} bytes, ${size - 1_000} more than the 1000 allowed`),
+      new RegExp(`^tag z does not fit: the tags total ${size} bytes, ${size - 1_000} more than the 1000 allowed`),
     );
     assert.match(
       checkTags(new Map([['meta.serviceName', 'x'.repeat(600)]]), LIMIT) ?? '',
@@ -135,7 +135,7 @@ describe('a tag set', () => {
     const other = set.slice();
     other[other.length - 1] = 0x77;
     assert.equal(verifyTagSet(other, digest, carried), 'its hash does not match');
-    assert.match(String(verifyTagSet(set.slice(1), digest, carried)), /^it has \d+ bytes, not/);
+    assert.match(String(verifyTagSet(set.slice(1), digest, carried)), /^it is \d+ bytes long, not/);
     const lie = new Map([...carried, ['fn.role', 'non-voter']]);
     assert.equal(verifyTagSet(set, digest, lie), 'tag fn.role differs from its value in gossip');
     const nested = encodeTags(new Map([...tags, [TAG_SET, 'x']]));

@@ -59,7 +59,7 @@ export class RecentRing<Item> {
   check(): void {
     this.#slots.forEach((slot, at) => {
       if (slot === undefined) return;
-      assert(slot.lamportTime % this.#limits.times === at, 'a slot must hold only items with its Lamport time');
+      assert(slot.lamportTime % this.#limits.times === at, 'items in one slot must share a Lamport time');
       assert(slot.items.length <= this.#limits.itemsPerTime, 'a slot must not exceed its limit');
     });
   }

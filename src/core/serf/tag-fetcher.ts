@@ -151,7 +151,7 @@ export class TagFetcher {
     const digest = want?.digest;
     if (want === undefined || digest === undefined) return;
     const sources = this.#host.sources(want.node);
-    if (sources === undefined) return this.#onFailed(want, 'no member that supports large tag sets is present', now);
+    if (sources === undefined) return this.#onFailed(want, 'no current member supports large tag sets', now);
     if (!this.#host.mayHold(want.node, digest.size)) return this.#onFailed(want, TAG_LIMIT_REACHED, now);
     this.#open += 1;
     this.#nextStartAt = now + START_INTERVAL_MS;

@@ -111,7 +111,7 @@ export class TagStore {
       this.forget(node);
       const reason =
         digest === undefined
-          ? 'their digest has a format that this version does not know'
+          ? 'their digest is in a format that this version does not support'
           : `their size is ${digest.size} bytes, but this node accepts at most ${this.#host.bytesMax}`;
       this.#fetcher.giveUp(node, text, reason);
       return { tags: gossiped, isComplete: false };

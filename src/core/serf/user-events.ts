@@ -34,7 +34,7 @@ export class UserEvents {
     coalesce: boolean,
   ): { readonly event: UserEvent; readonly bytes: Uint8Array } | string {
     const { userEventSendBytesMax: limit } = this.#config;
-    if (name === '') return 'a user event needs a name';
+    if (name === '') return 'a user event must have a name';
     const plain = utf8(name).length + payload.length;
     // These messages match Serf's, because its clients may depend on them.
     if (plain > limit) return `user event exceeds configured limit of ${limit} bytes before encoding`;

@@ -148,10 +148,11 @@ export function validateShardingConfig(config: ShardingConfig): string[] {
   if (config.renewIntervalMs * 3 > config.leaseMs) {
     problems.push('renewIntervalMs must be at most a third of leaseMs, so that the lease survives a lost renewal');
   }
-  if (config.silentAfterMs <= config.renewIntervalMs) problems.push('silentAfterMs must be above renewIntervalMs');
-  if (config.silentAfterMs > config.leaseMs) problems.push('silentAfterMs must not be above leaseMs');
+  if (config.silentAfterMs <= config.renewIntervalMs)
+    problems.push('silentAfterMs must be greater than renewIntervalMs');
+  if (config.silentAfterMs > config.leaseMs) problems.push('silentAfterMs must not exceed leaseMs');
   if (config.formationQuietMs > config.formationMaxMs) {
-    problems.push('formationQuietMs must not be above formationMaxMs');
+    problems.push('formationQuietMs must not exceed formationMaxMs');
   }
   return problems;
 }
@@ -168,7 +169,7 @@ export function warnShardingConfig(config: ShardingConfig, electionTimeoutMs: nu
   if (left >= needed) return [];
   const enough = Math.ceil((needed + RENEWAL_LATEST * config.renewIntervalMs) * (1 + d) + LEASE_MARGIN_MS);
   return [
-    `lease ${formatExactDuration(config.leaseMs)} is short for an election timeout of ${formatExactDuration(electionTimeoutMs)}: nodes stop serving shards during ` +
+    `lease ${formatExactDuration(config.leaseMs)} is too short for an election timeout of ${formatExactDuration(electionTimeoutMs)}: nodes stop serving shards during ` +
       `elections. Set --lease to ${enough}ms or more`,
   ];
 }

@@ -162,7 +162,9 @@ export class Coordinator {
     const known = new Set([...(active?.owners ?? []), ...candidates.eligible].map(({ node }) => node));
     const unknownNode = without.find((node) => !known.has(node));
     if (unknownNode !== undefined)
-      return { problem: `node ${unknownNode} has no shards and cannot get any: check its id with funkctl members` };
+      return {
+        problem: `node ${unknownNode} owns no shards and is not eligible for any: check its id with funkctl members`,
+      };
     const owners = active?.owners ?? [];
     const request = this.#planRequest({ ...candidates, settings: changed, now });
     const isLeft = (owner: number): boolean => !gone.has(owners[owner]?.node ?? ('' as NodeId));

@@ -276,7 +276,7 @@ function sum(numbers: readonly number[]): number {
 function notesOn({ candidates, traits, atMs, arrivals, isPaused }: PlanRequest, settings: ShardSettings): string[] {
   const notes: string[] = [];
   if (isPaused === true)
-    notes.push('moves are paused: non-urgent moves start when the last pause ends; funkctl pause lists the pauses');
+    notes.push('moves are paused: non-urgent moves resume when all pauses have ended; run funkctl pause to list them');
   const update = traits && atMs !== undefined ? rollingUpdate(candidates, traits, { atMs, arrivals }) : undefined;
   if (atMs !== undefined && update !== undefined) {
     const seconds = Math.ceil((update.restsAtMs - atMs) / 1_000);

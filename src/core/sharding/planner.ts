@@ -142,7 +142,7 @@ function listSections({ shardCount, nextShardCount }: PlanRequest, previous: Pre
     sections.push({ count: nextShardCount, base: shardCount, baseBefore: baseBefore(nextShardCount) });
   assert(
     previous.ownerOf.length === 0 || sections.some((section) => section.baseBefore >= 0),
-    'consecutive maps must have one shard numbering in common',
+    'consecutive maps must share a shard numbering scheme',
   );
   return sections;
 }

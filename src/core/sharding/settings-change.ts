@@ -64,18 +64,17 @@ export function changedSettings(
 function validateChange(change: ShardSettingsChange, map: Numbering | undefined): string | undefined {
   const { replicas = 0, moveCap = 0, workerQuarantineMs = 0 } = change;
   if (!isWhole(replicas, 0, REPLICAS_MAX))
-    return `the number of standbys must be 0 to ${REPLICAS_MAX}, not ${replicas}`;
+    return `the number of standbys must be from 0 to ${REPLICAS_MAX}, not ${replicas}`;
   if (!isWhole(moveCap, 0, MOVE_CAP_MAX))
-    return `the cap on moves must be 0 (no cap) to ${MOVE_CAP_MAX}, not ${moveCap}`;
-  if (!isWhole(workerQuarantineMs, 0, WORKER_QUARANTINE_MS_MAX))
-    return 'the quarantine of worker ids must be 7d or less';
+    return `the move cap must be from 0 (no cap) to ${MOVE_CAP_MAX}, not ${moveCap}`;
+  if (!isWhole(workerQuarantineMs, 0, WORKER_QUARANTINE_MS_MAX)) return 'the worker id quarantine must be 7d or less';
   for (const [node, weight = 1] of change.nodeWeights ?? []) {
     if (!isNodeId(node)) return `"${node}" is not a node id`;
     if (!(weight >= NODE_WEIGHT_MIN && weight <= NODE_WEIGHT_MAX))
-      return `the weight of a node must be ${NODE_WEIGHT_MIN} to ${NODE_WEIGHT_MAX}; to give it no shards, exclude it`;
+      return `a node's weight must be from ${NODE_WEIGHT_MIN} to ${NODE_WEIGHT_MAX}; to give it no shards, exclude it`;
   }
   for (const { cost } of change.shardCosts ?? []) {
-    if (!isWhole(cost, 1, SHARD_COST_MAX)) return `the cost of a shard must be 1 to ${SHARD_COST_MAX}, not ${cost}`;
+    if (!isWhole(cost, 1, SHARD_COST_MAX)) return `a shard's cost must be from 1 to ${SHARD_COST_MAX}, not ${cost}`;
   }
   const rules = [...(change.pin ?? []), ...(change.avoid ?? []), ...(change.unavoid ?? [])];
   const nodes = [...rules.map((rule) => rule.node), ...(change.exclude ?? []), ...(change.include ?? [])];
@@ -86,7 +85,7 @@ function validateChange(change: ShardSettingsChange, map: Numbering | undefined)
   const wrong = ranges.find(({ from, to }) => !isWhole(from, 0, to) || !isWhole(to, 0, most - 1));
   return wrong === undefined
     ? undefined
-    : `shards ${wrong.from} to ${wrong.to} do not all exist: shard numbers go from 0 to ${most - 1}`;
+    : `shard range ${wrong.from} to ${wrong.to} is invalid: shards are numbered from 0 to ${most - 1}`;
 }
 
 function resizedSettings(
@@ -112,13 +111,13 @@ function resizedSettings(
       if (resize.to === shardCount) return `there are already ${shardCount} shards`;
       return { shardCount, nextShardCount: resize.to };
     case 'done':
-      if (!isAgreed) return 'no change of the shard count is in progress';
+      if (!isAgreed) return 'no resize is in progress';
       if (nextShardCount !== settings.nextShardCount)
         return 'the new shards have no owners yet: try again in a few seconds';
       // Discard the shard-specific rules, because they refer to the shards that are being retired.
       return { shardCount: nextShardCount, nextShardCount: 0, shardCosts: [], pins: [], avoided: [] };
     case 'abort':
-      if (!isAgreed) return 'no change of the shard count is in progress';
+      if (!isAgreed) return 'no resize is in progress';
       return { shardCount, nextShardCount: 0 };
   }
 }

@@ -259,7 +259,7 @@ export class Sharding implements Machine<ShardingInput, ShardingEffect> {
     assert(
       this.#shards.releasedVersion <=
         Math.max(this.#appliedIndex, this.#maps.activeVersion, this.#maps.pending?.version ?? 0),
-      'a release must follow its proposal',
+      'shards must not be released for a map that has not been proposed',
     );
   }
 

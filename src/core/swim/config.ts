@@ -240,8 +240,9 @@ export function validateSwimConfig(config: SwimConfig): string[] {
   if (config.advertise.port < 1 || config.advertise.port > 65_535)
     problems.push('advertise must contain a port from 1 to 65535');
   if (config.networksAllowed.length > 0 && !isHostIn(config.advertise.host, config.networksAllowed))
-    problems.push('advertise must be in one of networksAllowed');
-  if (config.probeTimeoutMs >= config.probeIntervalMs) problems.push('probeTimeoutMs must be below probeIntervalMs');
+    problems.push('advertise must be in one of the networks in networksAllowed');
+  if (config.probeTimeoutMs >= config.probeIntervalMs)
+    problems.push('probeTimeoutMs must be less than probeIntervalMs');
   for (const [at, key] of config.keys.entries()) {
     const problem = keyProblem(key);
     if (problem !== undefined) problems.push(`key ${at + 1} has ${key.length} bytes: ${problem}`);

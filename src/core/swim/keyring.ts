@@ -45,7 +45,7 @@ export class Keyring {
   install(key: Uint8Array): string | undefined {
     const problem = keyProblem(key);
     if (problem !== undefined || this.#has(key)) return problem;
-    if (this.#keys.length >= KEYS_MAX) return `the keyring is full: it holds ${KEYS_MAX} keys, remove some first`;
+    if (this.#keys.length >= KEYS_MAX) return `the keyring is full: it holds ${KEYS_MAX} keys; remove some first`;
     this.#keys = [...this.#keys, key.slice()];
     return undefined;
   }
@@ -73,7 +73,7 @@ export class Keyring {
       const problem = next.install(key);
       if (problem !== undefined) return problem;
     }
-    if (next.isEmpty) return 'there is no key';
+    if (next.isEmpty) return 'at least one key is required';
     this.#keys = next.keys;
     return undefined;
   }

@@ -173,7 +173,7 @@ export class MemberTable {
     assert(this.#order.length === this.#rows.size, 'the probe order must contain every member exactly once');
     const counted: Record<SwimMemberState, number> = { alive: 0, suspect: 0, dead: 0, left: 0 };
     for (const row of this.#order) {
-      assert(this.#rows.get(row.name) === row, 'the probe order must contain only members of the table');
+      assert(this.#rows.get(row.name) === row, 'the probe order must contain only members that are in the table');
       assert(
         this.#byEndpoint.get(formatEndpoint(row.endpoint))?.has(row) === true,
         'a member must be indexed by its endpoint',

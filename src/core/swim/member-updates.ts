@@ -292,10 +292,10 @@ export class MemberUpdates {
   tick(): void {
     const { config, now, table } = this.#context;
     for (let node = this.#notices.popDue(now); node !== undefined; node = this.#notices.popDue(now)) {
-      this.#notifySuspect(present(table.get(node), 'a suspicion must refer to a member of the table'));
+      this.#notifySuspect(present(table.get(node), 'a suspicion must refer to a known member'));
     }
     for (let node = this.#suspicions.popDue(now); node !== undefined; node = this.#suspicions.popDue(now)) {
-      const row = present(table.get(node), 'a suspicion must refer to a member of the table');
+      const row = present(table.get(node), 'a suspicion must refer to a known member');
       this.onDead({ node, incarnation: row.incarnation, from: config.name }, undefined);
     }
   }
@@ -318,7 +318,7 @@ export class MemberUpdates {
     for (const row of this.#context.table.rows()) {
       assert(
         (row.state === 'suspect') === (row.suspicion !== undefined),
-        'a member must have a suspicion if and only if it is suspect',
+        'a suspicion must exist for a member if and only if that member is suspect',
       );
       assert((row.suspicion !== undefined) === this.#suspicions.has(row.name), 'a suspicion must have a deadline');
       assert(

@@ -163,7 +163,7 @@ export class Tombstones {
     assert(this.#checks.size === this.#deadlines.size, 'every inquiry must have a deadline');
     for (const name of this.#checks.keys()) assert(this.#tombstones.has(name), 'an inquiry must refer to a tombstone');
     for (const name of this.#tombstones.keys())
-      assert(table.get(name) === undefined, 'a member must not have a tombstone');
+      assert(table.get(name) === undefined, 'a current member must not have a tombstone');
   }
 
   #startCheck(claim: SwimClaim, from: Endpoint | undefined): void {

@@ -240,7 +240,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
       if (message === undefined) break;
       if (this.#method.kind === 'stream') this.#run(() => this.onMessage?.(message));
       else if (this.#request === undefined) this.#request = message;
-      else return this.#refuse('more than one message for a unary method');
+      else return this.#refuse('received more than one message for a unary method');
     }
     if (this.isOver) return;
     if (reader?.problem !== undefined) return this.cancel(reader.problem);
@@ -256,7 +256,7 @@ export class Call implements GrpcCall, Incoming, Outgoing {
     if (this.#isEndReported) return;
     this.#isEndReported = true;
     if (this.#method.kind === 'stream') this.#run(() => this.onEnd?.());
-    else if (this.#request === undefined) this.#refuse('no message for a unary method');
+    else if (this.#request === undefined) this.#refuse('received no message for a unary method');
     else this.#start(this.#request);
   }
 

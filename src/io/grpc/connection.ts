@@ -183,7 +183,7 @@ export class Connection implements CallHost, FrameSink {
     if (!this.#hasSettings && (type !== FRAME.settings || (flags & FLAG.ack) !== 0))
       throw protocolError('the first frame is not SETTINGS');
     if (this.#block !== undefined && (type !== FRAME.continuation || id !== this.#block.id))
-      throw protocolError('a header block is not continued');
+      throw protocolError('expected a CONTINUATION frame for the open header block');
     switch (type) {
       case FRAME.data:
         return this.#onData(flags, id, bytes, from, to);
@@ -441,7 +441,7 @@ export class Connection implements CallHost, FrameSink {
 function unpadded(flags: number, bytes: Buffer, from: number, to: number): [from: number, to: number] {
   if ((flags & FLAG.padded) === 0) return [from, to];
   const padding = bytes[from] as number;
-  if (from === to || from + 1 + padding > to) throw protocolError('more padding than payload');
+  if (from === to || from + 1 + padding > to) throw protocolError('the padding is longer than the frame payload');
   return [from + 1, to - padding];
 }
 

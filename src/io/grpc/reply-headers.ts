@@ -121,7 +121,7 @@ export class ReplyHeaders {
 
   #write(id: number, flags: number, fields: readonly Buffer[]): void {
     const length = fields.reduce((sum, { length: bytes }) => sum + bytes, 0);
-    assert(length <= FRAME_BYTES_MAX, 'the trailers of a status must fit into one frame');
+    assert(length <= FRAME_BYTES_MAX, 'status trailers must fit in one frame');
     let at = this.#output.reserve(FRAME_HEADER_BYTES + length);
     writeFrameHeader(this.#output.bytes, at, { type: FRAME.headers, flags, id, length });
     at += FRAME_HEADER_BYTES;

@@ -32,7 +32,7 @@ export const OK: GrpcStatus = { code: STATUS.ok, message: '' };
 /** The status for a call that hit a bug. The error message appears only in the log. */
 export const INTERNAL_ERROR: GrpcStatus = {
   code: STATUS.internal,
-  message: 'internal error; the request may have taken effect, and the log of the node has details',
+  message: "internal error; the request may have taken effect. See the node's log for details",
 };
 
 /** The maximum size of an encoded status message. The trailers must fit in one frame. */

@@ -143,7 +143,7 @@ async function readLog(
     if (header === undefined) return { ...EMPTY_RECOVERED_LOG, entries };
     const { lastLog, crc } = header;
     const bytes = concatBytes((await etcd.read(layout.piecesOf(lastLog.index))).map(({ value }) => value));
-    if (crc32c(bytes) !== crc) throw new DecodeError(`the image at ${lastLog.index} is damaged`);
+    if (crc32c(bytes) !== crc) throw new DecodeError(`the state image at index ${lastLog.index} is damaged`);
     const meta = { clusterId, lastLog, configuration: EMPTY_CONFIGURATION, configurationIndex: NO_INDEX };
     return { ...EMPTY_RECOVERED_LOG, snapshot: { meta, bytes }, entries };
   } catch (cause) {
@@ -197,7 +197,7 @@ class EtcdCalls implements Disposable {
 
   async write(guards: readonly EtcdGuard[], puts: readonly EtcdPut[], deletes: readonly KeyRange[]): Promise<void> {
     const answer = await this.#call({ kind: 'txn', guards, puts, deletes });
-    const advice = 'etcd holds either the old or the new cluster: start with the option again';
+    const advice = 'etcd holds either the old or the new cluster: start the node with this option again';
     if (answer.kind !== 'txn') throw failure('write to', answer, advice);
     if (!answer.succeeded)
       throw new EtcdRecoveryError(

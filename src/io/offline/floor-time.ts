@@ -17,7 +17,7 @@ const SKEW_MS = 2_000;
  * again.
  */
 const BACKUP_AGE_MAX_MS = 10 * 365 * 86_400_000;
-const CLOCK_ADVICE = 'Correct the clock, or give the time with --token-floor. Nothing was changed';
+const CLOCK_ADVICE = 'Correct the clock, or specify the time with --token-floor. Nothing was changed';
 
 export const VALID_DATE: Check = kind(
   'a valid Date',
@@ -57,7 +57,7 @@ export function chooseFloor({ nowMs, stated, takenAtMs }: FloorFacts): ChosenFlo
   const problem = clockProblem(nowMs, takenAtMs);
   if (problem !== undefined)
     throw new TokenFloorError(
-      `fencing tokens start from this machine's clock, but it shows ${formatTime(nowMs)}, ${problem}. ${CLOCK_ADVICE}`,
+      `fencing tokens are seeded from this machine's clock, but it shows ${formatTime(nowMs)}, ${problem}. ${CLOCK_ADVICE}`,
     );
   return { timeMs: Math.max(nowMs, takenAtMs), isStated: false };
 }
@@ -80,13 +80,13 @@ export function checkFloor({ timeMs, isStated }: ChosenFloor, forced: ForcedStat
   const isAboveEarlier = isStated || forced.base.index > earlierIndex;
   if (isAboveEarlier && timeMs >= forced.floorNeededMs - SKEW_MS) return;
   const neededMs = Math.max(forced.floorNeededMs, isAboveEarlier ? 0 : firstTimeAbove(earlierIndex));
-  const issued = `the cluster has already issued the fencing tokens of ${formatTime(neededMs)}`;
+  const issued = `the cluster has already issued fencing tokens for times up to ${formatTime(neededMs)}`;
   throw new TokenFloorError(
     isStated
-      ? `--token-floor is ${formatTime(timeMs)}, but ${issued}: give a later time. Nothing was changed`
+      ? `--token-floor is ${formatTime(timeMs)}, but ${issued}: specify a later time. Nothing was changed`
       : `this machine's clock shows ${formatTime(timeMs)}, but ${issued}: either this clock is ` +
-          'behind, or the clock used for an earlier restore was ahead. Correct the clock, or give a ' +
-          'later time than that with --token-floor. Nothing was changed',
+          'behind, or the clock used for an earlier restore was ahead. Correct the clock, or specify a ' +
+          'later time with --token-floor. Nothing was changed',
   );
 }
 

@@ -77,7 +77,7 @@ export function inspectDirectory(folder: string): Inspection {
   checkCall({ folder: text }, folder);
   if (isMoveUnderWay(new SystemDisk(), folder)) {
     const what = `a command that moves the data in ${folder} was interrupted`;
-    throw new NothingToRecoverError(`${what}: run it again, or start the node, to complete it`);
+    throw new NothingToRecoverError(`${what}: to complete it, run it again or start the node`);
   }
   const { identity, clusterId, log } = readDirectory(folder);
   if (identity === undefined) throw new NothingToRecoverError(`${folder} contains no node data`);

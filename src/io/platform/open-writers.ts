@@ -24,7 +24,7 @@ export function isOpenForWriting(path: string, name: string = path): boolean {
   // only a PID.
   if (stats.uid !== process.geteuid?.() || !/^\d*\n?$/.test(content) || !detectsWriters(path))
     throw new LockingUnavailableError(
-      `without the program \`flock\`, this node cannot tell whether another node still holds ${name}: delete that file if no other node runs on the directory, or install util-linux`,
+      `without the program \`flock\`, this node cannot tell whether another node still holds ${name}: delete that file if no other node is using the directory, or install util-linux`,
     );
   ignoring(['ENOENT'], () => fs.chmodSync(path, EXECUTABLE_MODE));
   const error = execute(path);

@@ -38,7 +38,7 @@ const SHARED_FILE_SYSTEMS: ReadonlyMap<number, string> = new Map([
 export async function lockWithSocket(path: string): Promise<FileLock | 'retry'> {
   const shared = SHARED_FILE_SYSTEMS.get(fs.statfsSync(dirname(path)).type >>> 0);
   if (shared !== undefined)
-    throw new LockingUnavailableError(`${path} is on ${shared}, which requires the program \`flock\` of util-linux`);
+    throw new LockingUnavailableError(`${path} is on ${shared}, where locking requires \`flock\` from util-linux`);
   const name = `${process.pid}-${randomBytes(6).toString('hex')}`;
   const draft = `${path}.${name}`;
   const stopListening = await listenIn(draft, name);
@@ -90,7 +90,7 @@ async function listenIn(directory: string, name: string): Promise<(currentPath: 
     await once(server.listen({ path: socketAddress(directory, fd, name), exclusive: true }), 'listening');
   } catch (cause) {
     stop(directory);
-    const reason = `no Unix socket can be created in ${dirname(directory)} (${errorMessage(cause)})`;
+    const reason = `cannot create a Unix socket in ${dirname(directory)} (${errorMessage(cause)})`;
     throw new LockingUnavailableError(`${reason}, and the program \`flock\` of util-linux is missing`, { cause });
   }
   // A failed accept (EMFILE) does not affect the lock.
@@ -120,14 +120,14 @@ function socketAddress(directory: string, directoryFd: number, name: string): st
   const path = join(directory, name);
   if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return path;
   const alias = `/proc/self/fd/${directoryFd}`;
-  if (!fs.existsSync(alias)) throw new Error(`${path} is too long for a socket, and /proc is not mounted`);
+  if (!fs.existsSync(alias)) throw new Error(`${path} is too long for a socket path, and /proc is not mounted`);
   return `${alias}/${name}`;
 }
 
 function socketsIn(directory: string): readonly string[] {
   const names = ignoring(['ENOENT', 'ENOTDIR'], () => fs.readdirSync(directory)) ?? [];
   const foreign = names.find((name) => !SOCKET_NAME.test(name));
-  if (foreign !== undefined) throw new Error(`${join(directory, foreign)} does not belong to the lock: remove it`);
+  if (foreign !== undefined) throw new Error(`${join(directory, foreign)} is not part of the lock: remove it`);
   return names;
 }
 

@@ -76,7 +76,7 @@ export async function acquireChoosingLock(folder: string): Promise<DirectoryLock
     if (performance.now() - heldSince >= CHOOSING_SECONDS_MAX * 1_000)
       throw new DirectoryUnusableError(
         folder,
-        `another node has been selecting a directory for ${formatExactDuration(CHOOSING_SECONDS_MAX * 1_000)}`,
+        `another node has held the directory selection lock for ${formatExactDuration(CHOOSING_SECONDS_MAX * 1_000)}`,
       );
     await delay(backoffMs(retries, RETRY_MS_MIN, RETRY_MS_MAX));
   }

@@ -41,7 +41,7 @@ export class DataLostError extends StorageError {
   constructor(directory: string) {
     super(
       `${directory} belongs to a cluster member, but contains neither a log nor a snapshot: ` +
-        'its votes and acknowledged entries are lost. Set the data aside (funknode recover rejoin) ' +
+        'its votes and acknowledged entries have been lost. Set the data aside (funknode recover rejoin) ' +
         'and start the node again: it rejoins as a new member with the same name.',
     );
     this.directory = directory;

@@ -38,7 +38,7 @@ export class DiskLogIndex {
   /** Returns the reason why the entry cannot be appended, or undefined if it can. */
   refusalOf(index: number, term: number): string | undefined {
     if (index !== this.#next) return `entry ${index} follows entry ${this.#next - 1}`;
-    if (term < this.tail.term) return `entry ${index} of term ${term} follows one of term ${this.tail.term}`;
+    if (term < this.tail.term) return `entry ${index} with term ${term} follows an entry with term ${this.tail.term}`;
     return undefined;
   }
 

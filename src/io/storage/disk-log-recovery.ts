@@ -242,9 +242,10 @@ function finish(
   if (snapshot === undefined && first > 1)
     throw damage(`the log starts at entry ${first}, and no snapshot covers the earlier entries`);
   const snapshotIndex = snapshot?.meta.lastLog.index ?? 0;
-  if (next <= snapshotIndex) throw damage(`the log ends at ${next - 1}, before the snapshot at ${snapshotIndex}`);
+  if (next <= snapshotIndex)
+    throw damage(`the log ends at index ${next - 1}, before the snapshot at index ${snapshotIndex}`);
   if (replay.commitHint >= next)
-    throw damage(`entry ${replay.commitHint} was committed, but the log ends at ${next - 1}`);
+    throw damage(`entry ${replay.commitHint} was committed, but the log ends at index ${next - 1}`);
   const shape = buildLogIndex(entries, next, snapshot?.meta.lastLog);
   if (shape.tail.term > replay.hardState.term)
     throw damage("the last entry has a later term than the node's current term");

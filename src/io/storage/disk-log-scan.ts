@@ -139,6 +139,10 @@ function checkNoLaterBatch(
     const header = readBatchHeader(bytes, at);
     if (header instanceof FormatFault || header.segment !== expected.segment || header.sequence <= expected.sequence)
       continue;
-    throw new DamagedLogError(path, bad, `${reason}, and a later batch at byte ${at} proves that it was durable`);
+    throw new DamagedLogError(
+      path,
+      bad,
+      `${reason}, and a later batch at byte ${at} shows that this data had already been synced`,
+    );
   }
 }

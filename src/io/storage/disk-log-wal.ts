@@ -199,9 +199,10 @@ export class Wal {
   *saveSnapshot(meta: SnapshotMeta, bytes: Uint8Array, keepFrom: number): Generator<void> {
     const { index } = meta.lastLog;
     const newest = this.#retention.snapshots[0];
-    if (index >= this.#shape.next) throw new StoreRefusedError(`a snapshot at ${index} is beyond the log`);
+    if (index >= this.#shape.next)
+      throw new StoreRefusedError(`the snapshot at index ${index} is past the end of the log`);
     if (newest !== undefined && index < newest.lastLog.index) {
-      throw new StoreRefusedError(`a snapshot at ${index} is older than the one at ${newest.lastLog.index}`);
+      throw new StoreRefusedError(`the snapshot at index ${index} is older than the one at ${newest.lastLog.index}`);
     }
     const stateBytes = this.#stateBytes;
     if (!this.hasRoomForSnapshot(bytes.length)) this.#dropOlderSnapshot();
@@ -229,7 +230,9 @@ export class Wal {
     const { lastLog } = meta;
     const newest = this.#retention.snapshots[0];
     if (newest !== undefined && lastLog.index < newest.lastLog.index) {
-      throw new StoreRefusedError(`a snapshot at ${lastLog.index} is older than the one at ${newest.lastLog.index}`);
+      throw new StoreRefusedError(
+        `the snapshot at index ${lastLog.index} is older than the one at ${newest.lastLog.index}`,
+      );
     }
     let reference: SnapshotReference;
     if (newest !== undefined && newest.lastLog.index === lastLog.index && newest.lastLog.term === lastLog.term)

@@ -235,7 +235,7 @@ function publicKeyOf(certificate: X509Certificate): Uint8Array {
 function hostName(host: string): Uint8Array {
   const address = parseIpAddress(host);
   if (address !== undefined) return taggedBytes(7, address);
-  if (!DNS_NAME.test(host)) throw new BadCertificateRequestError(`"${host}" is neither an address nor a host name`);
+  if (!DNS_NAME.test(host)) throw new BadCertificateRequestError(`"${host}" is neither an IP address nor a host name`);
   return taggedBytes(2, utf8(host));
 }
 

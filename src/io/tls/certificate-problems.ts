@@ -33,7 +33,7 @@ export async function certificateProblem(
       'issue it with the extended key usages serverAuth and clientAuth'
     );
   if (now < Date.parse(own.validFrom))
-    return `${subject} is not valid before ${own.validFrom}: check the clocks of this machine and of the CA`;
+    return `${subject} is not valid before ${own.validFrom}: check the clocks on this machine and the CA`;
   const code = await handshakeFailure(material);
   if (code === undefined) return undefined;
   if (/UNABLE_TO_|SELF_SIGNED|SIGNATURE_FAILURE/.test(code))

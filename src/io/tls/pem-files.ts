@@ -37,7 +37,7 @@ export function readCertificates(path: string, reading: PemReadOptions): readonl
   if (count === 0) throw new OwnCertificateError(`${path} does not contain a PEM certificate`);
   const [first, ...others] = (text.match(CERTIFICATE) ?? []).map((pem) => `${pem}\n`).filter(isCertificate);
   if (first === undefined || others.length + 1 < count)
-    throw new OwnCertificateError(`${path} has a certificate that is truncated or damaged: copy the file again`);
+    throw new OwnCertificateError(`${path} contains a truncated or damaged certificate: copy the file again`);
   return [first, ...others];
 }
 

@@ -8,7 +8,7 @@ import { isPortUnavailable } from '../platform/ports.ts';
 export type BindErrorCode = 'FUNK_ENDPOINT_UNUSABLE' | 'FUNK_BIND_FAILED' | 'FUNK_HTTP_BIND' | 'FUNK_SERF_RPC_BIND';
 
 const EXPLANATIONS: Readonly<Record<string, string>> = {
-  EADDRNOTAVAIL: 'no interface of this machine has that address',
+  EADDRNOTAVAIL: 'no interface on this machine has that address',
   EACCES: 'permission denied: ports below 1024 require privileges',
   ENOTFOUND: 'host not found',
 };

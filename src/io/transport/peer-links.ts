@@ -390,7 +390,8 @@ export class PeerLinks implements AsyncDisposable {
 
   #replyWithGossipAddress(call: GrpcCall): void {
     const address = this.#events.gossipAddress?.();
-    if (address === undefined) call.end({ code: STATUS.unimplemented, message: 'this node does not disclose it' });
+    if (address === undefined)
+      call.end({ code: STATUS.unimplemented, message: 'this node does not report its gossip address' });
     else call.reply(Buffer.from(formatEndpoint(address)));
   }
 

@@ -32,12 +32,12 @@ const ACK = 2;
 /** Descriptions for use in messages, following the word "is". */
 export const PORT_NAMES: Readonly<Record<PortKind, string>> = {
   gossip: 'a gossip port',
-  raft: 'the Raft port of a funknode',
-  management: 'the management port of a funknode',
-  http: 'the HTTP port of a funknode',
+  raft: 'a funknode Raft port',
+  management: 'a funknode management port',
+  http: 'a funknode HTTP port',
   etcd: 'an etcd client port',
-  gRPC: 'a gRPC port of another program',
-  HTTP: 'an HTTP port of another program',
+  gRPC: "another program's gRPC port",
+  HTTP: "another program's HTTP port",
 };
 
 /**

@@ -88,8 +88,8 @@ function describeWait(handle: NodeHandle | undefined): string {
   if (state === 'Operational') {
     const { shardsLoading } = handle.stats().sharding;
     if (shardsLoading === 0) return 'the node has only just become Operational';
-    return `onAcquire has not completed for ${shardsLoading} shards of this node`;
+    return `onAcquire has not completed for ${shardsLoading} of this node's shards`;
   }
-  if (state === 'Joining') return 'the node is Joining and is looking for other nodes of its cluster';
+  if (state === 'Joining') return 'the node is Joining and is looking for other nodes in its cluster';
   return `the node is ${state}; ${leader === undefined ? 'its cluster has no leader' : 'shards are being assigned to their owners'}`;
 }

@@ -53,7 +53,8 @@ class HandedStates {
 
   put(shard: ShardId, bytes: Uint8Array): void {
     checkCall({ shard: wholeNumber(), state: bytesArgument }, shard, bytes);
-    if (!this.#shards.has(shard)) throw new HandOverRefusedError(`shard ${shard} is not part of this release`);
+    if (!this.#shards.has(shard))
+      throw new HandOverRefusedError(`shard ${shard} is not one of the shards being released`);
     if (bytes.length > SHARD_STATE_BYTES_MAX)
       throw new HandOverRefusedError(
         `the state of shard ${shard} is ${bytes.length} bytes, but the limit is ${SHARD_STATE_BYTES_MAX}`,
@@ -61,7 +62,7 @@ class HandedStates {
     const size = this.#size - (this.#states.get(shard)?.length ?? 0) + bytes.length;
     if (size > HANDED_OVER_BYTES_MAX)
       throw new HandOverRefusedError(
-        `the state in one release is ${size} bytes, but the limit is ${HANDED_OVER_BYTES_MAX}`,
+        `the state for the released shards totals ${size} bytes, but the limit is ${HANDED_OVER_BYTES_MAX}`,
       );
     // Copy the bytes, because the application may reuse one buffer for all shards.
     this.#states.set(shard, new Uint8Array(bytes));

@@ -50,7 +50,7 @@ export async function joinByToken(wanted: TokenJoin): Promise<IssuedCertificate>
     if (!config.zeroconf && areAllWrong && outcome.reasons.every(isFinal))
       throw new ConfigError(reasons.map((reason) => `token: ${reason}`));
     const text =
-      'no node of the cluster has issued a certificate to this node yet: ' +
+      'no node in the cluster has issued a certificate to this node yet: ' +
       `${reasons.join('; ') || 'mDNS found no nodes: start another node with --zeroconf as well, or specify one with --join'}`;
     // One of the reasons includes the current time, which must not make the message count as new.
     const reason = text.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, '');

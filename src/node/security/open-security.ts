@@ -126,7 +126,8 @@ export async function openSecurity(start: SecurityStart): Promise<NodeSecurity |
   if (clusterId === undefined) {
     if (config.join.length > 0)
       throw new ConfigError([
-        'secure: this option creates a new cluster on a node that has none: to join the cluster at --join, use --token',
+        'secure: this option would create a new cluster, because this node does not belong to one: ' +
+          'to join the cluster at --join, use --token',
       ]);
     if (config.bootstrapExpect !== undefined)
       throw new ConfigError([
@@ -275,7 +276,7 @@ function matchesTrustedAuthority(token: string, { material }: StoredIdentity): b
 function checkIdentityOwner({ path }: IdentityFolder, { identity }: StoredIdentity, { nodeId }: SecurityStart): void {
   if (identity.kind !== 'node' || identity.nodeId !== nodeId)
     throw new ConfigError([
-      `${path} contains the certificate of ${identity.kind === 'node' ? identity.nodeId : 'a user'}, ` +
+      `${path} contains a certificate for ${identity.kind === 'node' ? identity.nodeId : 'a user'}, ` +
         `but this node is ${nodeId}: move ${path} away, and start the node with --token`,
     ]);
 }
@@ -416,8 +417,8 @@ async function join(
 function warnOfClock(logger: Logger, aheadMs: number): void {
   if (Math.abs(aheadMs) <= CLOCK_TOLERANCE_MS) return;
   const text =
-    `${clockText(aheadMs)} the cluster's clock: correct it, because the ` +
-    'validity of certificates and tokens depends on the time';
+    `${clockText(aheadMs)} the cluster's clock: correct it, because ` +
+    'certificate and token validation depends on accurate time';
   logger.log('warn', 'security', { text });
 }
 

@@ -31,7 +31,7 @@ export function checkPeerCertificates({ handle, identity, logger }: PeerCertific
     else if (verdict !== 'trusted')
       logger.log('error', 'security', {
         text:
-          `the certificate of ${name} at ${formatEndpoint(at)} (issued by ${verdict.issuer}) fails verification against this node's --ca-file ` +
+          `the certificate presented by ${name} at ${formatEndpoint(at)} (issued by ${verdict.issuer}) fails verification against this node's --ca-file ` +
           `(${verdict.code}): give all nodes the same --ca-file, and certificates from a CA in it with serverAuth and clientAuth`,
       });
   };

@@ -47,5 +47,7 @@ async function applyPasswordFile(path: string, { store, logins, logger }: Depend
   if (root?.roles.includes(ROOT) !== true) await changeAuth(store, { kind: 'grantRole', user: ROOT, role: ROOT });
   // If the file reappeared after a power failure, it would undo later password changes.
   await removeDurably(path);
-  logger.log('warn', 'security', { text: 'the user root now has the password from "funknode recover root-password"' });
+  logger.log('warn', 'security', {
+    text: 'the root user now has the password set by "funknode recover root-password"',
+  });
 }

@@ -92,7 +92,7 @@ async function prepare(cluster: SecuredCluster): Promise<string | undefined> {
   if (root?.roles.includes(ROOT) !== true) await changeAuth(store, { kind: 'grantRole', user: ROOT, role: ROOT });
   if (identity.plain !== 'refused') {
     const text =
-      `the credential of the user ${ROOT} is ` +
+      `the ${ROOT} user's credential is ` +
       `${credential === undefined ? 'a certificate that you issue' : `in ${credential}`}; ` +
       'credentials are not required yet. Restart every other node with a --token from "funkctl token ' +
       'create", and then run "funkctl secure"';
@@ -110,7 +110,7 @@ async function enforce({ security, store, logger }: SecuredCluster, credential: 
   const who =
     credential === undefined
       ? `anyone who presents a certificate from your CA with the common name ${ROOT} has full access`
-      : `the credential of its user ${ROOT} is in ${credential}`;
+      : `the ${ROOT} user's credential is in ${credential}`;
   logger.log('info', 'secured', { text: `the cluster is secured: ${who}`, ...(credential && { credential }) });
 }
 

@@ -239,7 +239,7 @@ export class UserAccess implements AccessControl, Logins {
 }
 
 const NO_USERS_LOADED =
-  'this node has had no leader since it started, so it has not loaded any users: use a certificate of the user root';
+  'this node has had no leader since it started, so it has not loaded any users: use a certificate for the root user';
 
 const UNREADY: Refusal = {
   kind: 'unready',

@@ -85,8 +85,11 @@ const LOGIN_HELP =
 /** Unlike a Basic challenge, this one does not make the browser open its login dialog. */
 const SILENT_CHALLENGE = 'Bearer realm="funknode"';
 const CROSS_SITE: Answer = { status: 403, body: 'the console does not accept cross-site requests\n' };
-const FAILED: PageAnswer = { status: 500, body: { problem: 'internal error; see the log of this node' } };
-const FULL: Answer = { status: 503, body: `this node already serves ${STREAMS_MAX} console pages; use another node\n` };
+const FAILED: PageAnswer = { status: 500, body: { problem: "internal error; see this node's log" } };
+const FULL: Answer = {
+  status: 503,
+  body: `this node is already serving ${STREAMS_MAX} console pages; use another node\n`,
+};
 
 export class Console {
   readonly #options: ConsoleOptions;

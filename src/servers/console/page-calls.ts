@@ -140,7 +140,7 @@ async function readCall(request: IncomingMessage): Promise<Call | string> {
     }
   } catch {
     // The connection was closed or timed out.
-    return 'the body of the request is incomplete';
+    return 'the request body is incomplete';
   }
   try {
     const call = JSON.parse(Buffer.concat(parts).toString()) as Readonly<Record<string, unknown>>;

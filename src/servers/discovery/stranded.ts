@@ -21,10 +21,10 @@ export interface StrandedNode {
 export function strandedText({ nodeId, endpoint, on, reachedFrom }: StrandedNode, own: string): string {
   const advice =
     reachedFrom === undefined
-      ? 'and neither can any other address of this machine'
+      ? 'and no other address on this machine can reach it either'
       : `but --interface ${reachedFrom} can`;
   return (
-    `node ${nodeId} of this cluster was discovered on ${on} at ` +
+    `node ${nodeId} in this cluster was discovered on ${on} at ` +
     `${formatEndpoint(endpoint)}, which ${own} cannot reach, ${advice}`
   );
 }

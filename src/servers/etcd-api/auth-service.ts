@@ -12,7 +12,7 @@ import { askStore } from './store-answers.ts';
 const SECURED =
   'etcdserver: authentication cannot be disabled in a secured cluster: ' +
   'its admin credential has full access, as "funkctl whoami" shows';
-const NO_HASHES = 'etcdserver: hashedPassword is not supported: send the password itself in the field password';
+const NO_HASHES = 'etcdserver: hashedPassword is not supported: send the password itself in the password field';
 
 const ALLOWED: readonly (readonly [KeyPermission['allows'], 'READ' | 'WRITE' | 'READWRITE'])[] = [
   ['read', 'READ'],

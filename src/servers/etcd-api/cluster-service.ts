@@ -49,7 +49,7 @@ export function clusterService(context: ServiceContext): Service {
       if (membersOf(view, identity).some((member) => member.node === node)) refuse('Peer URLs already exists');
       if (node === undefined) {
         const advice = 'start it with --join and the address of a member, and it is added automatically';
-        return refuse(`no funknode is known at ${peerURLs.join(', ')}: ${advice}`);
+        return refuse(`no known node has the address ${peerURLs.join(', ')}: ${advice}`);
       }
       await handle.addNode(node);
       return { ...reply(), member: known(etcdIdOf(node)) };
@@ -68,7 +68,7 @@ export function clusterService(context: ServiceContext): Service {
     ...unary('/etcdserverpb.Cluster/MemberUpdate', ({ ID, peerURLs }) => {
       const { node, name } = known(ID);
       if (nodeAt(handle.view(), parsePeerUrls(peerURLs)) !== node)
-        refuse(`a funknode advertises its own address: restart ${name} with a different --raft-endpoint`);
+        refuse(`each node advertises its own address: restart ${name} with a different --raft-endpoint`);
       return reply();
     }),
 

@@ -218,7 +218,7 @@ class UncheckedCalls {
     for (const call of this.#calls) {
       if (call.isOver) continue;
       const { onCancel } = call;
-      call.end({ code: STATUS.unavailable, message: 'etcdserver: server stopped: users are enforced now' });
+      call.end({ code: STATUS.unavailable, message: 'etcdserver: server stopped: authentication is now required' });
       onCancel?.();
     }
     this.#calls.clear();

@@ -49,10 +49,13 @@ export function maintenanceService(context: ServiceContext): Service {
         (one) => (alarm === 'NONE' || alarm === one.alarm) && (memberID === '0' || memberID === one.memberID),
       );
       if (action === 'ACTIVATE')
-        throw new EtcdError('failedPrecondition', 'etcdserver: alarms are derived from the state of the store');
+        throw new EtcdError(
+          'failedPrecondition',
+          'etcdserver: alarms cannot be raised manually: they reflect the state of the store',
+        );
       if (action === 'DEACTIVATE' && present.length > 0) {
         const advice = 'delete keys, and the alarm clears automatically';
-        throw new EtcdError('failedPrecondition', `etcdserver: the store is still short of space: ${advice}`);
+        throw new EtcdError('failedPrecondition', `etcdserver: the store is still low on space: ${advice}`);
       }
       return { header: header.at(store.revision), alarms: present };
     }),
@@ -90,7 +93,10 @@ export function maintenanceService(context: ServiceContext): Service {
 
     ...unary('/etcdserverpb.Maintenance/Downgrade', () => {
       const advice = 'install the other version on one node at a time';
-      throw new EtcdError('unimplemented', `etcdserver: a funknode cluster needs no preparation: ${advice}`);
+      throw new EtcdError(
+        'unimplemented',
+        `etcdserver: a funknode cluster does not need to be prepared for a downgrade: ${advice}`,
+      );
     }),
   };
 }

@@ -73,7 +73,7 @@ export class HandlerScripts {
 
   async #runAll(): Promise<void> {
     for (let next = this.#waiting.shift(); next !== undefined; next = this.#waiting.shift()) {
-      const operation = `the handler of ${next.event.event}`;
+      const operation = `the handler for ${next.event.event}`;
       await this.#run(next).catch((error: unknown) => this.#options.reportFailure(error, operation));
     }
     // This happens in the same tick as the last check of the queue, so that no event is left waiting.
@@ -99,7 +99,7 @@ export class HandlerScripts {
         .gossip({ kind: 'respond', token: event.token, payload: output })
         .catch((error: Error) => ({ kind: 'refused', reason: error.message }) as const);
       if (outcome.kind === 'refused')
-        this.#warn(`failed to send the query response of handler ${spec.script}: ${outcome.reason}`);
+        this.#warn(`failed to send the query response from handler ${spec.script}: ${outcome.reason}`);
     }
   }
 

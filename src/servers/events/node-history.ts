@@ -69,11 +69,11 @@ export function keepHistory(handle: Pick<NodeHandle, 'view' | 'now' | 'subscribe
 function discoveryNote(event: NodeEvent, { id }: NodeView): Note | undefined {
   if (event.kind === 'memberJoined' && event.member.name !== id) {
     const node = event.member.name;
-    return { kind: 'member', what: 'found', node, text: `this node found member ${node}` };
+    return { kind: 'member', what: 'found', node, text: `this node discovered member ${node}` };
   }
   if (event.kind !== 'leaderChanged' || event.leader === id) return undefined;
   const { leader: node, term } = event;
-  return { kind: 'leader', what: 'found', node, text: `this node found the leader, ${node}, in term ${term}` };
+  return { kind: 'leader', what: 'found', node, text: `this node learned that ${node} is the leader in term ${term}` };
 }
 
 function toHistoryNote(event: NodeEvent, handle: Pick<NodeHandle, 'view'>): Note | undefined {
@@ -113,10 +113,10 @@ function toHistoryNote(event: NodeEvent, handle: Pick<NodeHandle, 'view'>): Note
     case 'leaseGained':
       return { kind: 'node', what: event.kind, text: 'this node acquired its lease and can serve shards' };
     case 'leaseLost':
-      return { kind: 'node', what: event.kind, text: 'this node lost its lease and serves no shards' };
+      return { kind: 'node', what: event.kind, text: 'this node lost its lease and is not serving shards' };
     case 'restartPermitChanged': {
       const { permit } = event;
-      if (permit === undefined) return { kind: 'command', what: 'done', text: 'the restart permit has ended' };
+      if (permit === undefined) return { kind: 'command', what: 'done', text: 'the restart permit is no longer held' };
       const text = `${permit.holder} may restart ${permit.node}`;
       return { kind: 'command', what: 'done', node: permit.node, text };
     }
@@ -142,7 +142,7 @@ function toHistoryNote(event: NodeEvent, handle: Pick<NodeHandle, 'view'>): Note
 const DISK_SPACE_TEXTS = {
   enough: "this node's disk has enough free space again",
   low: "this node's disk is nearly full",
-  full: "this node's disk is full: it accepts no writes",
+  full: "this node's disk is full, so the node is rejecting writes",
 } as const;
 
 const HEALTH_TEXTS = {

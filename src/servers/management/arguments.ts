@@ -17,7 +17,7 @@ export function requireNodeId(text: string): NodeId {
 export function requireAddresses(texts: readonly string[]): readonly Endpoint[] {
   if (texts.length === 0) throw new InvalidRequestError('the request does not specify an address');
   if (texts.length > ADDRESSES_MAX)
-    throw new InvalidRequestError(`more than ${ADDRESSES_MAX} addresses in one request`);
+    throw new InvalidRequestError(`a request may contain at most ${ADDRESSES_MAX} addresses`);
   return texts.map((text) => {
     const endpoint = parseEndpoint(text, GOSSIP_PORT);
     if (endpoint === undefined || endpoint.port === 0) throw new InvalidRequestError(invalidEndpointMessage(text));

@@ -58,7 +58,7 @@ async function askChecked(
     const hasLostPermission = asked.kind === 'mutate' && firstRefusal(access, caller, needs) !== undefined;
     if (!hasLostPermission) throw toAccessError(since);
     throw new ReplyGoneError(
-      `the request took effect by revision ${done.revision}; its result is withheld: ${since.reason}`,
+      `the request took effect at or before revision ${done.revision}, but its result is withheld: ${since.reason}`,
     );
   }
   if (asked.kind !== 'openSession' || done.result.kind !== 'session') return done;

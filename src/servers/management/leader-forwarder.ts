@@ -103,7 +103,7 @@ export class LeaderForwarder implements Disposable {
     request: Request,
   ): Promise<Response> {
     const { node } = to;
-    if (call.hops > 0) throw new UnknownNodeError(node, 'the call was forwarded to another node');
+    if (call.hops > 0) throw new UnknownNodeError(node, 'the call has already been forwarded once');
     if (this.#closed) throw new StoppedError('the management server is stopping');
     const member = this.#handle.view().members.find(({ name }) => name === node);
     if (member === undefined) throw new UnknownNodeError(node, 'it is not a known gossip member');

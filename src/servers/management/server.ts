@@ -131,7 +131,7 @@ class LazyCallServer {
     } catch (error) {
       this.#onFailure(error);
     }
-    const gone = { kind: 'refused', status: UNAVAILABLE, text: 'the management port of this node is closed' } as const;
+    const gone = { kind: 'refused', status: UNAVAILABLE, text: "this node's management port is closed" } as const;
     return (await this.loaded?.local.ask(call)) ?? gone;
   }
 

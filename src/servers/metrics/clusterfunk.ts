@@ -5,7 +5,7 @@
 import type { Families } from './families.ts';
 
 export function registerClusterfunk(families: Families): void {
-  families.gauges('cf_cluster_cluster_size', 'Number of members that this node sees.', ['node'], ({ view }) => [
+  families.gauges('cf_cluster_cluster_size', 'Number of members known to this node.', ['node'], ({ view }) => [
     [view.id, view.members.filter(({ status }) => status === 'alive').length],
   ]);
   families.gauges('cf_cluster_shard_count', 'Shards owned by this node.', ['node'], ({ view, stats }) => [

@@ -15,7 +15,7 @@ export function registerKv(families: Families): void {
   );
   families.gauge(
     'funknode_kv_quota_bytes',
-    'Upper limit of funknode_kv_bytes; writes that would exceed it are rejected (--quota-backend-bytes).',
+    'Upper limit for funknode_kv_bytes; writes that would exceed it are rejected (--quota-backend-bytes).',
     ({ stats }) => stats.kv.bytesMax ?? 0,
   );
   families.gauge(
@@ -25,7 +25,7 @@ export function registerKv(families: Families): void {
   );
   families.gauge(
     'funknode_kv_requests_waiting',
-    'Pending requests received by this node; beyond 5,000, new requests are rejected.',
+    'Pending requests received by this node; new requests are rejected once 5,000 are pending.',
     ({ stats }) => stats.kv.waiting,
   );
   families.counter(
@@ -35,12 +35,12 @@ export function registerKv(families: Families): void {
   );
   families.counter(
     'funknode_kv_batches_proposed_total',
-    'Log entries into which this node batched requests as leader.',
+    'Request batches that this node appended to the log as leader, one entry per batch.',
     ({ stats }) => stats.kv.batches,
   );
   families.counters(
     'funknode_kv_reads_total',
-    'Reads served by this node, by how their consistency was ensured.',
+    'Reads served by this node, by consistency check: quorum, lease, or nothing for stale reads.',
     ['by'],
     ({ stats }) => [
       ['quorum', stats.kv.quorumReads],

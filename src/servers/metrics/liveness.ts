@@ -23,7 +23,7 @@ export function registerLiveness(families: Families): void {
   );
   families.counter(
     'funknode_liveness_deaths_total',
-    'Times a watched peer stopped responding.',
+    'Number of times a watched peer stopped responding.',
     ({ stats }) => stats.liveness.deaths,
   );
   families.counter(

@@ -50,16 +50,21 @@ export function registerNode(families: Families): void {
     ({ certificate }) => certificate && Number(certificate.isOverdue),
   );
   registerStates(families);
-  families.gauges('funknode_node_role', 'Role of this node: 1 for the current role.', ['role'], ({ view }) =>
-    ROLES.map((role) => [role, Number(role === view.role)]),
+  families.gauges(
+    'funknode_node_role',
+    "This node's role: 1 for the current role, 0 for the others.",
+    ['role'],
+    ({ view }) => ROLES.map((role) => [role, Number(role === view.role)]),
   );
   families.gauge(
     'funknode_node_lease_held',
     'Whether this node holds a lease to serve its shards: 1 or 0.',
     ({ view }) => Number(view.holdsLease),
   );
-  families.gauge('funknode_node_leader_known', 'Whether this node knows a leader: 1 or 0.', ({ view }) =>
-    Number(view.leader !== undefined),
+  families.gauge(
+    'funknode_node_leader_known',
+    'Whether this node knows which node is the leader: 1 or 0.',
+    ({ view }) => Number(view.leader !== undefined),
   );
   families.gauges(
     'funknode_node_waiting',
@@ -83,7 +88,7 @@ export function registerNode(families: Families): void {
     "Whether this node's cluster has stopped in favor of another cluster with the same name: 1 or 0.",
     ({ view }) => Number(view.members.some(({ name, tags }) => name === view.id && tags.has(TAG_YIELDS))),
   );
-  families.counters('funknode_node_events_total', 'Events of this node by kind.', ['kind'], ({ tally }) =>
+  families.counters('funknode_node_events_total', 'Events recorded by this node, by kind.', ['kind'], ({ tally }) =>
     Object.entries(tally.eventCounts),
   );
 }
@@ -96,16 +101,22 @@ function otherClusters({ members, clusterName, clusterId }: NodeView): number {
 }
 
 function registerStates(families: Families): void {
-  families.gauges('funknode_node_state', 'State of this node: 1 for the current state.', ['state'], ({ view }) =>
-    STATES.map((state) => [state, Number(state === view.state)]),
+  families.gauges(
+    'funknode_node_state',
+    "This node's state: 1 for the current state, 0 for the others.",
+    ['state'],
+    ({ view }) => STATES.map((state) => [state, Number(state === view.state)]),
   );
   families.gauge(
     'funknode_node_state_age_seconds',
     'How long the node has been in its current state.',
     ({ view, nowMs }) => Math.max(0, nowMs - view.stateSince) / 1_000,
   );
-  families.counters('funknode_node_state_entries_total', 'Times each state was entered.', ['state'], ({ tally }) =>
-    Object.entries(tally.stateEntries),
+  families.counters(
+    'funknode_node_state_entries_total',
+    'Number of times this node entered each state.',
+    ['state'],
+    ({ tally }) => Object.entries(tally.stateEntries),
   );
   families.counters('funknode_node_state_seconds_total', 'Time spent in each state.', ['state'], ({ tally, nowMs }) =>
     Object.entries(tally.stateMs(nowMs)).map(([state, ms]) => [state, ms / 1_000]),

@@ -31,7 +31,7 @@ export function registerPeers(families: Families): void {
   );
   families.counters(
     'funknode_peers_connections_total',
-    'Connections to the Raft port by outcome.',
+    'Connections to the Raft port, by outcome.',
     ['outcome'],
     ({ stats: { peers } }) => [
       ['accepted', peers.connectionsAccepted],

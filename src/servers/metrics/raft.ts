@@ -50,8 +50,8 @@ export function registerRaft(families: Families): void {
   );
   families.gauge(
     'funknode_raft_ailment',
-    'Why this node should not be the leader: 0 healthy, 1 its event loop ' +
-      'is lagging, 2 a log write has been stalled for 5 s.',
+    'Health problem that makes this node unfit to lead: 0 = none, ' +
+      '1 = event loop lag, 2 = log write stalled for 5 s.',
     ({ stats, view }) => (stats.raft === undefined ? undefined : HEALTH_PROBLEM_VALUES[view.ailment ?? 'none']),
   );
   registerElectionsAndTraffic(families);
@@ -60,7 +60,7 @@ export function registerRaft(families: Families): void {
 function registerElectionsAndTraffic(families: Families): void {
   families.counter(
     'funknode_raft_elections_started_total',
-    'Elections started by this node, including those that ended before a vote.',
+    'Elections started by this node, including those that ended in the pre-vote phase.',
     ({ stats }) => stats.raft?.electionsStarted,
   );
   families.counter(
@@ -70,7 +70,7 @@ function registerElectionsAndTraffic(families: Families): void {
   );
   families.counter(
     'funknode_raft_step_downs_total',
-    'Times this node lost leadership.',
+    'Number of times this node lost leadership.',
     ({ stats }) => stats.raft?.stepDowns,
   );
   families.counter('funknode_raft_messages_sent_total', 'Raft messages sent.', ({ stats }) => stats.raft?.messagesSent);
@@ -91,13 +91,13 @@ function registerElectionsAndTraffic(families: Families): void {
   );
   families.counter(
     'funknode_raft_proposals_refused_total',
-    'Proposals rejected by this node: not the leader, too many pending, or disk full.',
+    'Proposals rejected because this node was not the leader, had too many pending, or had a full disk.',
     ({ stats }) => stats.raft?.proposalsRefused,
   );
   families.gauges(
     'funknode_raft_follower_lag_entries',
-    'Log entries that a voter or learner is not known to have; ' +
-      'all entries until it responds to this leader. Reported by the leader only.',
+    'Log entries that a voter or learner has not acknowledged. ' +
+      'All entries count until it first responds to this leader. Reported by the leader only.',
     ['peer'],
     ({ stats }) => boundedEntries(stats.raft?.lag ?? {}, FOLLOWERS_MAX),
   );

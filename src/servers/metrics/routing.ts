@@ -7,7 +7,8 @@ import type { Families } from './families.ts';
 export function registerRouting(families: Families): void {
   families.counters(
     'funknode_routing_requests_total',
-    'Requests delivered to a node, including this one, by service, destination and method; each retry counts again.',
+    'Requests delivered to a node, including this one, by service, destination and method; ' +
+      'each retry is counted separately.',
     ['service', 'destination', 'method'],
     ({ stats }) =>
       stats.routing.requests.map(({ service, destination, method, count }) => [service, destination, method, count]),

@@ -10,9 +10,13 @@ export function registerSerf(families: Families): void {
     ['status'],
     ({ view }) => Object.entries(countByStatus(view.members)),
   );
-  families.gauge('funknode_serf_member_clock', 'Lamport time of membership.', ({ stats }) => stats.serf.memberClock);
-  families.gauge('funknode_serf_event_clock', 'Lamport time of user events.', ({ stats }) => stats.serf.eventClock);
-  families.gauge('funknode_serf_query_clock', 'Lamport time of queries.', ({ stats }) => stats.serf.queryClock);
+  families.gauge(
+    'funknode_serf_member_clock',
+    'Lamport clock for membership changes.',
+    ({ stats }) => stats.serf.memberClock,
+  );
+  families.gauge('funknode_serf_event_clock', 'Lamport clock for user events.', ({ stats }) => stats.serf.eventClock);
+  families.gauge('funknode_serf_query_clock', 'Lamport clock for queries.', ({ stats }) => stats.serf.queryClock);
   families.gauge(
     'funknode_serf_intents_queued',
     'Join and leave intents waiting to be gossiped; equal to the depth of the intent queue.',
@@ -45,12 +49,12 @@ export function registerSerf(families: Families): void {
 function registerTags(families: Families): void {
   families.gauge(
     'funknode_serf_members_tags_incomplete',
-    'Present members whose tags are too large for gossip and have not been fetched yet.',
+    'Current members whose tags are too large for gossip and have not been fetched yet.',
     ({ view }) => view.members.filter(({ status, tagsComplete }) => status === 'alive' && !tagsComplete).length,
   );
   families.gauge(
     'funknode_serf_tag_sets_bytes',
-    "Size of other members' tag sets that are too large for gossip and are stored on this node.",
+    'Total size of the tag sets that this node stores for members whose tags are too large for gossip.',
     ({ stats }) => stats.serf.tags.setBytes,
   );
   families.counter(
@@ -88,7 +92,7 @@ function registerCoordinate(families: Families): void {
   );
   families.gauge(
     'funknode_serf_coordinate_moved_seconds',
-    "Distance by which the last sample moved this node's coordinate.",
+    "How far this node's coordinate moved in its last update.",
     ({ stats }) => secondsOf(stats.serf.coordinate?.movedMs),
   );
   families.counter(
@@ -98,7 +102,7 @@ function registerCoordinate(families: Families): void {
   );
   families.counter(
     'funknode_serf_coordinate_resets_total',
-    "Times this node's coordinate became invalid and was reset.",
+    "Number of times this node's coordinate became invalid and was reset.",
     ({ stats }) => stats.serf.coordinate?.resets,
   );
 }

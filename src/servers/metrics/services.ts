@@ -11,14 +11,14 @@ const REASONS_MAX = 32;
 export function registerServices(families: Families): void {
   families.counters(
     'funknode_node_internal_errors_total',
-    'Unexpected errors that failed a single request or event. Each is a bug; the log has the stack.',
+    'Unexpected errors that failed a single request or event. Each indicates a bug; see the log for the stack trace.',
     ['entry_point'],
     ({ servers }) => servers.failures ?? [],
   );
   families.counter(
     'funknode_node_reload_failures_total',
     'Reloads that rejected changed settings, keys or certificates. ' +
-      'The node keeps the previous ones; the log has the cause.',
+      'The previous values stay in effect; see the log for the cause.',
     ({ servers }) => servers.reloadFailures,
   );
   registerListeners(families);
@@ -26,7 +26,7 @@ export function registerServices(families: Families): void {
   registerSerfRpc(families);
   families.gauge(
     'funknode_discovery_nodes',
-    'Other nodes of this cluster that are currently visible through mDNS.',
+    'Other nodes in this cluster that are currently visible through mDNS.',
     ({ servers }) => servers.discovery?.found,
   );
   families.counters(
@@ -42,7 +42,7 @@ export function registerServices(families: Families): void {
   );
   families.counters(
     'funknode_http_requests_total',
-    'HTTP requests served, by known path and status code.',
+    'HTTP requests served, by path (known paths only) and status code.',
     ['path', 'code'],
     ({ servers }) => (servers.http?.requests ?? []).map(({ path, code, count }) => [path, code, count]),
   );
@@ -66,7 +66,7 @@ function registerListeners(families: Families): void {
   );
   families.counters(
     'funknode_node_connections_dropped_total',
-    'Connections closed because a listener was full: new ones are refused, idle ones evicted.',
+    'Connections closed because a listener was full: either a new one was refused or an idle one was evicted.',
     ['listener', 'reason'],
     ({ servers }) =>
       (servers.listeners ?? []).flatMap(({ listener, refused, evicted }) => [
@@ -133,7 +133,7 @@ function registerManagement(families: Families): void {
   );
   families.countersBesideGauge(
     'funknode_management_connections_total',
-    'Connections to the management port by outcome.',
+    'Connections to the management port, by outcome.',
     ['outcome'],
     ({ servers: { management } }) =>
       management === undefined

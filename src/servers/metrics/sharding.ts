@@ -14,7 +14,7 @@ export function registerSharding(families: Families): void {
   );
   families.gauge(
     'funknode_sharding_shards_loading',
-    'Shards assigned to this node in the active map for which the application is not ready.',
+    'Shards that are assigned to this node in the active map but that the application is still loading.',
     ({ stats }) => stats.sharding.shardsLoading,
   );
   families.gauge('funknode_sharding_owners', 'Nodes that own shards in the active map.', ({ view }) =>
@@ -22,7 +22,7 @@ export function registerSharding(families: Families): void {
   );
   families.gauge(
     'funknode_sharding_map_version',
-    'Log index of the proposal that the active map came from.',
+    'Log index at which the active map was proposed.',
     ({ stats }) => stats.sharding.mapVersion,
   );
   families.gauge(
@@ -62,7 +62,7 @@ function registerHandOver(families: Families): void {
   );
   families.counter(
     'funknode_sharding_states_dropped_total',
-    'Shard states that were late, too large, or from a different map than the one that moved the shard.',
+    'Shard state handoffs dropped because they were late, too large, or for a different map version.',
     ({ stats }) => stats.sharding.statesDropped,
   );
 }
@@ -105,12 +105,12 @@ function registerCoordination(families: Families): void {
   );
   families.counter(
     'funknode_sharding_lease_losses_total',
-    "Times this node's lease expired.",
+    "Number of times this node's lease expired.",
     ({ stats }) => stats.sharding.leaseLosses,
   );
   families.counter(
     'funknode_sharding_holders_gone_total',
-    'Lease holders whose lease expired without notice while this node was the leader.',
+    'Nodes that let their lease expire without releasing it while this node was the leader.',
     ({ stats }) => stats.sharding.holdersGone,
   );
   families.counter(

@@ -18,12 +18,12 @@ export function registerStorage(families: Families): void {
   families.counter('funknode_storage_snapshots_total', 'Snapshots written.', ({ stats }) => stats.storage?.snapshots);
   families.gauge(
     'funknode_storage_room',
-    'Free space for the log: 2 enough, 1 low (no new segment can be created), 0 full (no entries are accepted).',
+    'Free space for the log: 2 = sufficient, 1 = low (cannot create a segment), 0 = full (entries are rejected).',
     ({ stats, view }) => (stats.storage === undefined ? undefined : DISK_SPACE_VALUES[view.room]),
   );
   families.histogram(
     'funknode_storage_sync_duration_seconds',
-    'Time from the write of a batch until fdatasync returns.',
+    'Time to write a batch and sync it with fdatasync.',
     ({ stats: { storage } }) =>
       storage === undefined
         ? undefined

@@ -45,12 +45,12 @@ export function registerSwim(families: Families): void {
   );
   families.counter(
     'funknode_swim_suspicions_total',
-    'Times a member became suspect.',
+    'Number of times a member was marked as suspect.',
     ({ stats }) => stats.swim.suspicions,
   );
   families.counter(
     'funknode_swim_refutations_total',
-    'Suspicions of this node that it refuted.',
+    'Number of times this node refuted a suspicion about itself.',
     ({ stats }) => stats.swim.refutations,
   );
   families.histogram('funknode_swim_probe_seconds', 'Round-trip time of direct probes.', ({ stats: { swim } }) => ({
@@ -74,12 +74,12 @@ function registerTransport(families: Families): void {
   );
   families.counter(
     'funknode_swim_packets_sent_total',
-    'Gossip packets sent by UDP.',
+    'Gossip packets sent over UDP.',
     ({ stats }) => stats.swim.packetsSent,
   );
   families.counter(
     'funknode_swim_packets_received_total',
-    'Gossip packets received by UDP.',
+    'Gossip packets received over UDP.',
     ({ stats }) => stats.swim.packetsReceived,
   );
   families.counter('funknode_swim_sent_bytes_total', 'Bytes of gossip sent.', ({ stats }) => stats.swim.bytesSent);

@@ -34,9 +34,9 @@ export class RouteFailures {
    * caller.
    */
   inHandler(error: unknown, method: string): RouteError {
-    this.report(error, `the handler of ${method}`);
+    this.report(error, `the handler for ${method}`);
     this.#counts.onRefused('handler-failed');
-    return new RouteError('handler-failed', 'the handler failed; see the log of the node that ran it');
+    return new RouteError('handler-failed', 'the handler failed; see the log on the node that ran it');
   }
 
   /**
@@ -47,7 +47,7 @@ export class RouteFailures {
     const refusal =
       error instanceof RouteError
         ? error
-        : new RouteError('not-forwardable', 'forwarding failed; see the log of the node that was called');
+        : new RouteError('not-forwardable', 'forwarding failed; see the log on the node that received the request');
     if (refusal.reason === 'not-forwardable') this.report(error, `forwarding ${method}`);
     this.#counts.onRefused(refusal.reason, refusal.destination);
     return refusal;

@@ -24,5 +24,5 @@ export const RPC_ERRORS = {
 export function errorText(error: unknown, { reportFailure }: { readonly reportFailure: ReportFailure }): string {
   if (error instanceof FunkError) return error.message;
   reportFailure(error, 'a Serf RPC request');
-  return 'internal error; see the log of this node';
+  return "internal error; see this node's log";
 }

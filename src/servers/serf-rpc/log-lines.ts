@@ -114,9 +114,9 @@ function describeEvent(event: NodeEvent): readonly [RpcLogLevel, string, string]
     case 'leaderChanged':
       return ['INFO', 'funknode', `leader: ${event.leader}`];
     case 'leaderLost':
-      return ['WARN', 'funknode', `no leader; it was ${event.leader}`];
+      return ['WARN', 'funknode', `no leader; the previous leader was ${event.leader}`];
     case 'clusterConflict':
-      return ['WARN', 'funknode', `another cluster with the same name: ${event.theirs}, at ${event.node}`];
+      return ['WARN', 'funknode', `found another cluster with the same name: ${event.theirs}, at ${event.node}`];
     case 'keysChanged':
       return ['INFO', 'serf', `keyring changed (${event.operation}): ${event.keys} keys`];
     case 'waiting':

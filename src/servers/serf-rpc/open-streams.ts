@@ -77,7 +77,7 @@ export class OpenStreams {
     if (this.#monitor !== undefined) return RPC_ERRORS.monitorExists;
     const line = (text: string): Uint8Array => encodeRpcAnswer(seq, '', { kind: 'log', line: text });
     const sink = this.#outlet.open((lost) =>
-      line(`[WARN] agent.ipc: dropped ${lost} lines because the client reads too slowly`),
+      line(`[WARN] agent.ipc: dropped ${lost} lines because the client is reading too slowly`),
     );
     const unsubscribe = { now: (): void => undefined };
     const end = (): void => {

@@ -256,6 +256,6 @@ export function readTiming(reader: ByteReader): Timing {
     Math.max(leaseMs, heartbeatMs, electionMs) <= TIMING_MS_MAX &&
     Math.min(leaseMs, heartbeatMs, electionMs) >= 1 &&
     millionths < MILLIONTHS / 2;
-  if (!isUsable) throw new DecodeError('a timing is out of range');
+  if (!isUsable) throw new DecodeError('a timing setting is out of range');
   return { leaseMs, clockDrift: millionths / MILLIONTHS, heartbeatMs, electionMs };
 }

@@ -191,7 +191,7 @@ export function decodeKvBatch(bytes: Uint8Array): KvBatch {
     const end = reader.varint() + reader.at;
     if (end - reader.at > KV_REQUEST_BYTES_MAX) throw new DecodeError('a request in a batch is too large');
     items.push(readItem(reader));
-    if (reader.at !== end) throw new DecodeError('the length of a request in a batch does not match its header');
+    if (reader.at !== end) throw new DecodeError("a batched request's length does not match its header");
   }
   reader.end();
   return { timeMs, items };

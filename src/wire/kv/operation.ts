@@ -125,6 +125,6 @@ function readList<T>(reader: ByteReader, readOne: (reader: ByteReader) => T): T[
 function readKey(reader: ByteReader): Uint8Array {
   const key = reader.blob();
   if (key.length > KV_KEY_BYTES_MAX)
-    throw new DecodeError(`a key of ${key.length} bytes is longer than ${KV_KEY_BYTES_MAX}`);
+    throw new DecodeError(`a key is ${key.length} bytes long, but the limit is ${KV_KEY_BYTES_MAX}`);
   return key;
 }

@@ -106,7 +106,7 @@ export class GuardedStream {
     if (this.#size < end) return MORE;
     const opened = openStream(this.#held.subarray(0, end), this.#guard);
     if ('failure' in opened) return { kind: 'failed', failure: opened.failure };
-    if (opened.plain.length === 0) return failed('empty', 'a message without a type byte');
+    if (opened.plain.length === 0) return failed('empty', 'a message is missing its type byte');
     const progress = this.#plain.push(opened.plain);
     return progress.kind === 'more' ? failed('badMessage', 'an encrypted message is truncated') : progress;
   }

@@ -208,7 +208,7 @@ export function decodeDatagramMessage(bytes: Uint8Array): DatagramMessage {
     case TYPE_ALIVE:
       return readAlive(reader);
     default:
-      throw new DecodeError(`message type ${bytes[0] ?? 'none'} does not belong in a datagram`);
+      throw new DecodeError(`message type ${bytes[0] ?? 'none'} is not allowed in a datagram`);
   }
 }
 

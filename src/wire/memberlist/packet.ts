@@ -117,9 +117,9 @@ export function compressIfShorter(message: Uint8Array): Uint8Array {
 export function decompress(reader: MsgpackReader, outputBytesMax: number): Uint8Array {
   const { algorithm, buffer } = readCompress(reader);
   if (algorithm !== 0) throw new DecodeError(`compression algorithm ${algorithm} is unknown`);
-  if (buffer === undefined) throw new DecodeError('a compress message has no content');
+  if (buffer === undefined) throw new DecodeError('a compressed message has no content');
   const output = lzwDecompress(buffer, outputBytesMax);
-  if (output.length === 0) throw new DecodeError('a compress message is empty after decompression');
+  if (output.length === 0) throw new DecodeError('a compressed message is empty after decompression');
   return output;
 }
 
@@ -146,9 +146,10 @@ class Unpacker implements DecodedPacket {
   unpack(bytes: Uint8Array, depth: number): void {
     this.#seen += 1;
     if (this.#seen > MESSAGES_MAX) return;
-    if (this.#seen === MESSAGES_MAX) this.fail('tooManyMessages', `more than ${MESSAGES_MAX} messages`);
-    else if (bytes.length === 0) this.fail('empty', 'a message without a type byte');
-    else if (depth > NESTING_MAX) this.fail('nestedTooDeep', `more than ${NESTING_MAX} envelopes`);
+    if (this.#seen === MESSAGES_MAX)
+      this.fail('tooManyMessages', `the packet contains more than ${MESSAGES_MAX} messages`);
+    else if (bytes.length === 0) this.fail('empty', 'a message is missing its type byte');
+    else if (depth > NESTING_MAX) this.fail('nestedTooDeep', `nested more than ${NESTING_MAX} levels deep`);
     else if (bytes[0] === TYPE_COMPOUND) this.#unpackCompound(bytes, depth);
     else if (bytes[0] === TYPE_COMPRESS) this.#unpackCompressed(bytes, depth);
     else this.#readMessage(bytes);
@@ -158,7 +159,7 @@ class Unpacker implements DecodedPacket {
     const count = bytes[1] ?? 0;
     const table = COMPOUND_HEADER_BYTES + count * COMPOUND_PART_BYTES;
     if (count === 0 || bytes.length < table) {
-      this.fail('truncatedCompound', `a compound message of ${count} parts does not fit into ${bytes.length} bytes`);
+      this.fail('truncatedCompound', `a compound message with ${count} parts does not fit in ${bytes.length} bytes`);
       return;
     }
     let at = table;

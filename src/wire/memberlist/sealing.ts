@@ -66,7 +66,10 @@ export interface SealOptions {
 
 export function seal(message: Uint8Array, { key, nonce, additionalData, version = 1 }: SealOptions): Uint8Array {
   const name = CIPHERS[key.length];
-  assert(name !== undefined && nonce.length === NONCE_BYTES, 'the key must have 16, 24 or 32 bytes, and the nonce 12');
+  assert(
+    name !== undefined && nonce.length === NONCE_BYTES,
+    'the key must be 16, 24 or 32 bytes long, and the nonce must be 12 bytes long',
+  );
   const cipher = createCipheriv(name, key, nonce, { authTagLength: TAG_BYTES });
   cipher.setAAD(additionalData);
   const content = cipher.update(version === 0 ? pad(message) : message);

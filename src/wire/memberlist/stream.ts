@@ -125,7 +125,7 @@ export class StreamDecoder {
       if (error instanceof NeedMoreBytes)
         return this.#size <= this.#partialMax(received)
           ? MORE
-          : failed('tooLarge', 'the message does not end within the size limit');
+          : failed('tooLarge', 'the message exceeds the size limit');
       if (error instanceof DecodeError) return failed('badMessage', error.message);
       throw error;
     }
@@ -158,7 +158,7 @@ export class StreamDecoder {
     if (this.#size < this.#wanted) return MORE;
     const content = decompress(new MsgpackReader(received, 1, COMPRESSED_BYTES_MAX), DECOMPRESSED_BYTES_MAX);
     // Only one envelope is allowed, because real peers do not unwrap a second one.
-    if (content[0] === TYPE_COMPRESS) return failed('nestedTooDeep', 'a compressed message inside a compressed one');
+    if (content[0] === TYPE_COMPRESS) return failed('nestedTooDeep', 'compressed messages must not be nested');
     const inner = new StreamDecoder().push(content);
     return inner.kind === 'more' ? failed('badMessage', 'a compressed message is truncated') : inner;
   }
@@ -354,7 +354,7 @@ const RAW_LENGTH_WIDTHS: ReadonlyMap<number, number> = new Map([
 ]);
 
 function userLength(size: number): number {
-  if (size < 0 || size > STREAM_USER_BYTES_MAX) throw new DecodeError(`invalid length of user data: ${size}`);
+  if (size < 0 || size > STREAM_USER_BYTES_MAX) throw new DecodeError(`invalid user data length: ${size}`);
   return size;
 }
 

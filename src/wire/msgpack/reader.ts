@@ -101,7 +101,7 @@ export class MsgpackReader {
   /** Reads a signed integer, and rejects values whose magnitude exceeds 2^53 - 1. */
   i64(): number {
     const value = this.#integer();
-    if (typeof value === 'bigint') throw new DecodeError('a 64-bit number is beyond 2^53 - 1');
+    if (typeof value === 'bigint') throw new DecodeError('a 64-bit number exceeds 2^53 - 1');
     return value;
   }
 
@@ -127,7 +127,7 @@ export class MsgpackReader {
     if (tag === 0xc0) return undefined;
     const size = this.#rawSize(tag);
     if (size === undefined) throw wrongType('text or bytes', tag);
-    if (size > sizeMax) throw new DecodeError(`a field of ${size} bytes is longer than ${sizeMax}`);
+    if (size > sizeMax) throw new DecodeError(`a field is ${size} bytes long, but the limit is ${sizeMax}`);
     return this.raw(size);
   }
 
@@ -205,7 +205,7 @@ export class MsgpackReader {
   #unsigned(max: number): number {
     const value = this.#integer();
     if (value < 0) throw new DecodeError('unexpected negative number');
-    if (typeof value === 'bigint' || value > max) throw new DecodeError(`a number is above ${max}`);
+    if (typeof value === 'bigint' || value > max) throw new DecodeError(`a number exceeds ${max}`);
     return value;
   }
 
@@ -254,9 +254,11 @@ export class MsgpackReader {
     else if (tag === kind.wide) count = this.#view.getUint16(this.#take(2));
     else if (tag === kind.wide + 1) count = this.#view.getUint32(this.#take(4));
     else throw wrongType(kind.what, tag);
-    if (count > kind.countMax) throw new DecodeError(`${kind.what} of ${count} is longer than ${kind.countMax}`);
+    if (count > kind.countMax)
+      throw new DecodeError(`${kind.what} has length ${count}, but the limit is ${kind.countMax}`);
     // Each item takes at least one byte, so a count above the remaining size means that the data is incomplete.
-    if (count > this.left) throw new NeedMoreBytes(`${kind.what} of ${count} has only ${this.left} bytes left`);
+    if (count > this.left)
+      throw new NeedMoreBytes(`${kind.what} has length ${count}, but only ${this.left} bytes remain`);
     return count;
   }
 
@@ -277,7 +279,8 @@ export class MsgpackReader {
     else if (tag === 0xc8) size = this.#view.getUint16(this.#take(2));
     else if (tag === 0xc9) size = this.#view.getUint32(this.#take(4));
     else throw wrongType('a value', tag);
-    if (size > this.#bytesMax) throw new DecodeError(`an extension of ${size} bytes is longer than ${this.#bytesMax}`);
+    if (size > this.#bytesMax)
+      throw new DecodeError(`an extension is ${size} bytes long, but the limit is ${this.#bytesMax}`);
     this.#take(size + 1);
     return 0;
   }

@@ -50,7 +50,7 @@ export class MsgpackWriter {
   /** Writes a 64-bit integer in as few bytes as possible. Non-negative values always use the unsigned family. */
   int(value: number | bigint): this {
     if (typeof value === 'bigint') return this.#wideInt(value);
-    assert(Number.isSafeInteger(value), 'an integer must be a safe integer to be written');
+    assert(Number.isSafeInteger(value), 'only safe integers may be written');
     if (value < 0) return this.#negativeInt(value);
     if (value < 0x80) this.#out.u8(value);
     else if (value < 0x100) this.#out.u8(0xcc).u8(value);
@@ -142,7 +142,7 @@ export class MsgpackWriter {
   #wideInt(value: bigint): this {
     if (value >= BigInt(Number.MIN_SAFE_INTEGER) && value <= BigInt(Number.MAX_SAFE_INTEGER))
       return this.int(Number(value));
-    assert(value >= -(1n << 63n) && value < 1n << 64n, 'an integer must fit into 64 bits to be written');
+    assert(value >= -(1n << 63n) && value < 1n << 64n, 'only integers that fit in 64 bits may be written');
     const bits = BigInt.asUintN(64, value);
     this.#out
       .u8(value < 0n ? 0xd3 : 0xcf)

@@ -27,7 +27,7 @@ export function readClaim(reader: ByteReader): ClusterClaim {
   const highestEpoch = reader.varint();
   const lowestEpoch = reader.varint();
   const count = reader.varint();
-  if (count > REPLACED_MAX) throw new DecodeError(`a claim replaces too many clusters: ${count}`);
+  if (count > REPLACED_MAX) throw new DecodeError(`a cluster claim lists too many replaced clusters: ${count}`);
   const replaces = Array.from({ length: count }, () => readId(reader, isClusterId));
   const yieldsTo = readOptionalId(reader, isClusterId);
   return { clusterId, isLed, voters, learners, hasKeys, highestEpoch, lowestEpoch, replaces, yieldsTo };

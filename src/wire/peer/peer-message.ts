@@ -336,7 +336,7 @@ function readMessage(reader: ByteReader): PeerMessage {
       if (count > ENTRIES_MAX) throw new DecodeError(`too many entries in one frame: ${count}`);
       const entries = Array.from({ length: count }, () => readEntry(reader));
       const isInOrder = entries.every((entry, i) => entry.index === (entries[0]?.index ?? 0) + i);
-      if (!isInOrder) throw new DecodeError('the entries for a following node have a gap');
+      if (!isInOrder) throw new DecodeError('replicated entries must have consecutive indexes');
       return { kind: 'followEntries', leader, term, commitIndex, entries };
     }
     case 5: {
@@ -412,7 +412,7 @@ function readHandOver(reader: ByteReader): PeerMessage {
   const fromBoot = reader.varint() as Boot;
   const toBoot = reader.varint() as Boot;
   const count = reader.varint();
-  if (count > PIECES_MAX) throw new DecodeError(`too many pieces of state in one frame: ${count}`);
+  if (count > PIECES_MAX) throw new DecodeError(`too many shard state chunks in one frame: ${count}`);
   const pieces = Array.from({ length: count }, (): StatePiece => {
     const shard = reader.varint() as ShardId;
     return {

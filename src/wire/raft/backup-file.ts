@@ -82,7 +82,7 @@ export function decodeBackup(file: Uint8Array): BackupFile | FormatFault | 'newe
     if (read === 'newer') return read;
     const { header, padding } = read;
     const end = file.length - SHA256_BYTES;
-    if (end < reader.at) throw new DecodeError('the file ends too early');
+    if (end < reader.at) throw new DecodeError('unexpected end of file');
     const sha256 = file.slice(end);
     if (!equalBytes(sha256, new Uint8Array(createHash('sha256').update(file.subarray(0, end)).digest())))
       throw new DecodeError('SHA-256 mismatch: the file is damaged or truncated');
@@ -113,7 +113,7 @@ function encodeHeader(backup: Backup): Uint8Array {
 function readHeader(
   reader: ByteReader,
 ): { readonly header: Omit<Backup, 'meta' | 'image'>; readonly padding: number } | 'newer' {
-  if (reader.u32() !== MAGIC) throw new DecodeError('this is not a backup');
+  if (reader.u32() !== MAGIC) throw new DecodeError('not a backup file');
   const version = reader.u32();
   if (version > PADDED) return 'newer';
   if (version !== VERSION && version !== PADDED) throw new DecodeError(`backup version ${version} is unknown`);

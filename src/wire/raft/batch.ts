@@ -95,13 +95,12 @@ export function readBatchHeader(bytes: Uint8Array, at: number): BatchHeader | Fo
   if (at + BATCH_HEADER_BYTES > bytes.length) return new FormatFault(at, 'the file ends inside a batch header');
   const header = bytes.subarray(at, at + BATCH_HEADER_BYTES);
   const view = new DataView(header.buffer, header.byteOffset, BATCH_HEADER_BYTES);
-  if (view.getUint32(0) !== MAGIC) return new FormatFault(at, 'no batch starts here');
-  if (view.getUint32(4) !== crc32c(header.subarray(8)))
-    return new FormatFault(at, 'the checksum of a batch header is wrong');
+  if (view.getUint32(0) !== MAGIC) return new FormatFault(at, 'expected a batch header');
+  if (view.getUint32(4) !== crc32c(header.subarray(8))) return new FormatFault(at, 'batch header checksum mismatch');
   if (view.getUint32(36) !== computeChain(header))
-    return new FormatFault(at, 'the chain value of a batch does not match its header');
+    return new FormatFault(at, "a batch's chain value does not match its header");
   const numbers = [8, 16, 40, 48, 56].map((offset) => getU64(view, offset));
-  if (!numbers.every(Number.isSafeInteger)) return new FormatFault(at, 'a number in a batch header is above 2^53 - 1');
+  if (!numbers.every(Number.isSafeInteger)) return new FormatFault(at, 'a number in a batch header exceeds 2^53 - 1');
   const [sequence, segment, tailTerm, tailIndex, truncatedFrom] = numbers as [number, number, number, number, number];
   return {
     sequence,
@@ -122,8 +121,8 @@ export function readBatchPayload(bytes: Uint8Array, at: number, header: BatchHea
   if (end > bytes.length) return new FormatFault(at, 'a batch is longer than its segment');
   const start = at + BATCH_HEADER_BYTES;
   const payload = bytes.subarray(start, start + header.payloadSize);
-  if (crc32c(payload) !== header.payloadCrc) return new FormatFault(at, 'the checksum of a batch is wrong');
-  if (!isZero(bytes, start + header.payloadSize, end)) return new FormatFault(at, 'the padding of a batch is not zero');
+  if (crc32c(payload) !== header.payloadCrc) return new FormatFault(at, 'batch checksum mismatch');
+  if (!isZero(bytes, start + header.payloadSize, end)) return new FormatFault(at, 'batch padding must be zero');
   return payload;
 }
 

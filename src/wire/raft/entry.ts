@@ -42,7 +42,7 @@ export function writeEntry(writer: ByteWriter, entry: Entry): void {
 export function readEntry(reader: ByteReader): Entry {
   const index = reader.varint() as LogIndex;
   const term = reader.varint() as Term;
-  if (index === 0 || term === 0) throw new DecodeError('an entry has index 0 or term 0');
+  if (index === 0 || term === 0) throw new DecodeError("an entry's index and term must not be 0");
   const number = reader.u8();
   const kind = KINDS_BY_NUMBER.get(number);
   if (kind === undefined) throw new DecodeError(`entry kind ${number} is unknown`);
@@ -79,10 +79,11 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   reader.end();
   if (voters.length === 0) throw new DecodeError('a configuration has no voters');
   const voting = new Set<string>([...voters, ...votersOutgoing]);
-  if (learners.some((member) => voting.has(member))) throw new DecodeError('a member is both a learner and a voter');
+  if (learners.some((member) => voting.has(member)))
+    throw new DecodeError('a member must not be both a learner and a voter');
   const outgoing = new Set<string>(votersOutgoing);
   if (learnersNext.some((member) => !outgoing.has(member)))
-    throw new DecodeError('a future learner is not an outgoing voter');
+    throw new DecodeError('a member that is being demoted to learner must be an outgoing voter');
   return { voters, votersOutgoing, learners, learnersNext, autoLeave };
 }
 

@@ -45,7 +45,7 @@ export function decodeIdentity(bytes: Uint8Array): Identity | FormatFault | 'new
   const dataId = lines.get('stamp') ?? '';
   const createdAt = Number(lines.get('created'));
   if (!isNodeId(nodeId) || !isDataId(dataId) || !Number.isSafeInteger(createdAt))
-    return new FormatFault(0, 'a field of the identity is missing');
+    return new FormatFault(0, 'the identity file is missing a field');
   return { nodeId, dataId, createdAt };
 }
 
@@ -88,7 +88,7 @@ export function decodeAbandonedClusters(bytes: Uint8Array): readonly AbandonedCl
     if (line === undefined) break;
     const [clusterId = '', member = '', ...rest] = line.split(' ');
     if (!isClusterId(clusterId) || !isMemberId(member) || rest.length > 0)
-      return new FormatFault(0, 'invalid id of an abandoned cluster');
+      return new FormatFault(0, 'invalid abandoned cluster id');
     abandonedClusters.push({ clusterId, member });
   }
   return abandonedClusters;
@@ -106,7 +106,7 @@ function decodeLines(bytes: Uint8Array): ReadonlyMap<string, string> | FormatFau
   const end = text.lastIndexOf('crc32c ');
   if (end < 0) return new FormatFault(text.length, 'the checksum is missing');
   if (text.slice(end) !== `crc32c ${hex8(crc32c(utf8(text.slice(0, end))))}\n`)
-    return new FormatFault(end, 'the checksum is wrong');
+    return new FormatFault(end, 'checksum mismatch');
   const lines = text.slice(0, end).split('\n').slice(0, -1);
   return new Map(lines.map((line) => [line.slice(0, line.indexOf(' ')), line.slice(line.indexOf(' ') + 1)]));
 }

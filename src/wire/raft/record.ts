@@ -91,7 +91,8 @@ export function decodeRecords(payload: Uint8Array, count: number): LogRecord[] |
     if (record instanceof FormatFault) return record;
     records.push(record);
   }
-  if (reader.left !== 0) return new FormatFault(reader.at, `${reader.left} bytes follow the last of ${count} records`);
+  if (reader.left !== 0)
+    return new FormatFault(reader.at, `${reader.left} unexpected bytes after the last of ${count} records`);
   return records;
 }
 
@@ -175,8 +176,8 @@ function readRecord(reader: ByteReader): LogRecord {
   const size = reader.u32();
   const type = reader.u8();
   if (reader.u8() !== 0 || reader.u16() !== 0)
-    throw new DecodeError('the flags and reserved bits of a record header are not 0');
-  if (reader.left < size) throw new DecodeError(`a record of ${size} bytes is longer than its batch`);
+    throw new DecodeError('the flags and reserved bits in a record header must be 0');
+  if (reader.left < size) throw new DecodeError(`a ${size}-byte record extends past the end of its batch`);
   const body = new ByteReader(reader.raw(size));
   const record = readBody(type, body);
   body.end();

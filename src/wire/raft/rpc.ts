@@ -229,17 +229,17 @@ function readAppend(reader: ByteReader, term: Term): AppendReq {
   const readSeq = reader.varint();
   const cancelledTransfers = reader.varint();
   const count = reader.varint();
-  if (count > ENTRIES_MAX) throw new DecodeError(`an append has too many entries: ${count}`);
+  if (count > ENTRIES_MAX) throw new DecodeError(`an append request has too many entries: ${count}`);
   const entries: Entry[] = [];
   let before = prev;
   for (let i = 0; i < count; i++) {
     const entry = readEntry(reader);
-    if (entry.index !== before.index + 1) throw new DecodeError('the entries of an append are not contiguous');
-    if (entry.term < before.term) throw new DecodeError('the terms of an append decrease');
+    if (entry.index !== before.index + 1) throw new DecodeError('entries in an append request must be contiguous');
+    if (entry.term < before.term) throw new DecodeError('entry terms in an append request must not decrease');
     entries.push(entry);
     before = entry;
   }
-  if (before.term > term) throw new DecodeError("an append contains a term above the sender's");
+  if (before.term > term) throw new DecodeError("entry terms in an append request must not exceed the sender's term");
   return { kind: 'appendReq', term, prev, entries, commit, readSeq, cancelledTransfers };
 }
 

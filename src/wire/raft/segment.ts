@@ -48,7 +48,7 @@ export interface SegmentHeader {
 }
 
 export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
-  assert(header.memberHash.length === MEMBER_HASH_BYTES, 'a member hash must have eight bytes');
+  assert(header.memberHash.length === MEMBER_HASH_BYTES, 'a member hash must be eight bytes long');
   const writer = new ByteWriter(SEGMENT_HEADER_BYTES)
     .u32(MAGIC)
     .u32(LOG_FORMAT_VERSION)
@@ -77,10 +77,10 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | FormatFa
     return new FormatFault(bytes.length, 'the file ends inside the segment header');
   const header = bytes.subarray(0, SEGMENT_HEADER_BYTES - 4);
   const reader = new ByteReader(bytes.subarray(0, SEGMENT_HEADER_BYTES));
-  if (reader.u32() !== MAGIC) return new FormatFault(0, 'this is not a segment of the log');
+  if (reader.u32() !== MAGIC) return new FormatFault(0, 'not a log segment');
   const view = new DataView(bytes.buffer, bytes.byteOffset, SEGMENT_HEADER_BYTES);
   if (view.getUint32(SEGMENT_HEADER_BYTES - 4) !== crc32c(header)) {
-    return new FormatFault(0, 'the checksum of the segment header is wrong');
+    return new FormatFault(0, 'segment header checksum mismatch');
   }
   if (reader.u32() > LOG_FORMAT_VERSION) return 'newer';
   return catchFormatFault(0, () => readFields(reader));

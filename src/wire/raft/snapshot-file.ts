@@ -77,14 +77,14 @@ export function decodeSnapshotFile(file: Uint8Array): SnapshotFile | FormatFault
       if (size > BLOCK_BYTES) throw new DecodeError(`invalid block size: ${size} bytes`);
       const crc = reader.u32();
       const block = reader.raw(size);
-      if (crc32c(block) !== crc) throw new DecodeError('the checksum of a block is wrong');
+      if (crc32c(block) !== crc) throw new DecodeError('block checksum mismatch');
       blocks.push(block);
       totalSize += size;
     }
     if (reader.u32() !== blocks.length || reader.u64() !== totalSize)
       throw new DecodeError('the block count in the footer does not match');
     const sha256 = new Uint8Array(createHash('sha256').update(file.subarray(0, reader.at)).digest());
-    if (!equalBytes(reader.raw(SHA256_BYTES), sha256)) throw new DecodeError('the SHA-256 of the file is wrong');
+    if (!equalBytes(reader.raw(SHA256_BYTES), sha256)) throw new DecodeError('file SHA-256 mismatch');
     reader.end();
     return { meta, bytes: joined(blocks, totalSize), sha256 };
   } catch (error) {
@@ -125,14 +125,14 @@ export function framedHeader(magic: number, version: number, header: Uint8Array)
 /** Reads the header that follows the magic number and the version, and verifies its checksum. */
 export function readFramedHeader(reader: ByteReader, bytesMax: number): ByteReader {
   const size = reader.u32();
-  if (size > bytesMax) throw new DecodeError(`a header of ${size} bytes is longer than ${bytesMax}`);
+  if (size > bytesMax) throw new DecodeError(`the header is ${size} bytes long, but the limit is ${bytesMax}`);
   const bytes = reader.raw(size);
-  if (reader.u32() !== crc32c(bytes)) throw new DecodeError('the checksum of the header is wrong');
+  if (reader.u32() !== crc32c(bytes)) throw new DecodeError('header checksum mismatch');
   return new ByteReader(bytes);
 }
 
 function readHeader(reader: ByteReader): SnapshotMeta {
-  if (reader.u32() !== MAGIC) throw new DecodeError('this is not a snapshot');
+  if (reader.u32() !== MAGIC) throw new DecodeError('not a snapshot file');
   const version = reader.u32();
   if (version !== VERSION) throw new DecodeError(`snapshot version ${version} is unknown`);
   const header = readFramedHeader(reader, HEADER_BYTES_MAX);

@@ -174,7 +174,7 @@ function decodeBody(type: number, reader: MsgpackReader): SerfMessage {
     case SERF_TYPE.relay:
       return decodeRelay(reader);
     default:
-      throw new DecodeError(`Serf message type ${type} is unknown here`);
+      throw new DecodeError(`unexpected Serf message type ${type}`);
   }
 }
 
@@ -218,7 +218,7 @@ function decodeRelay(reader: MsgpackReader): Relay {
   );
   const { IP, Port, Zone } = head.DestAddr;
   const message = reader.raw(reader.left);
-  if (message.length === 0) throw new DecodeError('a relay contains no message');
+  if (message.length === 0) throw new DecodeError('a relay message has no payload');
   return { kind: 'relay', address: IP, port: Port, zone: Zone, node: head.DestName, message };
 }
 

@@ -98,9 +98,9 @@ function tooLarge(tags: ReadonlyMap<string, string>, whole: number, bytesMax: nu
   for (const [name, value] of tags) {
     size += packedBytes(name) + packedBytes(value);
     if (size > bytesMax)
-      return `tag ${name} does not fit: all tags need ${whole} bytes, ${whole - bytesMax} more than the ${bytesMax} allowed`;
+      return `tag ${name} does not fit: the tags total ${whole} bytes, ${whole - bytesMax} more than the ${bytesMax} allowed`;
   }
-  return `all tags need ${whole} bytes, ${whole - bytesMax} more than the ${bytesMax} allowed`;
+  return `the tags total ${whole} bytes, ${whole - bytesMax} more than the ${bytesMax} allowed`;
 }
 
 /**
@@ -149,7 +149,7 @@ export function verifyTagSet(
   digest: TagDigest,
   metaTags: ReadonlyMap<string, string>,
 ): ReadonlyMap<string, string> | string {
-  if (set.length !== digest.size) return `it has ${set.length} bytes, not ${digest.size}`;
+  if (set.length !== digest.size) return `it is ${set.length} bytes long, not ${digest.size}`;
   if (computeTagDigest(set).text !== digest.text) return 'its hash does not match';
   const tags = readTagSet(set);
   if (tags === undefined) return 'it is not a valid tag set encoding';

@@ -110,7 +110,8 @@ export function decodeLeaseBatch(bytes: Uint8Array): LeaseMessage[] | DecodeErro
   return decoded(() => {
     const reader = new ByteReader(bytes);
     const count = reader.varint();
-    if (count > LEASE_BATCH_MAX) throw new DecodeError(`a lease batch of ${count} is larger than ${LEASE_BATCH_MAX}`);
+    if (count > LEASE_BATCH_MAX)
+      throw new DecodeError(`a lease batch has ${count} messages, but the limit is ${LEASE_BATCH_MAX}`);
     const messages: LeaseMessage[] = [];
     for (let i = 0; i < count; i++) messages.push(readLeaseMessage(reader));
     reader.end();
@@ -153,7 +154,7 @@ function readLeaseMessage(reader: ByteReader): LeaseMessage {
       const seq = reader.varint();
       const term = reader.varint() as Term;
       const leaderNow = reader.f64();
-      if (!Number.isFinite(leaderNow)) throw new DecodeError('the clock of a grant is not a number');
+      if (!Number.isFinite(leaderNow)) throw new DecodeError("a grant's timestamp must be a finite number");
       return { kind: 'grant', node, boot, seq, term, leaderNow };
     }
     case REFUSAL: {
@@ -172,7 +173,7 @@ function readLeaseMessage(reader: ByteReader): LeaseMessage {
 
 function readRenew(reader: ByteReader, node: NodeId, boot: Boot): LeaseRenew {
   const seq = reader.varint();
-  if (seq === 0) throw new DecodeError('a renewal has the sequence number 0');
+  if (seq === 0) throw new DecodeError("a renewal's sequence number must not be 0");
   const appliedIndex = reader.varint() as LogIndex;
   const releasedVersion = reader.varint() as LogIndex;
   const flags = reader.u8();

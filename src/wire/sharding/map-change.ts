@@ -45,7 +45,7 @@ export function readMapChange(reader: ByteReader, before: MapColumns): MapColumn
     added,
   );
   if (owners.length === 0 || owners.length > OWNERS_MAX)
-    throw new DecodeError(`a shard map of ${owners.length} owners is out of bounds`);
+    throw new DecodeError(`shard map owner count ${owners.length} is out of bounds`);
   const { numbers } = compareOwners(before.owners, owners);
   const ownerOf = readColumnChange(reader, { before: before.ownerOf, numbers, bound: owners.length });
   const standbys = (before.standbys ?? []).map((column) =>
@@ -152,9 +152,9 @@ function readColumnChange(
     at += reader.varint();
     const count = reader.varint();
     const value = reader.varint();
-    if (count === 0 || count > before.length - at) throw new DecodeError('a run does not fit its column');
+    if (count === 0 || count > before.length - at) throw new DecodeError('a run does not fit in its column');
     if (value > bound || (value === 0 && given.isStandby !== true))
-      throw new DecodeError('a shard names an owner that is not in the table');
+      throw new DecodeError('a shard refers to an owner that is not in the table');
     column.fill(value === 0 ? NO_STANDBY : value - 1, at, at + count);
     at += count;
   }

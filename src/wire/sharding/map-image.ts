@@ -153,12 +153,12 @@ function readPending(reader: ByteReader, read: (reader: ByteReader) => MapColumn
 
 function readQuarantined(reader: ByteReader): Map<number, number> {
   const count = reader.varint();
-  if (count > OWNERS_MAX) throw new DecodeError('more worker ids are in quarantine than exist');
+  if (count > OWNERS_MAX) throw new DecodeError('too many quarantined worker ids');
   const quarantined = new Map<number, number>();
   let last = 0;
   for (let i = 0; i < count; i++) {
     const workerId = readWorkerId(reader);
-    if (workerId <= last) throw new DecodeError('the worker ids in quarantine are not in order');
+    if (workerId <= last) throw new DecodeError('quarantined worker ids must be sorted');
     last = workerId;
     quarantined.set(workerId, reader.varint());
   }

@@ -34,13 +34,12 @@ export function writeOwners(writer: ByteWriter, owners: readonly Owner[]): void 
 
 export function readOwners(reader: ByteReader): Owner[] {
   const count = reader.varint();
-  if (count > OWNERS_MAX) throw new DecodeError(`a shard map of ${count} owners is larger than ${OWNERS_MAX}`);
+  if (count > OWNERS_MAX) throw new DecodeError(`a shard map has ${count} owners, but the limit is ${OWNERS_MAX}`);
   const owners: Owner[] = [];
   for (let i = 0; i < count; i++) {
     const node = readId(reader, isNodeId);
     const before = owners[i - 1];
-    if (before !== undefined && before.node >= node)
-      throw new DecodeError('the owners of a shard map are not in order');
+    if (before !== undefined && before.node >= node) throw new DecodeError('shard map owners must be sorted');
     const boot = reader.varint() as Boot;
     const workerId = reader.varint();
     if (workerId < WORKER_ID_MIN || workerId > WORKER_ID_MAX) throw new DecodeError('a worker id is out of bounds');
@@ -51,7 +50,7 @@ export function readOwners(reader: ByteReader): Owner[] {
 
 export function readShardCount(reader: ByteReader): number {
   const count = reader.varint();
-  if (count === 0 || count > SHARD_COUNT_MAX) throw new DecodeError(`a shard map of ${count} shards is out of bounds`);
+  if (count === 0 || count > SHARD_COUNT_MAX) throw new DecodeError(`shard count ${count} is out of bounds`);
   return count;
 }
 
@@ -71,11 +70,11 @@ export function readMap(reader: ByteReader): MapColumns {
   const nextShardCount = reader.varint();
   const slots = slotCount({ shardCount, nextShardCount });
   if (slots > SHARD_COUNT_MAX || nextShardCount === shardCount)
-    throw new DecodeError(`a change from ${shardCount} to ${nextShardCount} shards is out of bounds`);
+    throw new DecodeError(`invalid resize from ${shardCount} to ${nextShardCount} shards`);
   const owners = readOwners(reader);
   const ownerOf = readColumn(reader, slots, owners.length);
   const replicas = reader.u8();
-  if (replicas > REPLICAS_MAX) throw new DecodeError(`${replicas} standbys of each shard are out of bounds`);
+  if (replicas > REPLICAS_MAX) throw new DecodeError(`standby count ${replicas} is out of bounds`);
   const standbys: Uint16Array[] = [];
   for (let rank = 0; rank < replicas; rank++)
     standbys.push(fromWireStandbys(readColumn(reader, slots, owners.length + 1)));
@@ -171,12 +170,12 @@ function readRuns(reader: ByteReader, length: number, bound: number): Uint16Arra
   for (let i = 0; i < runs; i++) {
     const value = reader.varint();
     const count = reader.varint();
-    if (value >= bound) throw new DecodeError('a shard names an owner that is not in the table');
-    if (count === 0 || count > length - at) throw new DecodeError('a run does not fit its column');
+    if (value >= bound) throw new DecodeError('a shard refers to an owner that is not in the table');
+    if (count === 0 || count > length - at) throw new DecodeError('a run does not fit in its column');
     column.fill(value, at, at + count);
     at += count;
   }
-  if (at !== length) throw new DecodeError('the runs of a column do not cover all shards');
+  if (at !== length) throw new DecodeError("a column's runs do not cover all shards");
   return column;
 }
 
@@ -186,6 +185,6 @@ function bounded(column: Uint16Array, bound: number): Uint16Array {
     const value = column[i] as number;
     if (value > highest) highest = value;
   }
-  if (highest >= bound) throw new DecodeError('a shard names an owner that is not in the table');
+  if (highest >= bound) throw new DecodeError('a shard refers to an owner that is not in the table');
   return column;
 }

@@ -41,15 +41,15 @@ export function writeSettings(writer: ByteWriter, settings: ShardSettings): void
 /** Reads and validates the settings. Throws {@link DecodeError} if they are invalid. */
 export function readSettings(reader: ByteReader, version: LogIndex): ShardSettings {
   const replicas = atMost(reader.u8(), REPLICAS_MAX, 'the number of standbys');
-  const moveCap = atMost(reader.varint(), MOVE_CAP_MAX, 'the cap on moves');
-  const workerQuarantineMs = atMost(reader.varint(), WORKER_QUARANTINE_MS_MAX, 'the quarantine of worker ids');
+  const moveCap = atMost(reader.varint(), MOVE_CAP_MAX, 'the move cap');
+  const workerQuarantineMs = atMost(reader.varint(), WORKER_QUARANTINE_MS_MAX, 'the worker id quarantine');
   const shardCount = atMost(reader.varint(), SHARD_COUNT_MAX, 'the number of shards');
-  const nextShardCount = atMost(reader.varint(), SHARD_COUNT_MAX, 'the next number of shards');
+  const nextShardCount = atMost(reader.varint(), SHARD_COUNT_MAX, 'the target shard count');
   const nodeWeights = readWeights(reader);
   const shardCosts = readList(reader, () => {
     const range = readRange(reader);
     const cost = atMost(reader.varint(), SHARD_COST_MAX, 'the cost of a shard');
-    if (cost === 0) throw new DecodeError('a shard has a cost of 0');
+    if (cost === 0) throw new DecodeError("a shard's cost must not be 0");
     return { ...range, cost };
   });
   const pins = readList(reader, () => readRule(reader));
@@ -79,7 +79,7 @@ function readWeights(reader: ByteReader): Map<NodeId, number> {
     const node = readId(reader, isNodeId);
     const weight = reader.f64();
     if (!(weight >= NODE_WEIGHT_MIN && weight <= NODE_WEIGHT_MAX))
-      throw new DecodeError('the weight of a node is out of bounds');
+      throw new DecodeError("a node's weight is out of bounds");
     return [node, weight] as const;
   });
   checkSorted(rows, (a, b) => a[0] < b[0]);
@@ -94,7 +94,7 @@ function readRule(reader: ByteReader): ShardRule {
 function readRange(reader: ByteReader): ShardRange {
   const from = reader.varint();
   const to = atMost(reader.varint(), SHARD_COUNT_MAX - 1, 'a shard');
-  if (from > to) throw new DecodeError('a range of shards ends before it starts');
+  if (from > to) throw new DecodeError('a shard range must not end before it starts');
   return { from, to };
 }
 
@@ -106,7 +106,7 @@ function readList<T>(reader: ByteReader, readOne: () => T): T[] {
 
 function checkSorted<T>(items: readonly T[], isBefore: (a: T, b: T) => boolean): void {
   for (let i = 1; i < items.length; i++) {
-    if (!isBefore(items[i - 1] as T, items[i] as T)) throw new DecodeError('shard settings are not in order');
+    if (!isBefore(items[i - 1] as T, items[i] as T)) throw new DecodeError('shard settings must be sorted');
   }
 }
 

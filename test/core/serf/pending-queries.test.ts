@@ -154,7 +154,7 @@ describe('an outgoing user event', () => {
     };
     assert.match(send('x', 512), /user event exceeds configured limit of 512 bytes before encoding/);
     assert.match(send('x', 490), /encoded user event exceeds configured limit of 512 bytes after encoding/);
-    assert.match(send('', 1), /needs a name/);
+    assert.match(send('', 1), /must have a name/);
     assert.equal(n1.serf.stats.eventClock, eventClock);
     assert.match(send('x', 400), /done/);
     assert.equal(n1.serf.stats.eventClock, eventClock + 1);

@@ -160,7 +160,7 @@ describe('sharding: changing settings', () => {
       assert.deepEqual([isAllowed(good), isAllowed(bad)], [true, false], JSON.stringify(bad));
     assert.equal(
       refused({ pin: [{ from: 0, to: 10, node: A }] }),
-      'shards 0 to 10 do not all exist: shard numbers go from 0 to 9',
+      'shard range 0 to 10 is invalid: shards are numbered from 0 to 9',
     );
     assert.equal(refused({ pin: [{ from: 0, to: 10, node: A }] }, {}, 'none'), 'allowed', 'before there is a map');
   });
@@ -195,7 +195,7 @@ describe('sharding: a resize', () => {
     const after = changed(done, { ...rules, avoided: [{ from: 0, to: 1, node: B }] }, resizing);
     assert.deepEqual([after.shardCount, after.nextShardCount], [20, 0]);
     assert.deepEqual([after.pins, after.shardCosts, after.avoided], [[], [], []]);
-    assert.match(refused(done), /no change of the shard count/);
+    assert.match(refused(done), /no resize is in progress/);
     assert.match(refused(done, resizing), /have no owners yet/);
   });
 
@@ -203,7 +203,7 @@ describe('sharding: a resize', () => {
     const pins = [{ from: 0, to: 1, node: A }];
     const after = changed(abort, { ...resizing, pins }, resizing);
     assert.deepEqual([after.shardCount, after.nextShardCount, after.pins], [10, 0, pins]);
-    assert.match(refused(abort), /no change of the shard count/);
+    assert.match(refused(abort), /no resize is in progress/);
   });
 
   it('changes the numbering of the map one step at a time', () => {

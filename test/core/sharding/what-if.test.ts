@@ -61,7 +61,7 @@ describe('sharding: a what-if plan', () => {
 
   it('is unavailable for unknown nodes, with no nodes left, before the first plan, and on a non-leader', () => {
     const rig = leaderOfTwo();
-    assert.match(problem(rig, { without: [node('z')] }), /^node z has no shards/);
+    assert.match(problem(rig, { without: [node('z')] }), /^node z owns no shards/);
     assert.match(problem(rig, { without: [node('a'), node('b')] }), /no node would be left/);
     const fresh = new Rig().lead({ isReady: false });
     const question = { without: [], joined: [], change: {} };

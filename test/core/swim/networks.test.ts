@@ -77,7 +77,7 @@ describe('a node that restricts gossip to certain networks', () => {
   it('must itself be in one of those networks', () => {
     const { config } = new SwimHarness();
     assert.deepEqual(validateSwimConfig({ ...config, networksAllowed: networks('10.1.0.0/16') }), [
-      'advertise must be in one of networksAllowed',
+      'advertise must be in one of the networks in networksAllowed',
     ]);
   });
 });

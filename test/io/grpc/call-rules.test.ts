@@ -19,9 +19,9 @@ function endOf(...frames: readonly Buffer[]): string {
 describe('a call', () => {
   it('to a unary method must send exactly one message and then end its stream', () => {
     const two = Buffer.concat([message('a'), message('b')]);
-    assert.match(endOf(headers(1, HOLD), frame('data', END, 1, two)), /^13 more than one message/);
-    assert.match(endOf(headers(1, HOLD), frame('data', 0, 1, two)), /^13 more than one message/);
-    assert.match(endOf(headers(1, HOLD), frame('data', END, 1)), /^13 no message/);
+    assert.match(endOf(headers(1, HOLD), frame('data', END, 1, two)), /^13 received more than one message/);
+    assert.match(endOf(headers(1, HOLD), frame('data', 0, 1, two)), /^13 received more than one message/);
+    assert.match(endOf(headers(1, HOLD), frame('data', END, 1)), /^13 received no message/);
     assert.match(endOf(headers(1, HOLD), frame('data', END, 1, message('abc').subarray(0, 7))), /^13 .*truncated/);
     const client = FrameClient.open();
     client.send(headers(1, HOLD), frame('data', 0, 1, message('a')));

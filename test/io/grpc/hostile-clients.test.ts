@@ -58,8 +58,11 @@ describe('a connection', () => {
       ['protocol: a client must not send PUSH_PROMISE', frame('pushPromise', 0, 1)],
       ['protocol: ENABLE_PUSH is neither 0 nor 1', setting(SETTING.enablePush, 2)],
       ['protocol: MAX_FRAME_SIZE is out of range', setting(SETTING.maxFrameSize, 16_383)],
-      ['protocol: more padding than payload', frame('headers', FLAG.endHeaders | FLAG.padded, 1, Buffer.from([9, 1]))],
-      ['protocol: more padding than payload', frame('headers', FLAG.endHeaders | FLAG.padded, 1)],
+      [
+        'protocol: the padding is longer than the frame payload',
+        frame('headers', FLAG.endHeaders | FLAG.padded, 1, Buffer.from([9, 1])),
+      ],
+      ['protocol: the padding is longer than the frame payload', frame('headers', FLAG.endHeaders | FLAG.padded, 1)],
       ['protocol: HEADERS frame is too short', frame('headers', FLAG.endHeaders | FLAG.priority, 1, Buffer.alloc(4))],
       ['frameSize: invalid PING frame size', frame('ping', 0, 0, Buffer.alloc(7))],
       ['frameSize: invalid SETTINGS frame size', frame('settings', 0, 0, Buffer.alloc(5))],
@@ -73,8 +76,14 @@ describe('a connection', () => {
 
   it('is closed on malformed, oversized or unterminated header blocks', () => {
     const open = frame('headers', 0, 1, head(SAY));
-    assert.equal(faultOf([open, frame('ping', 0, 0)]), 'protocol: a header block is not continued');
-    assert.equal(faultOf([open, frame('continuation', 0, 3)]), 'protocol: a header block is not continued');
+    assert.equal(
+      faultOf([open, frame('ping', 0, 0)]),
+      'protocol: expected a CONTINUATION frame for the open header block',
+    );
+    assert.equal(
+      faultOf([open, frame('continuation', 0, 3)]),
+      'protocol: expected a CONTINUATION frame for the open header block',
+    );
     assert.equal(faultOf([frame('continuation', 0, 1)]), 'protocol: unexpected CONTINUATION frame');
     const coded = Buffer.from('8200016184ffffffff', 'hex');
     assert.match(faultOf([frame('headers', FLAG.endHeaders, 1, coded)]) ?? '', /^compression: /);

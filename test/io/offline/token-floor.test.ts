@@ -176,7 +176,7 @@ describe('a restore with an incorrect clock', () => {
     const folder = await restored(backupWith([PUT]));
     const ahead = stateIn(folder);
     setClock(TAKEN_AT + HOUR_MS);
-    const needed = /already issued the fencing tokens of 2028-01-31T12:00:00.001Z/;
+    const needed = /already issued fencing tokens for times up to 2028-01-31T12:00:00.001Z/;
     await assert.rejects(forceNewCluster(folder), refusal(needed));
     await assert.rejects(forceNewCluster(folder, undefined, { tokenFloor: new Date(TAKEN_AT) }), refusal(needed));
     // The backup does not reveal the earlier restore, but the data that was set aside does.

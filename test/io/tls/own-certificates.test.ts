@@ -76,7 +76,7 @@ describe('certificates from an external CA', () => {
     const timeout = setTimeout(() => assert.fail('the failure was not counted'), 60_000);
     writeFileSync(caFile, ours.authority.certificate + new TestAuthority().authority.certificate.slice(0, 200));
     writeFileSync(certFile, first.certificate.slice(0, -100));
-    assert.match((await certificates.readAgain()) ?? '', /ca\.crt has a certificate that is truncated or damaged/);
+    assert.match((await certificates.readAgain()) ?? '', /ca\.crt contains a truncated or damaged certificate/);
     await counted;
     clearTimeout(timeout);
     assert.equal(certificates.identity.material.certificate, first.certificate);

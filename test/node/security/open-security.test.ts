@@ -134,7 +134,7 @@ describe('a node’s identity', () => {
     const token = newToken(new TestAuthority().authority.certificate).text;
     await refused(
       securityStartFor('other', { nodeId: 'n2' as NodeId }),
-      /contains the certificate of n1, but this node is n2: move/,
+      /contains a certificate for n1, but this node is n2: move/,
     );
     await refused(
       securityStartFor('other', { config: { ...settings, token } }),
@@ -143,7 +143,7 @@ describe('a node’s identity', () => {
     const joining = { ...settings, secure: true, join: ['127.0.0.1:1'] };
     await refused(
       securityStartFor('new', { config: joining }),
-      /secure: this option creates a new cluster .*: to join .* use --token/,
+      /secure: this option would create a new cluster.*: to join .* use --token/,
     );
     await refused(
       securityStartFor('new', { config: { ...joining, join: [], bootstrapExpect: 3 } }),

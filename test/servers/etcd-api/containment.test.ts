@@ -144,7 +144,10 @@ describe('the etcd port', () => {
     const method: GrpcMethod = { kind: 'stream', open: (call) => call.end() };
     using gateway = await startGateway({ methods: new Map([['/etcdserverpb.Watch/Watch', method]]) });
     assert.equal(await post(`${gateway.url}/v3/watch`, `{}${'\n'.repeat(3_000_000)}`), '200 ');
-    assert.match(await post(`${gateway.url}/v3/watch`, '{}\n'.repeat(10_001)), /^400 .*may hold 10000 requests/);
+    assert.match(
+      await post(`${gateway.url}/v3/watch`, '{}\n'.repeat(10_001)),
+      /^400 .*may contain at most 10000 requests/,
+    );
   });
 
   it('rejects an unknown caller before the body arrives', async () => {

@@ -134,7 +134,7 @@ describe('IssueCertificate', () => {
   it('accepts a single-use token once, and does not consume it for a rejected request', async () => {
     const token = tokenFor({ kind: 'join', role: 'voter' }, { isForOneUse: true });
     await refused({ token, clusterName: 'shoes' }, status.INVALID_ARGUMENT, /--cluster-name shop/);
-    await refused({ token, nodeId: 'n1' }, status.FAILED_PRECONDITION, /named n1 is alive/);
+    await refused({ token, nodeId: 'n1' }, status.FAILED_PRECONDITION, /named n1 is already running/);
     await refused({ token, publicKey: Buffer.from('x') }, status.INVALID_ARGUMENT, /public key/);
     const both = await Promise.allSettled([issue({ token }), issue({ token })]);
     assert.deepEqual(both.map((one) => one.status).sort(), ['fulfilled', 'rejected']);

@@ -63,8 +63,8 @@ describe('users and roles', () => {
       ['user delete eve', /user eve does not exist/],
       ['user grant eve --right read', /user eve does not exist/],
       ['user grant root', /specify a role to grant/],
-      ['user delete root', /root and its role cannot be removed/],
-      ['user revoke root --right admin', /root and its role cannot be removed/],
+      ['user delete root', /root user and its role cannot be removed/],
+      ['user revoke root --right admin', /root user and its role cannot be removed/],
       ['role grant none read a', /role none does not exist/],
       ['role grant none eat a', /Allowed choices are read, write, readwrite/],
     ];

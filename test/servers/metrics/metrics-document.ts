@@ -38,7 +38,7 @@ Units are seconds, bytes and plain counts. Label values come from small fixed se
 
 Prometheus needs only one address: \`/sd\` on any node lists every member that publishes \`ep.metrics\` or \`ep.http\`, with the
 labels \`cluster\`, \`node\` and \`node_kind\`. A failed member stays in the list, so that \`up == 0\` reports it, until it is marked as
-left (\`serf force-leave\`) or gossip reaps it. After a restart, a node also lists the members that it knew before.
+left (\`serf force-leave\`) or gossip reaps it. After a restart, a node also lists previously known members.
 
 \`\`\`yaml
 scrape_configs:
@@ -54,11 +54,11 @@ as \`exported_cluster\` and \`exported_node\`. If you configure static targets, 
 
 \`grafana/funknode.json\` is a Grafana dashboard for these metrics, and \`grafana/alerts.yaml\` contains alert rules.
 
-\`/metrics\` also has prom-client's standard \`process_*\` and \`nodejs_*\` series, with these differences:
+\`/metrics\` also includes prom-client's standard \`process_*\` and \`nodejs_*\` series, with these differences:
 
 - The three \`nodejs_active_*_total\` gauges are omitted, because they are named like counters.
-- The timer-sampled \`nodejs_eventloop_lag_*\` series are omitted, because the timer would wake an idle node more often than all of
-  its own work. Use \`funknode_loop_delay_p99_seconds\` instead.
+- The timer-sampled \`nodejs_eventloop_lag_*\` series are omitted, because the timer would cause more wake-ups on an idle
+  node than all other activity combined. Use \`funknode_loop_delay_p99_seconds\` instead.
 - Garbage collections are counted from the first scrape.
 
 clusterfunk's five \`cf_cluster_*\` series, whose names violate Prometheus naming rules, are served at \`/metrics/clusterfunk\`.

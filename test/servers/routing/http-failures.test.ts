@@ -103,7 +103,7 @@ describe('HTTP routing after an application error', { timeout: 60_000 }, () => {
       assert.equal(warn.mock.callCount(), 5);
       assert.equal(
         warn.mock.calls[0]?.arguments[0],
-        'router of shop: the handler of GET failed: Error: a\\x0aforged line',
+        'router of shop: the handler for GET failed: Error: a\\x0aforged line',
       );
     }
   });

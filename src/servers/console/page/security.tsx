@@ -122,7 +122,7 @@ function Audit(): JSX.Element {
   );
   const entries = [...(asked.answer ?? [])].reverse();
   return (
-    <ReloadableList title="Audit log of this node" asked={asked} heads={['Time', 'Caller', 'Request', 'Outcome']}>
+    <ReloadableList title="Audit log for this node" asked={asked} heads={['Time', 'Caller', 'Request', 'Outcome']}>
       {entries.map(({ ageMs, address, user, nodeId, method, outcome }, place) => (
         <tr key={`${entries.length - place}`}>
           <td class="rate">{formatShortDuration(ageMs)} ago</td>

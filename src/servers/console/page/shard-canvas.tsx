@@ -39,7 +39,7 @@ export function ShardCanvas(props: CanvasProps): JSX.Element {
       <canvas
         ref={canvas}
         role="img"
-        aria-label={`Map of ${map.shardCount} shards. The list below gives the shard counts.`}
+        aria-label={`Map of ${map.shardCount} shards. The shard counts are listed below.`}
         onMouseMove={({ offsetX: x, offsetY: y }) => setPointed(shardUnder(grid, { x, y }, map.shardCount))}
         onMouseLeave={() => setPointed(undefined)}
       />

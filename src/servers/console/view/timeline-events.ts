@@ -105,7 +105,7 @@ function mapLines(old: ShardMapState | undefined, { map, members }: ClusterState
   const isDrained = (node: string): boolean => members.some(({ name, tags }) => name === node && TAG_DRAINED in tags);
   const [one, many] = bare.every(isDrained)
     ? ['was drained', 'were drained']
-    : ['no longer owns any', 'no longer own any'];
+    : ['no longer owns any shards', 'no longer own any shards'];
   const why = bare.length === 0 ? '' : `: ${bare.slice(0, MEMBERS_MAX).join(', ')} ${bare.length === 1 ? one : many}`;
   return [`${countText(moved)} ${moved === 1 ? 'shard has' : 'shards have'} a new owner${why}`];
 }

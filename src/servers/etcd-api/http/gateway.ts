@@ -57,7 +57,7 @@ const NOT_ALLOWED: Page = { status: 405, contentType: TEXT, body: 'Method Not Al
 const TOO_LARGE: GrpcStatus = { code: STATUS.invalidArgument, message: TOO_LARGE_TEXT };
 const BROWSER_REJECTED: GrpcStatus = {
   code: STATUS.permissionDenied,
-  message: 'browser pages may not use this port: the request has an "Origin" header',
+  message: 'this port does not accept requests from browsers: the request has an "Origin" header',
 };
 
 /** Creates the HTTP server. It does not need to listen, because connections are handed to it. */

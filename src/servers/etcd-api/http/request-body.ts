@@ -31,7 +31,7 @@ function splitMessages(body: string): string[] {
     const line = match.trimEnd();
     if (!line.startsWith('{') || !line.endsWith('}')) return [body];
     if (lines.push(line) > MESSAGES_MAX)
-      throw new EtcdError('invalidArgument', `${TOO_LARGE_TEXT}: a body may hold ${MESSAGES_MAX} requests`);
+      throw new EtcdError('invalidArgument', `${TOO_LARGE_TEXT}: a body may contain at most ${MESSAGES_MAX} requests`);
   }
   return lines.length > 1 ? lines : [body];
 }

@@ -27,7 +27,7 @@ describe('the timeline between two cluster states', () => {
 
   it('reports a node that has lost all its shards before gossip detects its failure', () => {
     assert.deepEqual(linesAfter({ shardMap: fakeShardMap(['n1', 'n3'], 100, 50) }), [
-      '67 shards have a new owner: n2 no longer owns any',
+      '67 shards have a new owner: n2 no longer owns any shards',
     ]);
   });
 

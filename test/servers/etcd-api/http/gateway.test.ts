@@ -114,7 +114,7 @@ test('a web page cannot write', async () => {
   for (const origin of ['http://example.com', 'null', url]) {
     const [status, answer] = await post('/v3/kv/put', put, { Origin: origin, 'Content-Type': 'text/plain' });
     assert.equal(status, 403);
-    assert.match(answer, /browser pages/);
+    assert.match(answer, /requests from browsers/);
   }
 });
 

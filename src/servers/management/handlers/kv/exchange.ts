@@ -82,7 +82,7 @@ class Exchange {
     call.on('data', (message: KvExchangeRequest__Output) => {
       if (this.#isOver || this.#abortError !== undefined) return;
       if (message.asks.length > REQUESTS_PER_MESSAGE_MAX)
-        this.#abort(new InvalidRequestError(`a message may hold at most ${REQUESTS_PER_MESSAGE_MAX} requests`));
+        this.#abort(new InvalidRequestError(`a message may contain at most ${REQUESTS_PER_MESSAGE_MAX} requests`));
       else for (const [position, ask] of message.asks.entries()) this.#ask(ask, position);
     });
     call.on('drain', () => call.resume());

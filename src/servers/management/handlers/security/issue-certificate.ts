@@ -110,7 +110,7 @@ async function verifyToken(store: StoreAccess, text: string): Promise<VerifiedTo
   const token = tokens.find(({ id }) => id === parts.id);
   if (token === undefined || !verifySecret(parts.secret, token.secretHash))
     throw new BadTokenError(
-      `the cluster does not know this token: it was used, was revoked, or has expired; ${NEW_TOKEN_ADVICE}`,
+      `unknown token: it has already been used, was revoked, or has expired; ${NEW_TOKEN_ADVICE}`,
     );
   if (token.endsAt <= new SystemClock().wall()) throw new BadTokenError(`this token has expired; ${NEW_TOKEN_ADVICE}`);
   const { use } = token;
@@ -158,7 +158,9 @@ function identityFor(
   if (namesake?.isRemoved === true)
     throw new RefusedError(`the removed node ${nodeId} is still running: stop it first`);
   if (namesake?.status === 'alive')
-    throw new RefusedError(`a node named ${nodeId} is alive in this cluster: give the new node a different --node-id`);
+    throw new RefusedError(
+      `a node named ${nodeId} is already running in this cluster: give the new node a different --node-id`,
+    );
   const role = (['voter', 'non-voter', 'non-member'] as const).find((kind) => kind === (nodeRole || use.role));
   if (role === undefined) throw new InvalidRequestError("a node's role must be voter, non-voter or non-member");
   if (!allowsRole(use.role, role))

@@ -176,7 +176,7 @@ function describeAuthError(text: string, user: string, role: string): string {
     [AUTH_ERRORS.roleNotFound]: `role ${role} does not exist`,
     [AUTH_ERRORS.roleNotGranted]: `user ${user} does not have the role ${role}`,
     [AUTH_ERRORS.permissionNotGranted]: `role ${role} has no permission for these keys: revoke the same key or prefix that was granted`,
-    [AUTH_ERRORS.rootIsNeeded]: 'the user root and its role cannot be removed: without them, no one could manage users',
+    [AUTH_ERRORS.rootIsNeeded]: 'the root user and its role cannot be removed: without them, no one could manage users',
   };
   return words[text] ?? text;
 }
