@@ -18,7 +18,7 @@ const RETRY_MS = 250;
 const WRITE_TRIES = 3;
 const NO_LEASE_TEXT = /requested lease not found/;
 
-export interface SessionDependencies {
+export interface SessionParts {
   readonly store: Store;
   readonly clocks: Clocks;
   /** The timers to use. Default: the process's timers. */
@@ -51,7 +51,7 @@ export interface Committed {
 
 export class Session {
   readonly lease: LeaseId;
-  readonly #deps: SessionDependencies;
+  readonly #deps: SessionParts;
   readonly #clock: LeaseClock;
   readonly #lost: AbortController = manyListeners(new AbortController());
   /** For each guarded key, the callback to call when the store no longer has the key. */
@@ -67,7 +67,7 @@ export class Session {
   #expiryTimer: Timer | undefined;
 
   /** Rejects if the store is unreachable or rejects the request. */
-  static async open(parts: SessionDependencies, ttlSeconds: number): Promise<Session> {
+  static async open(parts: SessionParts, ttlSeconds: number): Promise<Session> {
     const clock = new LeaseClock(parts.clocks);
     const sentAt = clock.now();
     const granted = await parts.store.grant(parts.lease, ttlSeconds);
@@ -75,7 +75,7 @@ export class Session {
     return new Session(parts, clock, granted);
   }
 
-  private constructor(parts: SessionDependencies, clock: LeaseClock, ttlSeconds: number) {
+  private constructor(parts: SessionParts, clock: LeaseClock, ttlSeconds: number) {
     this.#deps = parts;
     this.lease = parts.lease;
     this.#clock = clock;

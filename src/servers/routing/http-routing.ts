@@ -82,7 +82,7 @@ export interface RequestHead {
 /** The interface that {@link HttpRouting} provides to each kind of server. */
 export interface HttpHost {
   readonly router: ShardRouter;
-  bring(head: RequestHead): Promise<RoutingOutcome>;
+  bring(head: RequestHead): Promise<Brought>;
 }
 
 /**
@@ -92,7 +92,7 @@ export interface HttpHost {
  * - `unrouted`: it belongs to no shard.
  * - `answered`: its owner has started to respond.
  */
-export type RoutingOutcome =
+export type Brought =
   | Here
   | { readonly kind: 'unrouted' }
   | { readonly kind: 'answered'; readonly away: Away; readonly answer: OwnerAnswer };
@@ -185,7 +185,7 @@ export class HttpRouting implements Disposable {
    * Routes a request. Resolves once it is known that this node serves the request, or when the owner starts to respond.
    * Rejects with `RouteError` or `RouteAbandonedError`.
    */
-  async bring(head: RequestHead): Promise<RoutingOutcome> {
+  async bring(head: RequestHead): Promise<Brought> {
     let ask: RouteAsk | undefined;
     try {
       ask = this.#ask(head);
@@ -198,7 +198,7 @@ export class HttpRouting implements Disposable {
     }
   }
 
-  async #bring(head: RequestHead, first: RouteAsk): Promise<RoutingOutcome> {
+  async #bring(head: RequestHead, first: RouteAsk): Promise<Brought> {
     const router = this.#router;
     const { trace } = first;
     let ask = first;
