@@ -254,7 +254,7 @@ async function restartAll(reader: ClusterReader, services: Map<string, Service>)
   printSpread('stopped gracefully', stops, 'ms');
   printSpread('from start to its share of the map', returns, 'ms');
   printTimes('all requests', requests.samples);
-  print(`sent again: ${JSON.stringify(requests.retries[0])}`);
+  print(`retries: ${JSON.stringify(requests.retries[0])}`);
   printFailures(requests.samples);
 }
 

@@ -66,7 +66,7 @@ function areHistoriesEqual(binaries) {
   const isEqual = told.every((lines) => lines.length === 12 && lines.join() === told[0].join());
   const last = told[0].at(-1) ?? 'none';
   console.log(
-    `${binaries.length} versions produced ${isEqual ? 'the same' : 'DIFFERENT'} distinct histories; the last of 12: ${last}`,
+    `${binaries.length} versions produced ${isEqual ? 'the same' : 'DIFFERENT'} results for 12 simulations; the last one: ${last}`,
   );
   return isEqual;
 }

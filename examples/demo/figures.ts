@@ -12,7 +12,7 @@ export interface Group {
 const WAITED_MS = 100;
 
 export function groupTable(groups: readonly Group[]): string {
-  const table = plainTable(['', 'requests', 'median', '99 of 100', 'longest', `over ${WAITED_MS} ms`, 'failed']);
+  const table = plainTable(['', 'requests', 'median', 'p99', 'longest', `over ${WAITED_MS} ms`, 'failed']);
   for (const { name, samples } of groups) {
     const times = samples.map(({ tookMs }) => tookMs).sort((a, b) => a - b);
     table.push([

@@ -12,7 +12,7 @@ export class ProgressLine {
   /** `count` is called for each redraw. */
   constructor(durationMs: number, count: () => { readonly requests: number; readonly retries: number }) {
     this.#count = count;
-    const format = '  [{bar}] {requests} requests, {retries} sent again';
+    const format = '  [{bar}] {requests} requests, {retries} retried';
     this.#bar = new SingleBar({ format, clearOnComplete: true, hideCursor: true, barsize: 40 });
     this.#bar.start(durationMs, 0, count());
     this.#timer = setInterval(() => this.#draw(), REDRAWN_EVERY_MS);

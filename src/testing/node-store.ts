@@ -125,7 +125,7 @@ export class NodeStore implements Store {
           ? new OutcomeUnknownError(`one attempt got no response, and the retry was refused: ${message}`)
           : new StoreRefusedError(message);
       if (loop.isStopped || this.#isClosed || this.#timers.now() + RETRY_MS >= until)
-        throw new (isInDoubt ? OutcomeUnknownError : UnreachableError)(`no answer: ${message}`);
+        throw new (isInDoubt ? OutcomeUnknownError : UnreachableError)(`no response: ${message}`);
       await new Promise<void>((resolve) => {
         this.#timers.after(RETRY_MS, resolve);
       });

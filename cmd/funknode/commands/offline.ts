@@ -106,7 +106,7 @@ export async function runOffline(argv: readonly string[]): Promise<number> {
     .description('issue a new root credential for a secured cluster; the node may be running')
     .addHelpText(
       'after',
-      `\nThe data directory can be omitted if you run only one voter. To find it:\n${WHERE_DATA_IS.replace('; ', ';\n')}.`,
+      `\nThe data directory can be omitted if there is only one default data directory. To find it:\n${WHERE_DATA_IS.replace('; ', ';\n')}.`,
     )
     .option('--output <file>', 'write the credential to this file (default: in ~/.config/funkctl)');
   admin.action(act<AdminOptions, string | undefined>(makeAdminCredential));

@@ -23,20 +23,20 @@ export interface TuningOptions {
    * Selects the defaults of the gossip timing: `lan` for one site, `wan` for distant sites, `local` for one machine.
    * Default: `lan`.
    */
-  readonly profile?: SwimProfile | DurationOption | undefined;
+  readonly profile?: SwimProfile | number | string | undefined;
   /** Disables computing and sending network coordinates. Default: false. */
-  readonly disableCoordinates?: boolean | DurationOption | undefined;
+  readonly disableCoordinates?: boolean | number | string | undefined;
   /** Disables the TCP probe of a member that does not respond over UDP. Default: false. */
-  readonly disableTcpPings?: boolean | DurationOption | undefined;
+  readonly disableTcpPings?: boolean | number | string | undefined;
   /**
    * Only warns when another node has the same name, instead of letting the members vote on which one stays. Default:
    * false.
    */
-  readonly disableNameResolution?: boolean | DurationOption | undefined;
+  readonly disableNameResolution?: boolean | number | string | undefined;
   /** Rejects members whose names contain characters other than letters, digits, dashes and dots. Default: false. */
-  readonly validateNodeNames?: boolean | DurationOption | undefined;
+  readonly validateNodeNames?: boolean | number | string | undefined;
   /** Compresses gossip messages when that makes them smaller. Default: true. */
-  readonly gossipCompression?: boolean | DurationOption | undefined;
+  readonly gossipCompression?: boolean | number | string | undefined;
   /**
    * The interval between gossip probes, each of which checks one member for failure. In milliseconds or as a duration
    * string, from 10 ms to 600 s. Default: 1 s (`wan`: 5 s, `local`: 1 s).
@@ -50,26 +50,26 @@ export interface TuningOptions {
   /**
    * The number of members that are asked to send an indirect probe. From 0 to 64. Default: 3 (`wan`: 3, `local`: 1).
    */
-  readonly indirectChecks?: DurationOption | undefined;
+  readonly indirectChecks?: number | string | undefined;
   /**
    * How long a suspected member has to refute the suspicion: this many probe intervals, times log10 of the number of
    * members. From 1 to 64. Default: 4 (`wan`: 6, `local`: 3).
    */
-  readonly suspicionMult?: DurationOption | undefined;
+  readonly suspicionMult?: number | string | undefined;
   /**
    * The factor that extends the suspicion timeout while no other member confirms the suspicion. From 1 to 64. Default:
    * 6.
    */
-  readonly suspicionMaxTimeoutMult?: DurationOption | undefined;
+  readonly suspicionMaxTimeoutMult?: number | string | undefined;
   /** The largest factor by which a node that is itself slow extends its probe timing. From 1 to 64. Default: 8. */
-  readonly awarenessMaxMultiplier?: DurationOption | undefined;
+  readonly awarenessMaxMultiplier?: number | string | undefined;
   /**
    * The interval between gossip messages. In milliseconds or as a duration string, from 5 ms to 60 s. Default: 200 ms
    * (`wan`: 500 ms, `local`: 100 ms).
    */
   readonly gossipInterval?: DurationOption | undefined;
   /** The number of members to which each gossip message is sent. From 1 to 64. Default: 3 (`wan`: 4, `local`: 3). */
-  readonly gossipNodes?: DurationOption | undefined;
+  readonly gossipNodes?: number | string | undefined;
   /**
    * How long gossip is still sent to a failed member, so that it can refute its failure. In milliseconds or as a
    * duration string, from 0 ms to 24 h. Default: 30 s (`wan`: 60 s, `local`: 15 s).
@@ -85,7 +85,7 @@ export interface TuningOptions {
    * How many times each message is sent: this number, times log10 of the number of members. From 1 to 64. Default: 4
    * (`wan`: 4, `local`: 2).
    */
-  readonly retransmitMult?: DurationOption | undefined;
+  readonly retransmitMult?: number | string | undefined;
   /**
    * The interval between full state exchanges with one member over TCP; 0 disables them. In milliseconds or as a
    * duration string, from 0 ms to 24 h. Default: 30 s (`wan`: 60 s, `local`: 15 s).
@@ -137,46 +137,46 @@ export interface TuningOptions {
    */
   readonly leavePropagateDelay?: DurationOption | undefined;
   /** The size of the largest user event that this node sends. In bytes, from 1 to 9216. Default: 512. */
-  readonly userEventSizeLimit?: DurationOption | undefined;
+  readonly userEventSizeLimit?: number | string | undefined;
   /** The size of the largest query that this node sends. In bytes, from 128 to 9216. Default: 1024. */
-  readonly querySizeLimit?: DurationOption | undefined;
+  readonly querySizeLimit?: number | string | undefined;
   /** The size of the largest response to a query. In bytes, from 128 to 9216. Default: 1024. */
-  readonly queryResponseSizeLimit?: DurationOption | undefined;
+  readonly queryResponseSizeLimit?: number | string | undefined;
   /**
    * How long a query collects responses: this many gossip intervals, times log10 of the number of members. From 1 to
    * 1024. Default: 16.
    */
-  readonly queryTimeoutMult?: DurationOption | undefined;
+  readonly queryTimeoutMult?: number | string | undefined;
   /**
    * The limit for the total size of a node's tags. Above 512 bytes, gossip carries a digest and funknode members fetch
    * the tags over TCP. In bytes, from 512 to 128000. Default: 65536.
    */
-  readonly tagsSizeLimit?: DurationOption | undefined;
+  readonly tagsSizeLimit?: number | string | undefined;
   /**
    * How often the length of the gossip queues is checked. In milliseconds or as a duration string, from 10 ms to 24 h.
    * Default: 30 s.
    */
   readonly queueCheckInterval?: DurationOption | undefined;
   /** The number of messages in a gossip queue above which a warning is logged. From 1 to 1048576. Default: 128. */
-  readonly queueDepthWarning?: DurationOption | undefined;
+  readonly queueDepthWarning?: number | string | undefined;
   /** The maximum number of messages in a gossip queue. From 16 to 1048576. Default: 4096. */
-  readonly maxQueueDepth?: DurationOption | undefined;
+  readonly maxQueueDepth?: number | string | undefined;
   /**
    * If it is above 0, each queue holds two messages per member, but at least this many, and `maxQueueDepth` is ignored.
    * From 0 to 1048576. Default: 0.
    */
-  readonly minQueueDepth?: DurationOption | undefined;
+  readonly minQueueDepth?: number | string | undefined;
   /** The size of the largest UDP packet that this node sends. In bytes, from 1024 to 65000. Default: 1400. */
-  readonly udpBufferSize?: DurationOption | undefined;
+  readonly udpBufferSize?: number | string | undefined;
   /**
    * The number of Lamport times whose user events are kept, to drop duplicates and to inform joining nodes. From 16 to
    * 65536. Default: 512.
    */
-  readonly eventBuffer?: DurationOption | undefined;
+  readonly eventBuffer?: number | string | undefined;
   /** The number of Lamport times whose queries are kept, to drop duplicates. From 16 to 65536. Default: 512. */
-  readonly queryBuffer?: DurationOption | undefined;
+  readonly queryBuffer?: number | string | undefined;
   /** The version of the Serf protocol; Serf agents older than 0.7 need 4. From 4 to 5. Default: 5. */
-  readonly serfProtocol?: DurationOption | undefined;
+  readonly serfProtocol?: number | string | undefined;
 }
 
 /** The durations and counts whose default depends on the profile. */

@@ -100,7 +100,7 @@ export class Auth {
    */
   apply(change: AuthChange): string | undefined {
     if (!NON_GROWING_CHANGES.includes(change.kind) && this.#bytes + sizeOf(change) > BYTES_MAX)
-      return `users and roles may have ${BYTES_MAX} bytes together`;
+      return `the total size of users and roles is limited to ${BYTES_MAX} bytes`;
     const refusal = this.#change(change);
     if (refusal !== undefined) return refusal;
     this.#revision += 1;

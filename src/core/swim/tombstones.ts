@@ -126,7 +126,7 @@ export class Tombstones {
     const check = this.#bySequence.get(sequence);
     if (check === undefined) return false;
     const { claim, from } = check;
-    const stone = present(this.#tombstones.get(claim.name), 'an inquiry must refer to a tombstone');
+    const stone = present(this.#tombstones.get(claim.name), 'an address check must refer to a tombstone');
     this.#end(claim.name);
     if (stone.hasLeft) return true;
     this.forget(claim.name);
@@ -137,7 +137,7 @@ export class Tombstones {
   tick(): void {
     const { config, now } = this.#context;
     for (let name = this.#deadlines.popDue(now); name !== undefined; name = this.#deadlines.popDue(now)) {
-      const check = present(this.#checks.get(name), 'a deadline must belong to an inquiry in progress');
+      const check = present(this.#checks.get(name), 'a deadline must belong to an address check in progress');
       if (check.pings < PINGS) this.#ping(check);
       else if (check.pings === PINGS && config.tcpPing) this.#pingByTcp(check);
       else this.#onSilence(check);
@@ -159,9 +159,9 @@ export class Tombstones {
   check(): void {
     const { config, table } = this.#context;
     assert(this.#tombstones.size <= config.membersMax, 'the number of tombstones must not exceed its limit');
-    assert(this.#checks.size === this.#bySequence.size, 'every inquiry must wait for exactly one response');
-    assert(this.#checks.size === this.#deadlines.size, 'every inquiry must have a deadline');
-    for (const name of this.#checks.keys()) assert(this.#tombstones.has(name), 'an inquiry must refer to a tombstone');
+    assert(this.#checks.size === this.#bySequence.size, 'every address check must wait for exactly one response');
+    assert(this.#checks.size === this.#deadlines.size, 'every address check must have a deadline');
+    for (const name of this.#checks.keys()) assert(this.#tombstones.has(name), 'an address check must refer to a tombstone');
     for (const name of this.#tombstones.keys())
       assert(table.get(name) === undefined, 'a current member must not have a tombstone');
   }
@@ -182,7 +182,7 @@ export class Tombstones {
   #ping(check: AddressCheck): void {
     const { config, now } = this.#context;
     const { name } = check.claim;
-    const { incarnation } = present(this.#tombstones.get(name), 'an inquiry must refer to a tombstone');
+    const { incarnation } = present(this.#tombstones.get(name), 'an address check must refer to a tombstone');
     const doubt = encodeSuspect({ kind: 'suspect', incarnation, node: name, from: config.name });
     check.pings += 1;
     this.#deadlines.set(name, now + config.probeTimeoutMs);
@@ -207,7 +207,7 @@ export class Tombstones {
   #onSilence({ claim, from }: AddressCheck): void {
     const { config, now, queue } = this.#context;
     const { name } = claim;
-    const stone = present(this.#tombstones.get(name), 'an inquiry must refer to a tombstone');
+    const stone = present(this.#tombstones.get(name), 'an address check must refer to a tombstone');
     this.#end(name);
     stone.silentAt = now;
     const accusation = { node: name, incarnation: stone.incarnation, from: config.name };

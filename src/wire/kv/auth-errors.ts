@@ -15,8 +15,8 @@ export const AUTH_ERRORS = {
   notEnabled: 'etcdserver: authentication is not enabled',
   rootIsNeeded: 'etcdserver: invalid auth management',
   tokenExists: 'token ID already exists',
-  tokenNotFound: 'token not found: it has ended, was used, or was revoked',
-  exchangeUnderWay: 'the certificate authority is being exchanged already',
-  exchangeNotFound: 'this exchange of the certificate authority is over, or another one has taken its place',
+  tokenNotFound: 'token not found: it has expired, or has been used or revoked',
+  exchangeUnderWay: 'a CA rotation is already in progress',
+  exchangeNotFound: 'this CA rotation has finished, or has been replaced by another one',
   permissionNotGranted: 'etcdserver: permission is not granted to the role',
 } as const;

@@ -165,7 +165,7 @@ test('a CA rotation advances through its phases, and only one can be in progress
   assert.deepEqual([begin('lost'), begin('b')], ['done', 'done']);
   assert.match(change(store, { kind: 'signByNextAuthority', next: 'lost' }), /another one has taken its place/);
   assert.equal(change(store, { kind: 'signByNextAuthority', next: 'b' }), 'done');
-  assert.match(begin('c'), /is being exchanged already/);
+  assert.match(begin('c'), /rotation is already in progress/);
   store.restart();
   assert.deepEqual(store.kv.auth.exchange, { phase: 'signing', former: 'a', next: 'b', gossipKey: 'k' });
   assert.equal(change(store, { kind: 'endAuthorityExchange', next: 'b' }), 'done');

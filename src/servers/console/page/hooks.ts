@@ -15,7 +15,7 @@ export const PageContext: preact.Context<PageDependencies | undefined> = createC
 
 export function usePageContext(): PageDependencies {
   const parts = useContext(PageContext);
-  if (parts === undefined) throw new Error('useParts must be called inside Parts.Provider');
+  if (parts === undefined) throw new Error('usePageContext must be called inside PageContext.Provider');
   return parts;
 }
 
